@@ -123,6 +123,11 @@ impl Leases<'_> {
         let epoch = current_epoch();
         let response = driver.lease_request(LeaseRequest::Renew(id)).await?;
 
+        // For a far member, the leader has made the check below.
+        if let LeaseResponse::Renewed(seconds) = response {
+            return Ok(seconds);
+        }
+
         if let LeaseResponse::Seconds(seconds) = response {
             // The journal is asked after the response, so it shows whatever happened before it.
             driver.catch_up().await?;

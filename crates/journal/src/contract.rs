@@ -2,6 +2,7 @@
 //! may assume.
 
 use std::fmt;
+use std::time::Duration;
 
 pub use basics::Slot;
 use bytes::Bytes;
@@ -133,6 +134,16 @@ pub trait Journal: Send + Sync + 'static {
     /// Returns the first free slot. Linearizable: every append acknowledged before the call has a
     /// lower slot.
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>>;
+
+    /// Measures one round trip to where appends are decided now. Members compare these times to
+    /// find out who should lead, so a backend should leave out all that is not distance: queues,
+    /// new connections, and waits for the disk or for replicas.
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        Box::pin(async {
+            let began = tokio::time::Instant::now();
+            self.tail().await.map(|_| began.elapsed())
+        })
+    }
 
     /// Removes the slots below `before`, which a durable checkpoint must cover. A backend may keep
     /// more than requested, and an error only delays freeing the space. Never moves the tail.

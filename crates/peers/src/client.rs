@@ -13,6 +13,7 @@ use engine::replication::{
     ConnectError, FollowerMessage, Hello, LeaderMessage, PeerConnection, Peers,
 };
 use futures::future::BoxFuture;
+use grpc::ByteStream;
 use http_body::{Body, Frame};
 use observe::peers::{ActiveConnection, Peer, PeerMetrics};
 use state::MemberId;
@@ -34,6 +35,8 @@ use super::{
 const WINDOW: u32 = 8 << 20;
 /// Messages that are ready at the same time share a frame, up to this size.
 const COALESCE_BYTES: usize = 64 << 10;
+/// The other end gets this many times the time of the dial on top, which makes up for its distance.
+const DIALS_PER_WELCOME: u32 = 3;
 
 /// Opens peer connections for the engine.
 #[derive(Clone, Debug)]
@@ -102,10 +105,10 @@ impl Peers for PeerClient {
         let mut opening = AbortOnDrop(opening);
         Box::pin(async move {
             let opened = (&mut opening.0).await;
-            let opened = opened.unwrap_or_else(|error| Err(error.to_string()));
-            opened.map_err(|why| {
+            let opened = opened.unwrap_or_else(|error| Err(failure(error)));
+            opened.map_err(|error| {
                 peer.failed();
-                ConnectError(format!("member {member}: {why}"))
+                ConnectError { cause: format!("member {member}: {error}"), ..error }
             })
         })
     }
@@ -119,6 +122,21 @@ impl<T> Drop for AbortOnDrop<T> {
     }
 }
 
+/// A failure in which no member has answered.
+fn failure(cause: impl fmt::Display) -> ConnectError {
+    ConnectError { cause: cause.to_string(), is_refusal: false }
+}
+
+fn failure_of_call(error: Error) -> ConnectError {
+    match error {
+        Error::NotGrpc(http) => {
+            failure(format_args!("it answers {http}: is it the peer URL of a member?"))
+        }
+        Error::Failed(_) => ConnectError { is_refusal: true, ..failure(error) },
+        error => failure(error),
+    }
+}
+
 /// Tries one URL after the other.
 async fn open_any(
     dialer: Dialer,
@@ -126,36 +144,49 @@ async fn open_any(
     hello: Bytes,
     peer: Arc<Peer>,
     timing: Timing,
-) -> Result<PeerConnection, String> {
-    let limit = timing.open_timeout();
-    let mut failures = Vec::new();
+) -> Result<PeerConnection, ConnectError> {
+    let mut causes = Vec::new();
+    let mut is_refusal = false;
     for url in urls {
-        let opened = match Url::parse(&url) {
-            Ok(parsed) => {
-                timeout(limit, open(&dialer, &parsed, hello.clone(), &peer, timing)).await
+        match open(&dialer, &url, hello.clone(), &peer, timing).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => {
+                causes.push(format!("{url}: {error}"));
+                is_refusal |= error.is_refusal;
             }
-            Err(why) => Ok(Err(why.to_string())),
-        };
-        match opened {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(why)) => failures.push(format!("{url}: {why}")),
-            Err(_) => failures.push(format!("{url}: no answer within {limit:?}")),
         }
     }
-    if failures.is_empty() {
-        return Err("it has no peer URL".to_owned());
+    if causes.is_empty() {
+        return Err(failure("it has no peer URL"));
     }
-    Err(failures.join("; "))
+    Err(ConnectError { cause: causes.join("; "), is_refusal })
 }
 
 async fn open(
     dialer: &Dialer,
+    url: &str,
+    hello: Bytes,
+    peer: &Arc<Peer>,
+    timing: Timing,
+) -> Result<PeerConnection, ConnectError> {
+    let url = Url::parse(url).map_err(failure)?;
+    let limit = timing.open_timeout();
+    let no_answer = |_| failure(format_args!("no answer within {limit:?}"));
+
+    let began = tokio::time::Instant::now();
+    let stream = timeout(limit, dialer.dial(&url)).await.map_err(no_answer)?.map_err(failure)?;
+    let limit = limit + DIALS_PER_WELCOME * began.elapsed();
+    timeout(limit, follow(stream, &url, hello, peer, timing)).await.map_err(no_answer)?
+}
+
+/// Makes the call on a new stream, and waits for the welcome.
+async fn follow(
+    stream: Box<dyn ByteStream>,
     url: &Url,
     hello: Bytes,
     peer: &Arc<Peer>,
     timing: Timing,
-) -> Result<PeerConnection, String> {
-    let stream = dialer.dial(url).await?;
+) -> Result<PeerConnection, ConnectError> {
     let authority = if url.scheme().is_unix() { "localhost" } else { url.authority() };
     let tuning = Tuning {
         window: WINDOW,
@@ -163,7 +194,7 @@ async fn open(
         ping_timeout: timing.ping_timeout(),
     };
     let channel = Channel::open_tuned(stream, format!("http://{authority}"), tuning).await;
-    let mut channel = channel.map_err(|error| error.to_string())?;
+    let mut channel = channel.map_err(failure)?;
 
     let (to_leader, to_send) = mpsc::channel(MAX_QUEUED_MESSAGES);
     let (keep_open, closed) = oneshot::channel();
@@ -176,15 +207,15 @@ async fn open(
         peer: Arc::clone(peer),
     };
     let responses = channel.call(FOLLOW, &[], requests, MAX_MESSAGE_BYTES).await;
-    let responses = responses.map_err(|error| error.to_string())?;
+    let responses = responses.map_err(failure)?;
     let mut incoming = MessageReader::of(responses, peer, timing.idle_timeout())?;
 
     // The headers do not depend on the hello. Only the welcome says that the other end
     // leads and has admitted this member, so the engine gets no connection before it.
     match incoming.next().await? {
         Some(first) if message::is_welcome(first.clone()) => {}
-        Some(_) => return Err(UnknownMessage("the first response").to_string()),
-        None => return Err("the connection closed before its first message".to_owned()),
+        Some(_) => return Err(failure(UnknownMessage("the first response"))),
+        None => return Err(failure("the connection closed before its first message")),
     }
     peer.answered(began.elapsed());
 
@@ -210,7 +241,7 @@ async fn receive(mut incoming: MessageReader, mut queue: Queue<LeaderMessage>) -
         let message = match next {
             Ok(Some(message)) => message,
             Ok(None) => return "closed by the leader".to_owned(),
-            Err(why) => return why,
+            Err(why) => return why.cause,
         };
 
         let size = message.len();
@@ -244,18 +275,19 @@ struct MessageReader {
 }
 
 impl MessageReader {
-    fn of(responses: Responses, peer: &Arc<Peer>, idle_timeout: Duration) -> Result<Self, String> {
-        responses.check_headers().map_err(|error| match error {
-            Error::NotGrpc(http) => format!("it answers {http}: is it the peer URL of a member?"),
-            other => other.to_string(),
-        })?;
+    fn of(
+        responses: Responses,
+        peer: &Arc<Peer>,
+        idle_timeout: Duration,
+    ) -> Result<Self, ConnectError> {
+        responses.check_headers().map_err(failure_of_call)?;
         Ok(Self { responses, idle_timeout, peer: Arc::clone(peer) })
     }
 
     /// The next message; none at the end.
-    async fn next(&mut self) -> Result<Option<Bytes>, String> {
+    async fn next(&mut self) -> Result<Option<Bytes>, ConnectError> {
         loop {
-            if let Some(message) = self.responses.buffered().map_err(|error| error.to_string())? {
+            if let Some(message) = self.responses.buffered().map_err(failure)? {
                 return Ok(Some(message));
             }
 
@@ -266,7 +298,7 @@ impl MessageReader {
                 Ok(Some(bytes)) => self.peer.received(bytes),
                 // An end without a status is an end all the same.
                 Ok(None) | Err(Error::NotGrpc(_)) => return Ok(None),
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(failure_of_call(error)),
             }
         }
     }

@@ -242,6 +242,7 @@ pub(super) fn peers() -> Vec<Vec<u8>> {
             cluster: 1,
             member: 2,
             proof: Bytes::from_static(&[7; 16]),
+            reach: None,
             heartbeat_ms: 100,
             session: 3,
             epoch: 4,

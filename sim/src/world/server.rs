@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place};
 use engine::{Clock, Engine, Options, Parts};
 use grpc::Settings;
 use observe::metrics::Settings as MetricsSettings;
@@ -226,6 +226,7 @@ impl Spec {
             peer_urls: vec![peer_url(*node)],
             client_urls: vec![client_url(*node)],
             version: VERSION,
+            place: Place::default(),
         };
         let initial_members = self.initial_members.iter().map(|node| FoundingMember {
             id: MemberId(u64::from(node.0)),

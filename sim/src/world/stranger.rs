@@ -45,7 +45,7 @@ pub(super) async fn run(workload: Workload, node: Node, mut rng: Rng) {
         workload.record(node, format_args!("calls the peer port of {member}: {flaw:?}"));
         match client.connect(MemberId(member.0.into()), vec![peer_url(member)], hello).await {
             Ok(_) => capture::fail(format!("{member} welcomes a peer that is no member: {flaw:?}")),
-            Err(reason) if reason.0.contains("not a member") => {
+            Err(reason) if reason.cause.contains("not a member") => {
                 workload.net.0.lock().counts.strangers_refused += 1;
             }
             // The member is down or out of reach.
@@ -63,6 +63,7 @@ fn hello(flaw: Flaw, workload: &Workload, rng: &mut Rng) -> Hello {
         epoch: Epoch(1),
         applied: Slot(applied),
         proof: None,
+        reach: None,
     };
     match flaw {
         Flaw::OtherCluster => Hello { member: MemberId(1), ..unlisted },

@@ -1,36 +1,51 @@
-//! The follower's end of a peer connection.
+//! The follower's end of a peer connection, to the leader or to a relay.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use basics::Backoff;
-use state::MemberId;
-use tokio::sync::mpsc;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::handle::{DriverHandle, Input};
-use super::message::{FollowerMessage, Hello};
+use super::handle::{DriverHandle, Input, PeerNews, Upstream};
+use super::message::{FollowerMessage, Hello, Reach, Wants};
 use super::options::{ConnectError, PeerConnection, Peers};
+use super::protocol::Dial;
 
 /// One attempt tries several times, because a new leader may not have applied its claim yet. The
 /// attempt has failed when the pause between its tries would reach the limit.
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const PAUSE_LIMIT: Duration = Duration::from_millis(50);
+/// An attempt with overlapping tries ends after this time, because the URLs may have changed.
+const OVERLAPPING_LIMIT: Duration = Duration::from_secs(30);
 
-/// The driver's one connection to the leader. Its tasks tag their inputs with a generation, so that
-/// inputs of an earlier connection can be dropped.
-pub(super) struct LeaderConnection {
+type Opened = Result<PeerConnection, ConnectError>;
+
+/// The driver's one connection to an upstream member. Its tasks tag their inputs with a generation,
+/// so that inputs of an earlier connection can be dropped.
+pub(super) struct UpstreamConnection {
     driver: Arc<DriverHandle>,
     peers: Arc<dyn Peers>,
-    timeout: Duration,
+    upstream: Upstream,
     /// Grows whenever a connection is closed.
     generation: u64,
+    /// The attempt to open a connection, which ends when this is dropped.
+    attempt: Option<oneshot::Sender<Infallible>>,
     /// Present while a connection is open.
     sender: Option<mpsc::Sender<FollowerMessage>>,
 }
 
-impl LeaderConnection {
-    pub(super) fn new(driver: Arc<DriverHandle>, peers: Arc<dyn Peers>, timeout: Duration) -> Self {
-        Self { driver, peers, timeout, generation: 0, sender: None }
+impl UpstreamConnection {
+    pub(super) fn new(
+        driver: Arc<DriverHandle>,
+        peers: Arc<dyn Peers>,
+        upstream: Upstream,
+    ) -> Self {
+        Self { driver, peers, upstream, generation: 0, attempt: None, sender: None }
     }
 
     pub(super) fn is_current(&self, generation: u64) -> bool {
@@ -41,47 +56,49 @@ impl LeaderConnection {
         self.sender.is_some()
     }
 
-    /// Replaces the connection. The result arrives as [`Input::Connected`].
-    pub(super) fn connect(&mut self, leader: MemberId, urls: Vec<String>, hello: Hello) {
-        self.close();
-        let peers = Arc::clone(&self.peers);
-        let timeout = self.timeout;
-        let generation = self.generation;
+    /// The open connection, for another task.
+    pub(super) fn sender(&self) -> Option<mpsc::Sender<FollowerMessage>> {
+        self.sender.clone()
+    }
 
-        let attempt = async move {
-            let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_LIMIT);
-            loop {
-                match peers.connect(leader, urls.clone(), hello).await {
-                    Err(_) if backoff.peek() < PAUSE_LIMIT => {
-                        tokio::time::sleep(backoff.next_pause()).await;
-                    }
-                    result => return result,
-                }
-            }
+    /// Replaces the connection. The result arrives as [`Input::Peer`].
+    pub(super) fn connect(&mut self, dial: Dial) {
+        self.close();
+        let (guard, given_up) = oneshot::channel();
+        self.attempt = Some(guard);
+
+        let attempt = Attempt {
+            driver: Arc::clone(&self.driver),
+            peers: Arc::clone(&self.peers),
+            upstream: self.upstream,
+            generation: self.generation,
+            dial,
         };
         self.driver.spawn(async move {
-            let result = tokio::time::timeout(timeout, attempt).await;
-            Input::Connected {
-                generation,
-                result: result.unwrap_or_else(|_| Err(ConnectError::from("timed out"))),
-            }
+            let opened = tokio::select! {
+                biased;
+                _ = given_up => Err("given up".into()),
+                opened = attempt.run() => opened,
+            };
+            attempt.input(opened.map_or_else(PeerNews::Failed, PeerNews::Opened))
         });
     }
 
-    /// Starts to use an open connection. Its messages arrive as [`Input::Received`].
+    /// Starts to use an open connection. Its messages arrive as [`Input::Peer`].
     pub(super) fn attach(&mut self, connection: PeerConnection) {
         let PeerConnection { to_leader, mut from_leader } = connection;
         self.sender = Some(to_leader);
 
         let inputs = self.driver.inputs.clone();
-        let generation = self.generation;
+        let Self { upstream, generation, .. } = *self;
         self.driver.spawn(async move {
-            while let message @ Some(_) = from_leader.recv().await {
-                if inputs.send(Input::Received { generation, message }).await.is_err() {
+            while let Some(message) = from_leader.recv().await {
+                let news = PeerNews::Message(message);
+                if inputs.send(Input::Peer { upstream, generation, news }).await.is_err() {
                     break;
                 }
             }
-            Input::Received { generation, message: None }
+            Input::Peer { upstream, generation, news: PeerNews::Closed }
         });
     }
 
@@ -91,9 +108,91 @@ impl LeaderConnection {
         self.sender.as_ref().is_some_and(|sender| sender.try_send(message).is_ok())
     }
 
-    /// Closes the connection, or disowns the attempt to open one.
+    /// Closes the connection, or ends the attempt to open one.
     pub(super) fn close(&mut self) {
         self.generation += 1;
+        self.attempt = None;
         self.sender = None;
+        if self.upstream == Upstream::Leader {
+            self.driver.confirmations.close();
+        }
+    }
+}
+
+impl Drop for UpstreamConnection {
+    /// The confirmations outlive the driver, and would keep the connection open.
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+/// One attempt to open a connection.
+struct Attempt {
+    driver: Arc<DriverHandle>,
+    peers: Arc<dyn Peers>,
+    upstream: Upstream,
+    generation: u64,
+    dial: Dial,
+}
+
+impl Attempt {
+    async fn run(&self) -> Opened {
+        let opened = match self.dial.overlap {
+            None => timeout(self.dial.timeout, self.try_in_turn()).await,
+            Some(pause) => timeout(OVERLAPPING_LIMIT, self.try_overlapping(pause)).await,
+        };
+        opened.unwrap_or_else(|_| Err("timed out".into()))
+    }
+
+    async fn try_in_turn(&self) -> Opened {
+        let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_LIMIT);
+        loop {
+            match self.try_once(self.dial.hello).await {
+                Err(_) if backoff.peek() < PAUSE_LIMIT => sleep(backoff.next_pause()).await,
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Begins a try after each `pause`, whether or not the last has ended. On a link that drops
+    /// packets a try fails only by its time-out, and one that began before the link healed would
+    /// make the member wait for that.
+    async fn try_overlapping(&self, pause: Duration) -> Opened {
+        let mut starts = interval(pause);
+        starts.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tries = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(opened) = tries.next() => {
+                    let error = match opened {
+                        Ok(Ok(connection)) => return Ok(connection),
+                        Ok(Err(error)) => error,
+                        Err(_) => "timed out".into(),
+                    };
+                    drop(self.driver.send(self.input(PeerNews::StillFailing(error))).await);
+                }
+                _ = starts.tick() => {
+                    tries.push(timeout(self.dial.timeout, self.try_once(self.present_hello())));
+                }
+            }
+        }
+    }
+
+    /// The member may have read entries since the attempt began, and does not want those again.
+    fn present_hello(&self) -> Hello {
+        let mut hello = Hello { applied: self.driver.applied(), ..self.dial.hello };
+        if let Some(Reach::Leader { wants: Wants::EntriesAfter(slot), .. }) = &mut hello.reach {
+            *slot = hello.applied;
+        }
+        hello
+    }
+
+    fn try_once(&self, hello: Hello) -> BoxFuture<'static, Opened> {
+        self.peers.connect(self.dial.member, self.dial.urls.clone(), hello)
+    }
+
+    fn input(&self, news: PeerNews) -> Input {
+        Input::Peer { upstream: self.upstream, generation: self.generation, news }
     }
 }

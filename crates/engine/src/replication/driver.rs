@@ -16,8 +16,8 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 
 use super::attendance::Attendance;
 use super::changes::log_own_removal;
-use super::connection::LeaderConnection;
-use super::handle::{DriverHandle, Input, Outgoing};
+use super::connection::UpstreamConnection;
+use super::handle::{DriverHandle, Input, Outgoing, PeerNews, Upstream};
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
@@ -33,15 +33,16 @@ const FOLLOWER_BUFFER: usize = 256;
 /// The bytes of entries in one read of the journal.
 const READ_BYTES: usize = 4 << 20;
 
-/// The coordinator of a cluster's member. It owns the protocol, the connection to the leader and
-/// the reply channels of requests that the protocol knows by number.
+/// The coordinator of a cluster's member. It owns the protocol, the connections to the leader and
+/// a relay, and the reply channels of requests that the protocol knows by number.
 pub(crate) struct Driver {
     protocol: Protocol,
     attendance: Attendance,
     roster: Roster,
     handle: Arc<DriverHandle>,
     inputs: mpsc::Receiver<Input>,
-    leader: LeaderConnection,
+    leader: UpstreamConnection,
+    relay: UpstreamConnection,
     spawner: Arc<dyn Spawner>,
     /// The clients of lease requests, by the id under which the protocol knows the request.
     lease_requests: BTreeMap<u64, LeaseClient>,
@@ -70,6 +71,9 @@ impl Driver {
             member,
             session: rand::random(),
             level: node.shared.options.level,
+            is_observer: options.local.place.is_observer,
+            // A host has hundreds of members, whose tries together would be a flood.
+            may_overlap_tries: !options.joining.takes_over,
             election_timeout: options.election_timeout,
             request_timeout: node.shared.options.request_timeout,
             digest_interval: options.digest_every,
@@ -77,17 +81,18 @@ impl Driver {
         };
         let (handle, inputs) =
             DriverHandle::new(Arc::clone(&node.shared), journal, node.state().slot());
+        let connection = |upstream| {
+            UpstreamConnection::new(Arc::clone(&handle), Arc::clone(&options.peers), upstream)
+        };
+        let region = options.local.place.region.clone();
         let mut driver = Self {
-            protocol: Protocol::new(config, node.state(), node.shared.clock.monotonic()),
+            protocol: Protocol::new(config, region, node.state(), node.shared.clock.monotonic()),
             attendance: Attendance::new(node, options.clone()),
             roster: Roster::new(member, node.state().cluster(), options.election_timeout),
             handle: Arc::clone(&handle),
             inputs,
-            leader: LeaderConnection::new(
-                Arc::clone(&handle),
-                options.peers,
-                options.election_timeout,
-            ),
+            leader: connection(Upstream::Leader),
+            relay: connection(Upstream::Relay),
             spawner,
             lease_requests: BTreeMap::new(),
             last_lease_request: 0,
@@ -96,6 +101,8 @@ impl Driver {
 
         node.role = driver.protocol.role();
         driver.begin_epoch(node);
+        let now = node.shared.clock.monotonic();
+        *handle.overview.lock() = driver.protocol.overview(now, node.state().slot());
         // No follower has connected yet.
         node.admit_incarnation(|_| false);
         (driver, handle)
@@ -107,9 +114,10 @@ impl Driver {
         let concerns_roster = self.roster.observe(&event, node.state());
 
         let now = node.shared.clock.monotonic();
+        let applied = node.state().slot();
         let local = Local {
             state: node.state(),
-            last_nonce: node.last_nonce(),
+            last_nonce: node.last_nonce().or_else(|| self.handle.nonces.lock().get(applied)),
             has_backlog: !node.backlog.is_empty(),
             appending: !node.pipeline.is_empty(),
             append_bytes: node.pipeline.bytes(),
@@ -184,12 +192,22 @@ impl Driver {
             }
             Action::ReadJournal(from) => self.read_journal(from),
             Action::ProbeJournal { timeout } => self.handle.probe_journal(timeout),
+            Action::PingJournal { timeout } => self.handle.ping_journal(timeout),
+            Action::PublishOverview(overview) => *self.handle.overview.lock() = overview,
             Action::RepeatReadWaiting { slot, after } => self.handle.spawn(async move {
                 tokio::time::sleep(after).await;
                 Input::Event(Event::ReadWaiting(slot))
             }),
-            Action::Connect { leader, urls, hello } => self.leader.connect(leader, urls, hello),
+            Action::Connect(dial) => self.leader.connect(dial),
             Action::Disconnect => self.leader.close(),
+            Action::ConnectToRelay(dial) => self.relay.connect(dial),
+            Action::DisconnectFromRelay => self.relay.close(),
+            Action::StartRelaying => {
+                *self.handle.relayed.lock() = Some(broadcast::Sender::new(FOLLOWER_BUFFER))
+            }
+            Action::StopRelaying => *self.handle.relayed.lock() = None,
+            Action::ConfirmByLeader { distance } => self.confirm_by_leader(distance),
+            Action::ConfirmByJournal => self.handle.confirmations.close(),
             Action::DismissFollowers => *self.handle.followers.lock() = None,
             Action::AdmitFollowers => {
                 *self.handle.followers.lock() = Some(broadcast::Sender::new(FOLLOWER_BUFFER))
@@ -227,6 +245,8 @@ impl Driver {
     fn begin_epoch(&mut self, node: &mut Node) {
         let leads = node.role == Role::Leader;
         self.leader.close();
+        self.relay.close();
+        *self.handle.relayed.lock() = None;
         *self.handle.followers.lock() = leads.then(|| broadcast::Sender::new(FOLLOWER_BUFFER));
 
         if leads {
@@ -259,15 +279,15 @@ impl Driver {
         }
     }
 
-    /// Returns a function that tells whether every other member of a cluster is connected to this
-    /// one. The gate rarely needs the answer, so the lock is taken only then.
+    /// Returns a function that tells whether every other member that could append is connected to
+    /// this one. The gate rarely needs the answer, so the lock is taken only then.
     fn is_followed_by_all(&self) -> impl FnOnce(&Cluster) -> bool + use<'_> {
         // The protocol knows whose the connections are, so that a joiner or a second connection
         // cannot stand in for a missing member. But it hears late that one has closed, which the
         // count shows at once.
         move |cluster| {
             self.protocol.is_followed_by_all(cluster)
-                && self.handle.has_followers(cluster.members().len().saturating_sub(1))
+                && self.handle.has_followers(self.protocol.connected_members(cluster))
         }
     }
 
@@ -292,16 +312,71 @@ impl Driver {
         // through, and the leader would then skip the lower numbers for good. A new connection
         // sends them all again, in order.
         let on_failure = match message {
-            FollowerMessage::Commands { .. } => Some(Event::Disconnected),
+            // Without its wish, the member could be left with no entries at all.
+            FollowerMessage::Commands { .. } | FollowerMessage::Wants(_) => {
+                Some(Event::Disconnected)
+            }
             FollowerMessage::Lease { id, .. } => {
                 Some(Event::LeaseResponse { id, response: LeaseResponse::Unknown })
             }
-            FollowerMessage::Leaving => None,
+            FollowerMessage::Leaving
+            | FollowerMessage::Report(_)
+            | FollowerMessage::Confirm { .. } => None,
         };
         if !self.leader.send(message)
             && let Some(event) = on_failure
         {
             self.step(node, event);
+        }
+    }
+
+    /// Lets linearizable reads ask the leader.
+    fn confirm_by_leader(&self, distance: Duration) {
+        let Some(connection) = self.leader.sender() else { return };
+        let is_new = self.handle.confirmations.distance().is_none();
+        self.handle.confirmations.open(connection, distance);
+
+        // After a start, the first read and the first entry would each wait for this nonce.
+        if is_new {
+            let handle = Arc::clone(&self.handle);
+            tokio::spawn(async move { handle.nonce_of(handle.applied()).await });
+        }
+    }
+
+    /// Acts on news of the connection to the leader, and returns what the protocol must know.
+    fn leader_news(&mut self, news: PeerNews) -> Option<Event<'static>> {
+        let is_over = matches!(news, PeerNews::Failed(_));
+        Some(match news {
+            PeerNews::Opened(connection) => {
+                self.leader.attach(connection);
+                Event::Connected
+            }
+            PeerNews::Failed(error) | PeerNews::StillFailing(error) => {
+                tracing::debug!(%error, "cannot connect to the leader");
+                let is_refusal = error.is_refusal;
+                self.roster.connect_failed(error);
+                Event::ConnectFailed { is_refusal, is_over }
+            }
+            PeerNews::Message(LeaderMessage::Confirmed { id, end }) => {
+                self.handle.confirmations.answered(id, end);
+                return None;
+            }
+            PeerNews::Message(message) => Event::Received(message),
+            PeerNews::Closed => Event::Disconnected,
+        })
+    }
+
+    /// As [`Driver::leader_news`], for the connection to a relay.
+    fn relay_news(&mut self, news: PeerNews) -> Option<Event<'static>> {
+        match news {
+            PeerNews::Opened(connection) => {
+                self.relay.attach(connection);
+                None
+            }
+            PeerNews::Message(message) => Some(Event::Relayed(message)),
+            PeerNews::Failed(_) | PeerNews::StillFailing(_) | PeerNews::Closed => {
+                Some(Event::RelayLost)
+            }
         }
     }
 
@@ -350,6 +425,8 @@ impl Driver {
             return outcomes;
         }
 
+        self.handle.nonces.lock().push(stored.slot, stored.nonce);
+
         // The view is published by now, so a read that wakes up finds the entry in it.
         self.handle.applied.send_replace(node.state().slot());
         if times.append.is_some() {
@@ -360,7 +437,8 @@ impl Driver {
         outcomes
     }
 
-    /// Returns a function that sends a committed entry to the present followers.
+    /// Returns a function that sends a committed entry to the present followers, or on a relay to
+    /// the members that it serves.
     ///
     /// Call this before the entry is applied. If the entry ends the epoch, applying it closes the
     /// followers' connections, and the function keeps them open until they have it.
@@ -369,6 +447,7 @@ impl Driver {
     /// their clients would see a write that can still lose its slot.
     fn announcement(&self, stored: Stored<'_>) -> impl FnOnce() + use<> {
         let followers = self.handle.followers.lock().clone();
+        let followers = followers.or_else(|| self.handle.relayed.lock().clone());
         let entry = LeaderMessage::Entry {
             slot: stored.slot,
             nonce: stored.nonce,
@@ -442,22 +521,17 @@ impl Coordinator for Driver {
             Input::Stop(reason, why) => return drop(node.stop(reason, why)),
             // The tasks of a connection outlive it. What they still deliver would be taken for news
             // of the present one.
-            Input::Connected { generation, .. } | Input::Received { generation, .. }
-                if !self.leader.is_current(generation) =>
-            {
-                return;
+            Input::Peer { upstream, generation, news } => {
+                let event = match upstream {
+                    Upstream::Leader if self.leader.is_current(generation) => {
+                        self.leader_news(news)
+                    }
+                    Upstream::Relay if self.relay.is_current(generation) => self.relay_news(news),
+                    _ => None,
+                };
+                let Some(event) = event else { return };
+                event
             }
-            Input::Connected { result: Ok(connection), .. } => {
-                self.leader.attach(connection);
-                Event::Connected
-            }
-            Input::Connected { result: Err(error), .. } => {
-                tracing::debug!(error = error.0, "cannot connect to the leader");
-                self.roster.connect_failed(error);
-                Event::ConnectFailed
-            }
-            Input::Received { message: None, .. } => Event::Disconnected,
-            Input::Received { message: Some(message), .. } => Event::Received(message),
             Input::Lease(request, reply) => {
                 self.last_lease_request += 1;
                 let now = node.shared.clock.monotonic();
@@ -587,5 +661,6 @@ impl Drop for Driver {
     /// Closes the connections of followers, so that they elect another leader.
     fn drop(&mut self) {
         *self.handle.followers.lock() = None;
+        *self.handle.relayed.lock() = None;
     }
 }

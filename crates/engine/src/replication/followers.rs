@@ -2,7 +2,9 @@
 //!
 //! Each connection runs in a task of its own. The commit loop only puts entries into a broadcast
 //! channel, which drops the oldest for a receiver that lags. So a slow follower never delays a
-//! write, and what it has missed it reads from the journal.
+//! write, and what it has missed comes from the journal.
+//!
+//! A relay serves the other members of its region in the same way, but only with entries.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,16 +12,20 @@ use std::time::Duration;
 
 use state::{Command, Entry, MemberId};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Semaphore, broadcast, mpsc};
+use tokio::sync::{Semaphore, broadcast, mpsc, watch};
+use tokio::time::timeout_at;
 
 use super::admission::is_removed;
+use super::feed::Feed;
 use super::handle::{DriverHandle, Input, Outgoing};
-use super::message::{FollowerMessage, Hello, LeaderMessage, LeaseResponse};
+use super::message::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Position, Reach, Wants,
+};
 use super::protocol::{Event, Forwarded};
 use crate::error::EngineError;
 
-/// The lease requests of one follower that may wait at a time.
-const MAX_LEASE_REQUESTS: usize = 1_024;
+/// The lease requests and confirmations of one follower that may wait at a time.
+const MAX_REQUESTS: usize = 1_024;
 
 /// Serves one follower until a channel closes, the epoch ends or the follower is removed.
 pub(super) async fn serve(
@@ -29,6 +35,10 @@ pub(super) async fn serve(
     from_follower: mpsc::Receiver<FollowerMessage>,
     to_follower: mpsc::Sender<LeaderMessage>,
 ) -> Result<(), EngineError> {
+    if hello.reach == Some(Reach::Relay) {
+        return relay(driver, hello, heartbeat, from_follower, to_follower).await;
+    }
+
     // The channel exists only while this member leads and reaches the journal.
     let outgoing = driver.followers.lock().as_ref().map(broadcast::Sender::subscribe);
     let outgoing = outgoing.ok_or_else(EngineError::not_leader)?;
@@ -36,12 +46,52 @@ pub(super) async fn serve(
     let member = hello.member;
     let connection = driver.next_connection.fetch_add(1, Ordering::Relaxed);
     tracing::debug!(%member, applied = %hello.applied, "a follower has connected");
+
+    // This goes first, so that an observer is never taken for a follower that could lead.
+    let (wish, wishes) = watch::channel(Wants::NewEntries);
+    if let Some(Reach::Leader { is_observer, wants }) = hello.reach {
+        wish.send_replace(wants);
+        let session = hello.session;
+        driver
+            .send(Input::Event(Event::FollowerIntroduced { member, session, is_observer }))
+            .await?;
+    }
+
     driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
+    let feed = Feed::new(driver, &to_follower, heartbeat);
     tokio::select! {
-        () = receive(driver, hello, from_follower, &to_follower) => {}
-        () = send(driver, hello, heartbeat, outgoing, &to_follower) => {}
+        () = receive(driver, hello, from_follower, &to_follower, &wish) => {}
+        () = send(driver, hello, outgoing, feed, wishes) => {}
     }
     drop(driver.send(Input::Event(Event::FollowerDisconnected { connection })).await);
+    Ok(())
+}
+
+/// Passes the entries that this member applies on to another of its region.
+async fn relay(
+    driver: &DriverHandle,
+    hello: Hello,
+    heartbeat: Duration,
+    mut from_follower: mpsc::Receiver<FollowerMessage>,
+    to_follower: mpsc::Sender<LeaderMessage>,
+) -> Result<(), EngineError> {
+    let outgoing = driver.relayed.lock().as_ref().map(broadcast::Sender::subscribe);
+    let outgoing =
+        outgoing.ok_or_else(|| EngineError::Unavailable("this member is no relay".to_owned()))?;
+
+    let (_wish, wishes) = watch::channel(Wants::NewEntries);
+    let feed = Feed::new(driver, &to_follower, heartbeat);
+    let pass_on = async {
+        if feed.continue_from(driver.applied()).await.is_ok() {
+            send(driver, hello, outgoing, feed, wishes).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        // The caller has nothing to say, so this only waits for it to close.
+        _ = from_follower.recv() => {}
+        () = pass_on => {}
+    }
     Ok(())
 }
 
@@ -51,9 +101,10 @@ async fn receive(
     hello: Hello,
     mut from_follower: mpsc::Receiver<FollowerMessage>,
     to_follower: &mpsc::Sender<LeaderMessage>,
+    wish: &watch::Sender<Wants>,
 ) {
     let Hello { member, session, .. } = hello;
-    let lease_requests = Arc::new(Semaphore::new(MAX_LEASE_REQUESTS));
+    let requests = Arc::new(Semaphore::new(MAX_REQUESTS));
     while let Some(message) = from_follower.recv().await {
         // Admission is checked only when a connection opens.
         if is_removed(driver, member) {
@@ -70,18 +121,32 @@ async fn receive(
                 }
             },
             FollowerMessage::Leaving => Event::FollowerLeaving(member),
+            FollowerMessage::Report(report) => Event::Reported { member, session, report },
+            FollowerMessage::Wants(wants) => {
+                wish.send_replace(wants);
+                continue;
+            }
             FollowerMessage::Lease { id, request } => {
-                // A lease request may wait for a revocation. It gets a task of its own, so that the
-                // commands behind it go on.
-                let permit = Arc::clone(&lease_requests).acquire_owned().await;
+                let is_far = *wish.borrow() != Wants::NewEntries;
                 let driver = Arc::clone(driver);
-                let to_follower = to_follower.clone();
-                tokio::spawn(async move {
-                    let response =
-                        driver.lease_request(request).await.unwrap_or(LeaseResponse::Unknown);
-                    drop(to_follower.send(LeaderMessage::Lease { id, response }).await);
-                    drop(permit);
-                });
+                let response = async move {
+                    let response = match request {
+                        LeaseRequest::Renew(_) if is_far => renew(&driver, request).await,
+                        _ => driver.lease_request(request).await,
+                    };
+                    LeaderMessage::Lease {
+                        id,
+                        response: response.unwrap_or(LeaseResponse::Unknown),
+                    }
+                };
+                respond_later(&requests, to_follower, response).await;
+                continue;
+            }
+            FollowerMessage::Confirm { id } => {
+                let driver = Arc::clone(driver);
+                let response =
+                    async move { LeaderMessage::Confirmed { id, end: confirm(&driver).await } };
+                respond_later(&requests, to_follower, response).await;
                 continue;
             }
         };
@@ -91,18 +156,63 @@ async fn receive(
     }
 }
 
+/// Gives a request that may have to wait a task of its own, so that the commands behind it go on.
+async fn respond_later(
+    requests: &Arc<Semaphore>,
+    to_follower: &mpsc::Sender<LeaderMessage>,
+    response: impl Future<Output = LeaderMessage> + Send + 'static,
+) {
+    let permit = Arc::clone(requests).acquire_owned().await;
+    let to_follower = to_follower.clone();
+    tokio::spawn(async move {
+        drop(to_follower.send(response.await).await);
+        drop(permit);
+    });
+}
+
+/// Renews a lease for a far follower, and makes the check that would cost it a second round trip:
+/// that the epoch has outlasted the renewal (see the crate's `leases.rs`).
+async fn renew(driver: &DriverHandle, request: LeaseRequest) -> Result<LeaseResponse, EngineError> {
+    let current_epoch = || driver.shared.status.lock().epoch;
+    let epoch = current_epoch();
+    let response = driver.lease_request(request).await?;
+    let LeaseResponse::Seconds(Some(seconds)) = response else { return Ok(response) };
+
+    driver.catch_up().await?;
+    Ok(if current_epoch() == epoch { LeaseResponse::Renewed(seconds) } else { response })
+}
+
+/// Passes the read barrier for a far follower, and returns this member's last entry after it.
+async fn confirm(driver: &DriverHandle) -> Option<Position> {
+    driver.catch_up().await.ok()?;
+    let slot = driver.applied();
+    Some(Position { slot, nonce: driver.nonce_of(slot).await? })
+}
+
 /// Sends the follower the messages that are meant for it, and heartbeats in between.
 ///
 /// Heartbeats do not pass through the commit loop, so a long apply is not taken for silence.
 async fn send(
     driver: &DriverHandle,
     hello: Hello,
-    heartbeat: Duration,
     mut outgoing: broadcast::Receiver<Outgoing>,
-    to_follower: &mpsc::Sender<LeaderMessage>,
+    mut feed: Feed<'_>,
+    mut wishes: watch::Receiver<Wants>,
 ) {
     loop {
-        let message = match tokio::time::timeout(heartbeat, outgoing.recv()).await {
+        let next = tokio::select! {
+            biased;
+            Ok(()) = wishes.changed() => {
+                let wants = *wishes.borrow_and_update();
+                if feed.change(wants).await.is_err() {
+                    return;
+                }
+                continue;
+            }
+            next = timeout_at(feed.heartbeat_due(), outgoing.recv()) => next,
+        };
+
+        let message = match next {
             Err(_) => LeaderMessage::Heartbeat,
             Ok(Ok(Outgoing::All(message))) => message,
             Ok(Ok(Outgoing::One { member, session, message }))
@@ -110,7 +220,7 @@ async fn send(
             {
                 message
             }
-            // A follower that lags notices the gap and reads the journal.
+            // The feed or the follower notices the gap, and reads the journal.
             Ok(Ok(Outgoing::One { .. }) | Err(RecvError::Lagged(_))) => continue,
             Ok(Err(RecvError::Closed)) => return,
         };
@@ -119,11 +229,11 @@ async fn send(
         // journal.
         if is_removed(driver, hello.member) {
             if removes(&message, hello.member) {
-                drop(to_follower.send(message).await);
+                drop(feed.send(message).await);
             }
             return;
         }
-        if to_follower.send(message).await.is_err() {
+        if feed.send(message).await.is_err() {
             return;
         }
     }

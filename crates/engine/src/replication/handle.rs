@@ -4,19 +4,23 @@
 //! background requests reach it through one bounded channel of [`Input`], and see its progress
 //! through `watch` channels. [`DriverHandle::catch_up`] builds the linearizable read from these.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use basics::Backoff;
-use journal::{Journal, JournalError, Record};
+use journal::{Journal, JournalError, Nonce, Record};
 use parking_lot::Mutex;
 use state::{MemberId, Slot};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::barrier::Barrier;
+use super::confirmation::Confirmations;
 use super::message::{LeaderMessage, LeaseRequest, LeaseResponse};
+use super::nonces::RecentNonces;
 use super::options::{ConnectError, PeerConnection};
+use super::place::Standing;
 use super::protocol::Event;
 use crate::commit::Shared;
 use crate::error::EngineError;
@@ -26,6 +30,8 @@ use crate::status::StopReason;
 const MAX_INPUTS: usize = 1_024;
 /// The pauses before a failed read barrier is repeated.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
+/// A far member asks the journal too if the leader takes two round trips and this much longer.
+const LEADER_PATIENCE: Duration = Duration::from_millis(500);
 
 /// A message to the driver.
 pub(crate) enum Input {
@@ -33,16 +39,32 @@ pub(crate) enum Input {
     Event(Event<'static>),
     /// The result of a read of the journal.
     Records(Result<Vec<Record>, JournalError>),
-    /// An attempt to connect to the leader has ended.
-    Connected { generation: u64, result: Result<PeerConnection, ConnectError> },
-    /// A message from the leader, or `None` when the connection has closed.
-    Received { generation: u64, message: Option<LeaderMessage> },
+    /// News of one of this member's peer connections.
+    Peer { upstream: Upstream, generation: u64, news: PeerNews },
     /// A request to the leader's lease clock, and where its response goes.
     Lease(LeaseRequest, oneshot::Sender<LeaseResponse>),
     /// A request to hand the leadership to this follower, or to any.
     Transfer(Option<MemberId>, oneshot::Sender<Result<MemberId, EngineError>>),
     /// Another task has found a reason why the member must stop.
     Stop(StopReason, String),
+}
+
+/// The members to which a follower connects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Upstream {
+    Leader,
+    Relay,
+}
+
+/// What has happened to a peer connection of a follower.
+pub(crate) enum PeerNews {
+    Opened(PeerConnection),
+    /// The attempt to open it has ended.
+    Failed(ConnectError),
+    /// One of many overlapping tries has failed, and the attempt goes on.
+    StillFailing(ConnectError),
+    Message(LeaderMessage),
+    Closed,
 }
 
 /// A message of the leader and its recipients.
@@ -60,12 +82,19 @@ pub(crate) struct DriverHandle {
     /// Present while this member leads and reaches the journal. Dropping it closes the connections
     /// of all followers.
     pub(super) followers: Mutex<Option<broadcast::Sender<Outgoing>>>,
+    /// Present while this member is the relay of its region. Dropping it closes those connections.
+    pub(super) relayed: Mutex<Option<broadcast::Sender<Outgoing>>>,
     /// Numbers the connections of followers.
     pub(super) next_connection: AtomicU64,
     /// Held while the proof of an unknown caller is read, so that strangers cause one read at a
     /// time.
     pub(super) checking_proof: tokio::sync::Mutex<()>,
     barrier: Barrier,
+    pub(super) confirmations: Confirmations,
+    /// Has each entry before `applied` does.
+    pub(super) nonces: Mutex<RecentNonces>,
+    /// The members' standings, as the protocol has last given them.
+    pub(super) overview: Mutex<Vec<Standing>>,
     /// The newest published entry.
     pub(super) applied: watch::Sender<Slot>,
     /// The newest published entry that this member appended.
@@ -86,9 +115,13 @@ impl DriverHandle {
             journal,
             inputs,
             followers: Mutex::new(None),
+            relayed: Mutex::new(None),
             next_connection: AtomicU64::new(0),
             checking_proof: tokio::sync::Mutex::default(),
             barrier: Barrier::default(),
+            confirmations: Confirmations::default(),
+            nonces: Mutex::new(RecentNonces::new(applied)),
+            overview: Mutex::default(),
             applied: watch::Sender::new(applied),
             applied_own: watch::Sender::new(Slot::default()),
             leader_gone: watch::Sender::new(false),
@@ -124,6 +157,40 @@ impl DriverHandle {
         });
     }
 
+    /// Measures the distance to the journal.
+    pub(super) fn ping_journal(&self, timeout: Duration) {
+        let journal = Arc::clone(&self.journal);
+        self.spawn(async move {
+            let distance = match tokio::time::timeout(timeout, journal.ping()).await {
+                Ok(Err(JournalError::Diverged(why))) => {
+                    return Input::Stop(StopReason::Diverged, why);
+                }
+                answer => answer.ok().and_then(Result::ok),
+            };
+            Input::Event(Event::JournalPinged(distance))
+        });
+    }
+
+    /// The newest published entry.
+    pub(super) fn applied(&self) -> Slot {
+        *self.applied.borrow()
+    }
+
+    /// The nonce that this member's history has in an applied slot; `None` if it cannot be found.
+    ///
+    /// That of an old entry, or of the last one before the start, is read from the journal, whose
+    /// client answers only from the history that the member has.
+    pub(super) async fn nonce_of(&self, slot: Slot) -> Option<Nonce> {
+        let known = self.nonces.lock().get(slot);
+        if known.is_some() {
+            return known;
+        }
+
+        let nonce = self.journal.read(slot, 1).await.ok()?.first()?.nonce;
+        self.nonces.lock().fill_in(slot, nonce);
+        Some(nonce)
+    }
+
     /// True if there are connections of at least `count` followers.
     pub(super) fn has_followers(&self, count: usize) -> bool {
         self.followers.lock().as_ref().map_or(0, broadcast::Sender::receiver_count) >= count
@@ -155,15 +222,8 @@ impl DriverHandle {
                 // in flight already proves nothing: it may have been committed long ago, with its
                 // answer still on the way.
                 result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append),
-                // Otherwise the journal is asked, and the driver fetches what is missing.
-                end = self.end_of_journal() => {
-                    let end = end?;
-                    let behind = *self.applied.borrow() < end;
-                    if behind {
-                        self.send(Input::Event(Event::ReadWaiting(end))).await?;
-                    }
-                    wait_for(&self.applied, end).await.map(|()| end)
-                }
+                // Otherwise the journal is asked, by this member or for it.
+                end = self.reach_end() => end,
             }
         };
 
@@ -176,6 +236,50 @@ impl DriverHandle {
 
         // Another task may have found meanwhile that the journal has lost applied entries.
         self.shared.check_not_diverged()
+    }
+
+    /// Finds the end of the journal by the quicker way, and waits until it is applied.
+    async fn reach_end(&self) -> Result<Slot, EngineError> {
+        let Some(distance) = self.confirmations.distance() else {
+            return self.reach_end_by_journal().await;
+        };
+
+        // This is boxed, because every read of every member would carry its size.
+        Box::pin(async {
+            let mut by_leader = pin!(self.reach_end_by_leader());
+            match tokio::time::timeout(2 * distance + LEADER_PATIENCE, &mut by_leader).await {
+                Ok(Some(end)) => Ok(end),
+                Ok(None) => self.reach_end_by_journal().await,
+                Err(_) => tokio::select! {
+                    biased;
+                    Some(end) = by_leader => Ok(end),
+                    end = self.reach_end_by_journal() => end,
+                },
+            }
+        })
+        .await
+    }
+
+    /// Asks the journal, and has the driver fetch what is missing.
+    async fn reach_end_by_journal(&self) -> Result<Slot, EngineError> {
+        let end = self.end_of_journal().await?;
+        if self.applied() < end {
+            self.send(Input::Event(Event::ReadWaiting(end))).await?;
+        }
+        wait_for(&self.applied, end).await.map(|()| end)
+    }
+
+    /// Asks the leader. `None` if it has no answer, or one from another history than this member's.
+    async fn reach_end_by_leader(&self) -> Option<Slot> {
+        let applied_before = self.applied();
+        let end = self.confirmations.ask().await?;
+        wait_for(&self.applied, end.slot).await.ok()?;
+
+        // If the database has lost entries, this member may have some that the leader lacks: beyond
+        // the leader's last, or in their place. Its own request to the journal then finds that out.
+        let is_same_history =
+            applied_before <= end.slot && self.nonce_of(end.slot).await == Some(end.nonce);
+        is_same_history.then_some(end.slot)
     }
 
     /// Passes the read barrier. Repeats until it succeeds; the caller sets the time-out.

@@ -230,7 +230,7 @@ impl Joiner<'_> {
         let applied = self.state.slot();
         let is_listed = self.state.cluster().members().contains_key(&member);
         let proof = if is_listed { None } else { nonce_at(&**self.journal, applied).await };
-        let hello = Hello { member, session, epoch, applied, proof };
+        let hello = Hello { member, session, epoch, applied, proof, reach: None };
         let Some(mut connection) = self.connect(hello).await else { return Ok(None) };
 
         let message = FollowerMessage::commands(epoch, 1, commands.to_vec());

@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::handle::{DriverHandle, Input};
 use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::place::Standing;
 use super::{admission, followers};
 use crate::commit::Shared;
 use crate::error::EngineError;
@@ -48,17 +49,29 @@ impl Membership<'_> {
         drop(driver.leader_gone.subscribe().wait_for(|is_gone| *is_gone).await);
     }
 
+    /// The places and distances of this member and, as the leader has last told them, of the
+    /// others. Members of earlier versions are missing, and a standalone member has none.
+    #[must_use]
+    pub fn overview(self) -> Vec<Standing> {
+        let Some(driver) = self.driver else { return Vec::new() };
+        let mut overview = driver.overview.lock().clone();
+        let status = self.shared.status.lock();
+        overview.retain(|standing| status.cluster.members().contains_key(&standing.member));
+        overview
+    }
+
     /// The highest level that this member declares it can apply.
     #[must_use]
     pub fn level(self) -> Level {
         self.shared.options.level
     }
 
-    /// Makes `to`, or any connected follower, the leader and returns it. Clients see a pause of one
-    /// append.
+    /// Makes `to`, or the connected follower that is nearest to the journal, the leader and returns
+    /// it. Clients see a pause of one append.
     ///
     /// # Errors
-    /// [`EngineError::Unavailable`] if this member does not lead, or no such follower is connected.
+    /// [`EngineError::Unavailable`] if this member does not lead, no such follower is connected, or
+    /// it is an observer.
     pub async fn transfer_leadership(self, to: Option<MemberId>) -> Result<MemberId, EngineError> {
         let standalone = || EngineError::Unavailable("the journal has no other member".to_owned());
         let (reply, result) = oneshot::channel();
@@ -78,7 +91,8 @@ impl Membership<'_> {
     /// [`Membership::admits`] first.
     ///
     /// # Errors
-    /// [`EngineError::Unavailable`] at the first poll if this member does not lead.
+    /// [`EngineError::Unavailable`] at the first poll if this member does not lead, or is asked as
+    /// a relay and is none.
     pub async fn serve_follower(
         self,
         hello: Hello,

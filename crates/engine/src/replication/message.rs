@@ -2,11 +2,18 @@
 //!
 //! Safety does not depend on their delivery. A follower learns the outcome of a command by applying
 //! its entry, which it can also read from the journal.
+//!
+//! A member of an earlier version closes the connection at a message that it does not know. So the
+//! leader sends the messages about distance only after a hello with a [`Reach`], and a follower
+//! only after an [`Overview`].
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use journal::{Nonce, Slot};
 use state::{Command, Entry, Epoch, LeaseId, MemberId, Timestamp};
 
+use super::place::Standing;
 use crate::error::EngineError;
 
 /// The first message of a follower.
@@ -23,6 +30,64 @@ pub struct Hello {
     /// The nonce of that entry, from a process that wants to join. Only the journal and members
     /// know nonces, so it proves that the caller could as well add itself through the journal.
     pub proof: Option<Nonce>,
+    /// `None` from a process that joins, and from a member of an earlier version.
+    pub reach: Option<Reach>,
+}
+
+/// What a member that knows of regions adds to its hello.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// It calls the leader.
+    Leader {
+        /// It must not be made the leader.
+        is_observer: bool,
+        /// The entries that it wants, until it says otherwise.
+        wants: Wants,
+    },
+    /// It calls the relay of its region, for entries only.
+    Relay,
+}
+
+/// The entries that a follower wants from the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wants {
+    /// Those that are committed from now on. It reads what it misses from the journal.
+    NewEntries,
+    /// All after this slot, because its own way to the journal is long.
+    EntriesAfter(Slot),
+    /// None, because a relay passes them on.
+    NoEntries,
+}
+
+/// What a follower tells the leader about itself, once a second.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// Its place and distances.
+    pub standing: Standing,
+    /// Its newest single round trip to the journal; `None` if that has failed.
+    pub newest_distance: Option<Duration>,
+    /// The follower's clock, which the answer repeats.
+    pub sent_at: Duration,
+}
+
+/// The leader's answer to a hello with a [`Reach`], and to each [`Report`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overview {
+    /// The leader and every member that it knows about.
+    pub members: Vec<Standing>,
+    /// The leader's newest applied entry.
+    pub applied: Slot,
+    /// The report's [`Report::sent_at`].
+    pub report_sent_at: Option<Duration>,
+}
+
+/// An entry, which also stands for the whole history that leads to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// Its slot.
+    pub slot: Slot,
+    /// Its nonce.
+    pub nonce: Nonce,
 }
 
 /// A message from a follower to the leader.
@@ -47,6 +112,15 @@ pub enum FollowerMessage {
     },
     /// The follower shuts down and will not append, so the leader need not pause for it.
     Leaving,
+    /// Asks for an [`Overview`].
+    Report(Box<Report>),
+    /// Changes the entries that the leader sends.
+    Wants(Wants),
+    /// Asks where the journal ends, for linearizable reads.
+    Confirm {
+        /// Repeated in the response.
+        id: u64,
+    },
 }
 
 impl FollowerMessage {
@@ -86,6 +160,18 @@ pub enum LeaderMessage {
     },
     /// Sent on an idle connection.
     Heartbeat,
+    /// The standing of all members.
+    Overview(Box<Overview>),
+    /// The next entry on this connection follows this one in the sender's history.
+    Continues(Position),
+    /// The response to [`FollowerMessage::Confirm`].
+    Confirmed {
+        /// The request's id.
+        id: u64,
+        /// No later entry was acknowledged before the request arrived. `None` if the leader could
+        /// not find out.
+        end: Option<Position>,
+    },
 }
 
 /// A request about the deadlines of leases, which only the leader knows.
@@ -105,6 +191,8 @@ pub enum LeaseResponse {
     /// The granted TTL after a renewal, otherwise the remaining one; `None` if the lease does not
     /// exist.
     Seconds(Option<i64>),
+    /// The granted TTL after a renewal, which the leader has checked against the journal itself.
+    Renewed(i64),
     /// All leases, ordered by deadline.
     Leases(Vec<LeaseId>),
     /// The leader cannot be reached, or did not respond in time.

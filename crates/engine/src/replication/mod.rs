@@ -27,10 +27,11 @@
 //!
 //! * `protocol` makes all decisions and does no I/O. `driver` feeds it events inside the commit
 //!   loop and carries out its actions, and `handle` is the way to the driver from other tasks.
-//! * `barrier` lets linearizable reads share their requests to the journal.
+//! * `barrier` lets linearizable reads share their requests to the journal. A far member asks the
+//!   leader instead, in `confirmation`, and compares the answer with its `nonces`.
 //! * `connection` and `followers` are the two ends of a peer connection, over which the types of
-//!   `message` travel, and `admission` decides whom the leader serves. The server provides the
-//!   network by implementing [`Peers`].
+//!   `message` travel, and `admission` decides whom the leader serves. `feed` chooses the
+//!   entries for one connection. The server provides the network by implementing [`Peers`].
 //! * `join` runs once, before all of these. It asks `seat` which member the starting `process` is.
 //! * `attendance` then keeps the list of members true: `tenure` ends a process that a newer one has
 //!   replaced, and `silence` retires members that are gone.
@@ -41,14 +42,18 @@ mod admission;
 mod attendance;
 mod barrier;
 mod changes;
+mod confirmation;
 mod connection;
 mod driver;
+mod feed;
 mod followers;
 mod handle;
 mod join;
 mod membership;
 mod message;
+mod nonces;
 mod options;
+mod place;
 mod process;
 mod protocol;
 mod roster;
@@ -60,11 +65,15 @@ pub(crate) use driver::Driver;
 pub(crate) use handle::DriverHandle;
 pub(crate) use join::{Joined, join};
 pub use membership::Membership;
-pub use message::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
+pub use message::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Overview, Position, Reach,
+    Report, Wants,
+};
 pub use options::{
     ClusterOptions, ConnectError, FoundingMember, Joining, Listing, LocalMember, PeerConnection,
     Peers,
 };
+pub use place::{Place, Standing};
 pub use process::Process;
 
 pub use crate::level::held_back;

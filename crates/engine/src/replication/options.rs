@@ -10,6 +10,7 @@ use state::{ClusterVersion, Member, MemberId};
 use tokio::sync::mpsc;
 
 use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::place::Place;
 use super::process::Process;
 
 /// The settings that make an engine one member of a cluster.
@@ -84,6 +85,8 @@ pub struct LocalMember {
     pub client_urls: Vec<String>,
     /// The newest cluster version that it supports.
     pub version: ClusterVersion,
+    /// Its region, and whether it is an observer.
+    pub place: Place,
 }
 
 impl LocalMember {
@@ -95,7 +98,7 @@ impl LocalMember {
 
 /// The network between members.
 pub trait Peers: Send + Sync + 'static {
-    /// Opens a peer connection to the leader, trying its URLs in order. The other end is
+    /// Opens a peer connection to the leader or a relay, trying its URLs in order. The other end is
     /// [`Membership::serve_follower`](super::Membership::serve_follower).
     ///
     /// # Errors
@@ -108,20 +111,24 @@ pub trait Peers: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<PeerConnection, ConnectError>>;
 }
 
-/// Why a peer connection could not be opened. The text is for the log: the engine reacts to every
-/// cause in the same way.
+/// Why a peer connection could not be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConnectError(pub String);
+pub struct ConnectError {
+    /// For the log.
+    pub cause: String,
+    /// A member has answered and refused, so its process runs and the network works.
+    pub is_refusal: bool,
+}
 
 impl From<&str> for ConnectError {
     fn from(cause: &str) -> Self {
-        Self(cause.to_owned())
+        Self { cause: cause.to_owned(), is_refusal: false }
     }
 }
 
 impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.cause)
     }
 }
 

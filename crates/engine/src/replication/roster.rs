@@ -124,7 +124,7 @@ impl Roster {
                 return self.epoch != Some(state.epoch())
                     || self.members != *state.cluster().members();
             }
-            Event::Tick | Event::Disconnected | Event::ConnectFailed => {}
+            Event::Tick | Event::Disconnected | Event::ConnectFailed { .. } => {}
             _ => return false,
         }
         true

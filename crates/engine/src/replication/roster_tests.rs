@@ -197,7 +197,7 @@ fn a_follower_says_why_it_cannot_reach_the_leader() {
     let mut lines = Vec::new();
     for _ in 0..10 {
         scene.roster.connect_failed("refused".into());
-        lines.extend(scene.event(&Event::ConnectFailed));
+        lines.extend(scene.event(&Event::ConnectFailed { is_refusal: false, is_over: true }));
     }
     assert_eq!(lines, [r#"m2 Lost { error: Some("refused") }"#]);
     assert_eq!(scene.elect(M3), ["m3 leads after m2"]);

@@ -278,7 +278,14 @@ async fn the_leader_serves_no_member_of_another_store_with_the_same_ids() {
         );
 
         let member = MemberId(listed.id);
-        let hello = Hello { member, session: 1, epoch: Epoch(1), applied: Slot(1), proof: None };
+        let hello = Hello {
+            member,
+            session: 1,
+            epoch: Epoch(1),
+            applied: Slot(1),
+            proof: None,
+            reach: None,
+        };
         let connection =
             client.of_store(known).connect(member, listed.peer_ur_ls.clone(), hello).await;
         assert_eq!(connection.is_ok(), is_served, "{store:?}");

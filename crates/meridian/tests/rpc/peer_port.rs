@@ -24,6 +24,7 @@ fn hello(leader: &TestMember, member: u64) -> Hello {
         epoch: status.epoch,
         applied: status.applied,
         proof: None,
+        reach: None,
     }
 }
 
@@ -37,7 +38,7 @@ async fn call(to: &TestMember, cluster: u64, hello: Hello) -> Result<PeerConnect
     let client = client(cluster, Timing::default().heartbeat);
     soon(client.connect(MemberId(to.id), vec![to.peer_url.clone()], hello))
         .await
-        .map_err(|error| error.0)
+        .map_err(|error| error.cause)
 }
 
 async fn commit(leader: &TestMember, command: Command) {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place};
 use engine::{Engine, Options, Parts, SystemClock, Threads};
 use futures::FutureExt;
 use grpc::Settings;
@@ -112,6 +112,7 @@ pub(crate) async fn start_with<J: Journal>(
         peer_urls: vec![peer_url.clone()],
         client_urls: vec![client_url.clone()],
         version: VERSION,
+        place: Place::default(),
     };
     let counts = metrics.peers.clone();
     let peers = PeerClient::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts);

@@ -26,8 +26,14 @@ use crate::tls::served::{Served, encryption, within};
 use crate::tls::support::{Leaf, TestPki};
 
 const CLUSTER: u64 = 0xc1;
-const HELLO: Hello =
-    Hello { member: MemberId(7), session: 9, epoch: Epoch(3), applied: Slot(11), proof: None };
+const HELLO: Hello = Hello {
+    member: MemberId(7),
+    session: 9,
+    epoch: Epoch(3),
+    applied: Slot(11),
+    proof: None,
+    reach: None,
+};
 
 type LeaderEnd = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);
 
@@ -102,7 +108,7 @@ fn client(tls: Option<&Tls>) -> PeerClient {
 }
 
 async fn connect(client: &PeerClient, urls: &[String]) -> Result<PeerConnection, String> {
-    within(client.connect(MemberId(1), urls.to_vec(), HELLO)).await.map_err(|error| error.0)
+    within(client.connect(MemberId(1), urls.to_vec(), HELLO)).await.map_err(|error| error.cause)
 }
 
 /// Peer TLS settings, with `client` as the certificate for outgoing connections.

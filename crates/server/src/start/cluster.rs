@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::Config;
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Process};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place, Process};
 use observe::peers::PeerMetrics;
 use parking_lot::Mutex;
 use peers::{Dialer, PeerClient, Timing};
@@ -61,6 +61,7 @@ pub(super) fn options(
         peer_urls: texts(&config.initial_advertise_peer_urls),
         client_urls: texts(&config.flags.advertise_client_urls),
         version: VERSION,
+        place: Place::default(),
     };
     let initial_members = config.initial_members.iter().map(|member| FoundingMember {
         id: MemberId(member.member_id),

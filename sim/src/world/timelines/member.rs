@@ -14,7 +14,7 @@ use config::Config;
 use config::Parsed;
 use encryption::Encryption;
 use encryption::rotation::{Rotation, Storage};
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Process};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place, Process};
 use engine::timeline::Bases;
 use engine::{CheckpointKeys, Engine, Options, Parts, StopReason, Tasks, Threads, ValueOptions};
 use journal::{FailureSignal, Journal, Objects};
@@ -250,6 +250,7 @@ impl Start<'_> {
                 peer_urls: vec![peer_url(spec.node)],
                 client_urls: vec![client_url(spec.node)],
                 version: VERSION,
+                place: Place::default(),
             },
             initial_members: initial_members.collect(),
             joining: Joining {

@@ -11,10 +11,12 @@
 //! reads. For what the leader sends, the follower checks it here: it applies entry n+1 only if the
 //! message before it, on the same connection, was the very entry that it has applied last.
 //! Otherwise it reads the journal, which either brings the entry or reveals the loss. In
-//! particular, the first entry on each connection is always read.
+//! particular, the first entry on a connection is read, unless the sender has named the one before
+//! it. The entries of a relay are checked in the same way.
 //!
 //! Even a leader, and a follower that misses nothing, reads once a second. That is how an idle
-//! member notices a newer epoch, an outage, or a database that has lost entries.
+//! member notices a newer epoch, an outage, or a database that has lost entries. A far follower
+//! asks only for the end of the journal, or the entries that are on their way would cross twice.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,8 +25,10 @@ use bytes::Bytes;
 use journal::remote::EntryId;
 use journal::{JournalError, Nonce, Slot};
 
+use super::contact::patience;
 use super::event::{Action, Step};
 use crate::entries::Stored;
+use crate::replication::message::Position;
 use crate::status::StopReason;
 
 /// How often a member reads the journal if it expects to find nothing new there.
@@ -44,6 +48,10 @@ const MAX_EARLY_BYTES: usize = 16 << 20;
 pub(super) struct CatchUp {
     reading: bool,
     read_began: Duration,
+    /// Set while all entries are sent to this member: the time that one may take to arrive.
+    supply_delay: Option<Duration>,
+    /// The regular read is under way, as a request for the end of the journal.
+    probing: bool,
     /// The duration of the last read.
     latency: Duration,
     /// When the last read ended.
@@ -59,7 +67,9 @@ pub(super) struct CatchUp {
     early: BTreeMap<Slot, EarlyEntry>,
     /// The last entry that the leader has sent on the present connection.
     last_received: Option<EntryId>,
-    /// The newest entry on that connection that could not be applied when it came.
+    /// The same for the connection to a relay.
+    last_relayed: Option<EntryId>,
+    /// The newest entry on the leader's connection that could not be applied when it came.
     deferred: Slot,
     /// An entry was deferred during the read in flight, which may have begun too early to find it.
     must_read_again: bool,
@@ -80,6 +90,18 @@ enum Predecessor {
 }
 
 impl Predecessor {
+    /// The predecessor of an entry on a connection, whose `last` entry it then becomes. The sender
+    /// sends its own history in order, but skips entries if the receiver lags.
+    fn on_connection(last: &mut Option<EntryId>, stored: Stored<'_>) -> Self {
+        match last.replace(EntryId { slot: stored.slot, nonce: stored.nonce }) {
+            _ if stored.nonce.is_none() => Self::Trusted,
+            Some(EntryId { slot, nonce: Some(nonce) }) if slot.next() == stored.slot => {
+                Self::Known(nonce)
+            }
+            _ => Self::Unknown,
+        }
+    }
+
     /// True if the delivered entry may be applied after an entry with this nonce.
     fn matches(self, nonce: Option<Nonce>) -> bool {
         match self {
@@ -111,6 +133,8 @@ impl CatchUp {
         Self {
             reading: false,
             read_began: now,
+            supply_delay: None,
+            probing: false,
             latency: Duration::ZERO,
             last_read: now,
             no_poll_before: now,
@@ -118,6 +142,7 @@ impl CatchUp {
             wanted: Slot::default(),
             early: BTreeMap::new(),
             last_received: None,
+            last_relayed: None,
             deferred: Slot::default(),
             must_read_again: false,
             logged_failure: None,
@@ -139,19 +164,51 @@ impl CatchUp {
         self.latency
     }
 
+    /// When the last read began.
+    pub(super) fn read_began(&self) -> Duration {
+        self.read_began
+    }
+
     /// For how long the read in flight has been running.
     pub(super) fn reading_for(&self, step: &Step<'_>) -> Duration {
         step.since(self.read_began)
     }
 
     pub(super) fn is_reading(&self) -> bool {
-        self.reading
+        self.reading || self.probing
+    }
+
+    /// Says whether all entries are sent to this member, and how long they may take then.
+    pub(super) fn set_supply_delay(&mut self, delay: Option<Duration>) {
+        self.supply_delay = delay;
     }
 
     /// Reads if the last read ended at least `interval` ago.
     pub(super) fn poll(&mut self, step: &mut Step<'_>, interval: Duration) {
-        if step.since(self.last_read) >= interval && step.now >= self.no_poll_before {
+        if step.since(self.last_read) < interval || step.now < self.no_poll_before {
+            return;
+        }
+
+        if self.supply_delay.is_none() {
             self.read(step);
+        } else if !self.is_reading() {
+            self.probing = true;
+            step.push(Action::ProbeJournal { timeout: patience(&step.config) });
+        }
+    }
+
+    /// Takes the end of the journal, if the regular read has asked for it.
+    pub(super) fn probe_ended(&mut self, step: &mut Step<'_>, end: Option<Slot>) {
+        if !std::mem::take(&mut self.probing) {
+            return;
+        }
+
+        self.last_read = step.now;
+        self.reachable_since = end.map(|_| self.reachable_since.unwrap_or(step.now));
+        match end {
+            Some(end) => self.want(step, end, EntrySource::Leader),
+            // A read tells why, and shows the failure to the rest of the protocol.
+            None => self.read(step),
         }
     }
 
@@ -173,16 +230,44 @@ impl CatchUp {
 
     /// Takes an entry that the leader has sent.
     pub(super) fn entry_received(&mut self, step: &mut Step<'_>, stored: Stored<'_>) {
-        // The leader sends its own history in order, but skips entries if the follower lags.
-        let before = self.last_received.replace(EntryId { slot: stored.slot, nonce: stored.nonce });
-        let predecessor = match before {
-            _ if stored.nonce.is_none() => Predecessor::Trusted,
-            Some(EntryId { slot, nonce: Some(nonce) }) if slot.next() == stored.slot => {
-                Predecessor::Known(nonce)
-            }
-            _ => Predecessor::Unknown,
-        };
+        let predecessor = Predecessor::on_connection(&mut self.last_received, stored);
         self.apply_if_next(step, stored, predecessor);
+    }
+
+    /// The leader names the entry before its next one.
+    pub(super) fn leader_continues(&mut self, Position { slot, nonce }: Position) {
+        self.last_received = Some(EntryId { slot, nonce: Some(nonce) });
+    }
+
+    /// The relay names the entry before its next one.
+    pub(super) fn relay_continues(&mut self, Position { slot, nonce }: Position) {
+        self.last_relayed = Some(EntryId { slot, nonce: Some(nonce) });
+    }
+
+    /// A connection to a relay is about to open.
+    pub(super) fn relay_changed(&mut self) {
+        self.last_relayed = None;
+    }
+
+    /// True if the relay has answered, and has sent nothing that this member lacks.
+    pub(super) fn is_level_with_relay(&self, step: &Step<'_>) -> bool {
+        self.last_relayed.is_some_and(|last| last.slot <= step.applied())
+    }
+
+    /// Takes an entry that the relay has sent. Returns false if it leaves a gap or a doubt, which
+    /// the leader can settle sooner than the journal.
+    pub(super) fn entry_relayed(&mut self, step: &mut Step<'_>, stored: Stored<'_>) -> bool {
+        let predecessor = Predecessor::on_connection(&mut self.last_relayed, stored);
+        if stored.slot <= step.applied() {
+            return true;
+        }
+
+        let fits =
+            stored.slot == step.applied().next() && predecessor.matches(step.local.last_nonce);
+        if fits {
+            self.apply_if_next(step, stored, predecessor);
+        }
+        fits
     }
 
     /// Takes an entry that a read of the journal has found.
@@ -311,7 +396,8 @@ impl CatchUp {
         // The entry is most likely on its way from the leader, so the first request for a slot
         // waits a moment. It comes back with the slot already wanted, and then reads the journal.
         if source == EntrySource::Leader && slot > self.wanted {
-            step.push(Action::RepeatReadWaiting { slot, after: DELIVERY_DELAY });
+            let after = DELIVERY_DELAY + self.supply_delay.unwrap_or_default();
+            step.push(Action::RepeatReadWaiting { slot, after });
         } else {
             self.read(step);
         }

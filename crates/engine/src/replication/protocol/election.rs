@@ -11,12 +11,15 @@
 //!   journal return.
 //! * Only the network between two members is broken. A new leader that visibly appends is in
 //!   *grace*, and the follower works around it instead of taking the epoch back.
+//!
+//! `caution` adds the rules for a leader in another region.
 
 use std::time::Duration;
 
 use super::catch_up::SLOW_POLL;
 use super::contact::patience;
 use super::event::{Config, Step};
+use super::geography::Geography;
 
 /// A new leader that appends is not replaced for this many election time-outs. Otherwise two
 /// members that cannot reach each other would take turns for ever.
@@ -51,6 +54,8 @@ pub(super) struct FailureDetector {
     /// The journal has answered since then. A journal that is always slow excuses a silent leader
     /// only once.
     is_excuse_final: bool,
+    /// When the leader last refused a connection, as it does while it lacks the journal.
+    last_refusal: Option<Duration>,
 }
 
 /// A time without a connection to the leader.
@@ -76,6 +81,7 @@ impl FailureDetector {
             disconnection: None,
             excused_until: None,
             is_excuse_final: false,
+            last_refusal: None,
         }
     }
 
@@ -106,25 +112,34 @@ impl FailureDetector {
         self.last_progress = Some(now);
     }
 
+    /// True if a connection has broken or failed since the leader's last message.
+    pub(super) fn has_lost_connection(&self) -> bool {
+        self.disconnection.is_some()
+    }
+
     pub(super) fn disconnected(&mut self, now: Duration) {
         self.disconnection = Some(Disconnection::since(now));
     }
 
-    pub(super) fn connect_failed(&mut self, now: Duration) {
+    pub(super) fn connect_failed(&mut self, now: Duration, is_refusal: bool) {
+        if is_refusal {
+            self.last_refusal = Some(now);
+        }
         self.disconnection.get_or_insert(Disconnection::since(now)).failed_attempts += 1;
     }
 
     /// Judges the leader. `blocked` is how long a forwarded command has waited while the journal
-    /// was reachable, and `expected` how long its append should take. A learner never finds a
-    /// failure, because it may not lead.
+    /// was reachable, and `expected` how long its append should take. A learner or an observer
+    /// never finds a failure, because it may not lead.
     pub(super) fn failure(
         &self,
         step: &Step<'_>,
+        geography: &Geography,
         blocked: Duration,
         expected: impl FnOnce() -> Duration,
     ) -> Option<Failure> {
         let timeout = step.config.election_timeout;
-        let delay = stagger(step)?;
+        let delay = stagger(step, geography)?;
         let staggered = |limit: Duration| limit.saturating_add(delay);
         let silence = step.since(self.last_message);
 
@@ -132,7 +147,7 @@ impl FailureDetector {
         if step.cluster().leader().is_none() && silence >= staggered(timeout / 20) {
             return Some(Failure::Removed);
         }
-        if self.excused_until.is_some_and(|until| step.now < until) {
+        if self.is_excused(step, geography) {
             return None;
         }
         if silence >= staggered(timeout) {
@@ -155,6 +170,15 @@ impl FailureDetector {
         (!overdue.is_zero() && overdue > expected()).then_some(Failure::Stalled)
     }
 
+    /// A leader in another region may have vanished together with the database's primary, and then
+    /// every moment counts. So it is excused only while it shows that it runs.
+    fn is_excused(&self, step: &Step<'_>, geography: &Geography) -> bool {
+        let is_alive =
+            self.last_refusal.is_some_and(|at| step.since(at) < step.config.election_timeout);
+        self.excused_until.is_some_and(|until| step.now < until)
+            && (is_alive || geography.distance_to_remote_leader().is_none())
+    }
+
     /// True if the leader is new and the journal shows that it appends.
     pub(super) fn is_in_grace(&self, step: &Step<'_>) -> bool {
         let timeout = step.config.election_timeout;
@@ -174,15 +198,23 @@ impl FailureDetector {
     /// True if neither a message nor the journal has shown a leader at work for longer than an
     /// election should take.
     pub(super) fn has_lost_leader(&self, config: &Config, now: Duration) -> bool {
-        let last_sign = self.last_message.max(self.last_progress.unwrap_or_default());
-        now.saturating_sub(last_sign) > 2 * config.election_timeout
+        self.since_last_sign(now) > 2 * config.election_timeout
+    }
+
+    /// The time since a message or the journal has shown a leader at work.
+    pub(super) fn since_last_sign(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.last_message.max(self.last_progress.unwrap_or_default()))
     }
 }
 
-/// This member's extra wait by its rank among the voters, so that two rarely claim at once. `None`
-/// for a learner.
-fn stagger(step: &Step<'_>) -> Option<Duration> {
-    let voters = step.cluster().members().iter().filter(|(_, member)| !member.learner);
-    let (rank, _) = (0..).zip(voters).find(|(_, (id, _))| **id == step.config.member)?;
+/// This member's extra wait by its rank among those that may lead, so that two rarely claim at
+/// once. Far members come last. `None` for a learner or an observer.
+fn stagger(step: &Step<'_>, geography: &Geography) -> Option<Duration> {
+    let voters = step.cluster().members().keys().copied();
+    let voters = voters.filter(|id| step.cluster().may_lead(*id) && !geography.is_observer(*id));
+    let own = voters.clone().find(|id| *id == step.config.member)?;
+
+    let order = |id| (geography.is_far(id), id);
+    let rank = voters.filter(|id| order(*id) < order(own)).count() as u32;
     Some(step.config.election_timeout / 10 * u32::min(rank, 10))
 }

@@ -10,8 +10,9 @@ use crate::commit::ForwardedId;
 use crate::entries::Stored;
 use crate::error::EngineError;
 use crate::replication::message::{
-    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse,
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Reach, Report,
 };
+use crate::replication::place::Standing;
 use crate::status::StopReason;
 
 /// The constants of one process of a member.
@@ -24,6 +25,10 @@ pub(crate) struct Config {
     pub(crate) session: u64,
     /// The highest level that this member can apply.
     pub(crate) level: Level,
+    pub(crate) is_observer: bool,
+    /// See [`Dial::overlap`].
+    pub(crate) may_overlap_tries: bool,
+    /// In a [`Step`], this includes the allowance for the leader's distance.
     pub(crate) election_timeout: Duration,
     pub(crate) request_timeout: Duration,
     pub(crate) digest_interval: Duration,
@@ -35,8 +40,8 @@ pub(crate) struct Config {
 #[derive(Clone, Copy)]
 pub(crate) struct Local<'a> {
     pub(crate) state: &'a State,
-    /// The nonce of the last applied entry. `None` until one is applied after the start, and if it
-    /// came without a nonce.
+    /// The nonce of the last applied entry. It may be `None` until one is applied after the start,
+    /// and if the entry came without a nonce.
     pub(crate) last_nonce: Option<Nonce>,
     /// Commands wait to be appended or forwarded.
     pub(crate) has_backlog: bool,
@@ -73,6 +78,8 @@ pub(crate) enum Event<'a> {
     JournalRead(Result<bool, JournalError>),
     /// [`Action::ProbeJournal`] has found the last entry, or has failed.
     JournalProbed(Option<Slot>),
+    /// [`Action::PingJournal`] has measured a round trip, or has failed.
+    JournalPinged(Option<Duration>),
     /// A lease's deadline has passed since the journal last answered.
     LeaseOverdue,
     /// A linearizable read waits for this entry.
@@ -80,15 +87,36 @@ pub(crate) enum Event<'a> {
 
     /// [`Action::Connect`] has succeeded.
     Connected,
-    /// [`Action::Connect`] has failed.
-    ConnectFailed,
+    /// A try of [`Action::Connect`] has failed.
+    ConnectFailed {
+        /// The leader itself has refused the connection.
+        is_refusal: bool,
+        /// No further try follows.
+        is_over: bool,
+    },
     /// The connection to the leader is closed or congested.
     Disconnected,
     /// The leader has sent a message.
     Received(LeaderMessage),
+    /// The relay has sent a message.
+    Relayed(LeaderMessage),
+    /// [`Action::ConnectToRelay`] has failed, or its connection has closed.
+    RelayLost,
     /// The commands that [`Action::ForwardBacklog`] asked for.
     Forward(Vec<Numbered>),
 
+    /// A follower that knows of regions is opening a connection.
+    FollowerIntroduced {
+        member: MemberId,
+        session: u64,
+        is_observer: bool,
+    },
+    /// A follower has sent its standing.
+    Reported {
+        member: MemberId,
+        session: u64,
+        report: Box<Report>,
+    },
     /// A follower has opened a connection. `connection` tells several of one member apart.
     FollowerConnected {
         connection: u64,
@@ -145,6 +173,17 @@ pub(crate) struct Forwarded {
     pub(crate) commands: Vec<Command>,
 }
 
+/// An order to open a peer connection.
+#[derive(Debug)]
+pub(crate) struct Dial {
+    pub(crate) member: MemberId,
+    pub(crate) urls: Vec<String>,
+    pub(crate) hello: Hello,
+    pub(crate) timeout: Duration,
+    /// Begin a new try this often, without waiting for those before it.
+    pub(crate) overlap: Option<Duration>,
+}
+
 /// Something that the driver must do.
 #[derive(Debug)]
 pub(crate) enum Action {
@@ -187,6 +226,12 @@ pub(crate) enum Action {
     ProbeJournal {
         timeout: Duration,
     },
+    /// Measure the distance to the journal, for [`Event::JournalPinged`].
+    PingJournal {
+        timeout: Duration,
+    },
+    /// Show these standings to the rest of the member.
+    PublishOverview(Vec<Standing>),
     /// Deliver [`Event::ReadWaiting`] again after a delay.
     RepeatReadWaiting {
         slot: Slot,
@@ -194,13 +239,23 @@ pub(crate) enum Action {
     },
 
     /// Replace the connection to the leader. No event of an earlier connection may follow.
-    Connect {
-        leader: MemberId,
-        urls: Vec<String>,
-        hello: Hello,
-    },
+    Connect(Dial),
     /// Close the connection to the leader. No event of it may follow.
     Disconnect,
+    /// Replace the connection to a relay.
+    ConnectToRelay(Dial),
+    /// Close the connection to the relay. No event of it may follow.
+    DisconnectFromRelay,
+    /// Pass the applied entries on to the members that ask for them.
+    StartRelaying,
+    /// Close their connections, and refuse new ones.
+    StopRelaying,
+    /// Let linearizable reads ask the leader, for as long as the connection lasts.
+    ConfirmByLeader {
+        distance: Duration,
+    },
+    /// Let them ask the journal.
+    ConfirmByJournal,
     /// Close the connections of all followers and refuse new ones, as a member does that does not
     /// lead.
     DismissFollowers,
@@ -262,6 +317,20 @@ impl<'a> Step<'a> {
     /// The slot of the last applied entry.
     pub(super) fn applied(&self) -> Slot {
         self.local.state.slot()
+    }
+
+    /// The order to call `member`, once.
+    pub(super) fn dial(&self, member: MemberId, reach: Reach) -> Dial {
+        let hello = Hello {
+            member: self.config.member,
+            session: self.config.session,
+            epoch: self.epoch(),
+            applied: self.applied(),
+            proof: None,
+            reach: Some(reach),
+        };
+        let urls = self.cluster().peer_urls(member).unwrap_or_default().to_vec();
+        Dial { member, urls, hello, timeout: self.config.election_timeout, overlap: None }
     }
 
     /// The command that makes `member` the leader of the next epoch.

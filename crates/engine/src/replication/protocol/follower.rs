@@ -16,19 +16,29 @@
 //!
 //! It goes straight from forwarding to candidate if the leader fails and is not in grace (see
 //! `election`). A claim that is granted, whoever made it, ends the epoch and with it this role.
+//!
+//! An observer always forwards. A far member is never detached, because from its distance it would
+//! win no slot against a leader that works.
 
 use std::time::Duration;
 
+use journal::Slot;
 use state::{Entry, Outcome};
 
 use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
+use super::caution::Caution;
 use super::contact::{JournalContact, transfer_time};
 use super::election::{Failure, FailureDetector};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
+use super::geography::Geography;
 use super::leases::{LeaseRequests, Route};
+use super::reports::Reports;
+use super::sources::Sources;
+use crate::entries::Stored;
 use crate::error::EngineError;
-use crate::replication::message::{FollowerMessage, Hello, LeaderMessage};
+use crate::replication::message::{FollowerMessage, LeaderMessage, Overview, Reach};
+use crate::replication::place::Standing;
 use crate::status::Role;
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
@@ -42,9 +52,21 @@ pub(super) struct Follower {
     connection: Connection,
     outstanding: Outstanding,
     detector: FailureDetector,
+    /// Present while a leader in another place is suspected.
+    caution: Option<Caution>,
+    /// Present once the leader has sent an overview on this connection.
+    reports: Option<Reports>,
+    sources: Sources,
     /// Another member has taken a slot. An append can succeed only after reading to the end of the
     /// journal.
     behind: bool,
+}
+
+/// The parts of the protocol that outlive the epoch, for the time of one event.
+pub(super) struct Lasting<'a> {
+    pub(super) catch_up: &'a mut CatchUp,
+    pub(super) leases: &'a mut LeaseRequests,
+    pub(super) geography: &'a mut Geography,
 }
 
 /// Where the commands of local clients go.
@@ -73,6 +95,9 @@ impl Follower {
             connection: Connection::Closed { retry_at: now },
             outstanding: Outstanding::default(),
             detector: FailureDetector::new(now, epoch_began),
+            caution: None,
+            reports: None,
+            sources: Sources::new(),
             behind: false,
         }
     }
@@ -109,6 +134,17 @@ impl Follower {
         self.connection == Connection::Open
     }
 
+    pub(super) fn standing(&self, now: Duration, applied: Slot, geography: &Geography) -> Standing {
+        match &self.reports {
+            Some(reports) => reports.standing(now, applied, geography, self.sources.relay_in_use()),
+            None if self.is_connected() => geography.own_standing(),
+            None => {
+                let lag = Some(self.detector.since_last_sign(now));
+                Standing { is_connected: false, lag, ..geography.own_standing() }
+            }
+        }
+    }
+
     /// Tells the failure detector how long this member has been waiting for the journal.
     pub(super) fn follow_contact(&mut self, step: &Step<'_>, contact: &JournalContact) {
         self.detector.journal_waited(step, contact.wait(step.now));
@@ -118,37 +154,47 @@ impl Follower {
         &mut self,
         step: &mut Step<'_>,
         event: Event<'_>,
-        catch_up: &mut CatchUp,
-        leases: &mut LeaseRequests,
+        parts: &mut Lasting<'_>,
     ) {
         let connected = self.connection == Connection::Open;
         match event {
-            Event::Tick => self.tick(step, catch_up, leases),
-            Event::Ready => self.dispatch(step, catch_up),
+            Event::Tick => self.tick(step, parts),
+            Event::Ready => self.dispatch(step, parts.catch_up),
             Event::Forward(commands) => self.outstanding.forward(step, commands),
-            Event::Connected => self.connected(step, catch_up, leases),
-            Event::ConnectFailed => {
-                self.detector.connect_failed(step.now);
-                self.connection = Connection::Closed { retry_at: step.now + RECONNECT_PAUSE };
+            Event::Connected => self.connected(step, parts),
+            Event::ConnectFailed { is_refusal, is_over } => {
+                self.detector.connect_failed(step.now, is_refusal);
+                if is_over {
+                    self.connection = Connection::Closed { retry_at: step.now + RECONNECT_PAUSE };
+                }
             }
             Event::Disconnected if connected => {
                 tracing::debug!("the connection to the leader has closed");
                 self.detector.disconnected(step.now);
-                self.disconnect(step, leases);
-                self.connect_if_due(step);
+                self.disconnect(step, parts);
+                self.connect_if_due(step, parts.geography);
             }
             Event::Received(message) => {
                 self.detector.message_received(step.now);
-                if let LeaderMessage::Refused { first, count, error } = message {
-                    self.outstanding.refused(step, first, count, &error);
+                match message {
+                    LeaderMessage::Refused { first, count, error } => {
+                        self.outstanding.refused(step, first, count, &error);
+                    }
+                    LeaderMessage::Overview(overview) => self.overview(step, *overview, parts),
+                    _ => {}
                 }
+            }
+            Event::Relayed(message) => self.relayed(step, &message, parts),
+            Event::RelayLost => {
+                self.sources.relay_failed(step);
+                self.review_sources(step, parts);
             }
             Event::JournalRead(Ok(true)) => self.detector.journal_advanced(step.now),
             // The read has reached the end, or has failed. Either way an append is worth trying.
             Event::JournalRead(_) => self.behind = false,
             Event::ReadWaiting(slot) => {
                 let source = if connected { EntrySource::Leader } else { EntrySource::Journal };
-                catch_up.want(step, slot, source);
+                parts.catch_up.want(step, slot, source);
             }
             Event::Transfer(_) => {
                 step.push(Action::CompleteTransfer(Err(EngineError::not_leader())))
@@ -158,6 +204,53 @@ impl Follower {
             }
             _ => {}
         }
+    }
+
+    /// Shows a suspicion the result of a read, before another read begins.
+    pub(super) fn journal_read(&mut self, now: Duration, began: Duration, found: Option<bool>) {
+        let Some(caution) = &mut self.caution else { return };
+        match found {
+            Some(true) => caution.entries_found(),
+            Some(false) => caution.end_found(now, began),
+            None => caution.read_failed(),
+        }
+    }
+
+    fn overview(&mut self, step: &mut Step<'_>, overview: Overview, parts: &mut Lasting<'_>) {
+        self.reports.get_or_insert_default().overview_received(step, overview, parts.geography);
+        self.review_sources(step, parts);
+
+        let is_far = parts.geography.is_far(step.config.member);
+        step.push(match parts.geography.distance_to_remote_leader() {
+            Some(distance) if is_far => Action::ConfirmByLeader { distance },
+            _ => Action::ConfirmByJournal,
+        });
+    }
+
+    fn relayed(&mut self, step: &mut Step<'_>, message: &LeaderMessage, parts: &mut Lasting<'_>) {
+        match message {
+            LeaderMessage::Continues(position) => parts.catch_up.relay_continues(*position),
+            LeaderMessage::Entry { slot, nonce, body } => {
+                let stored = Stored { slot: *slot, nonce: *nonce, body };
+                let fits = parts.catch_up.entry_relayed(step, stored);
+                if !fits && self.sources.relay_in_use().is_some() {
+                    self.sources.relay_failed(step);
+                    self.review_sources(step, parts);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Chooses the source of entries and reports to the leader, if that knows of regions.
+    fn review_sources(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
+        let Some(reports) = &mut self.reports else { return };
+        let overdue = reports.overdue(step.now, step.applied());
+        self.sources.review(step, parts.geography, parts.catch_up, overdue);
+        reports.report_if_due(step, parts.geography, self.sources.relay_in_use());
+
+        let distance = parts.geography.distance_to_remote_leader().unwrap_or_default();
+        parts.catch_up.set_supply_delay(self.sources.is_supplied().then_some(distance));
     }
 
     /// Sends waiting commands where the mode says.
@@ -183,34 +276,52 @@ impl Follower {
         }
     }
 
-    fn tick(&mut self, step: &mut Step<'_>, catch_up: &mut CatchUp, leases: &mut LeaseRequests) {
+    fn tick(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
+        self.review_sources(step, parts);
+
         let interval = match (self.mode, self.connection) {
             (Mode::Forwarding, Connection::Open) | (Mode::Candidate, _) => SLOW_POLL,
             _ => FAST_POLL,
         };
-        catch_up.poll(step, interval);
-        self.connect_if_due(step);
+        parts.catch_up.poll(step, interval);
+        self.connect_if_due(step, parts.geography);
 
         // A command's wait counts against the leader only while the journal answers this member.
+        let catch_up = &*parts.catch_up;
         let blocked = self.outstanding.longest_wait(step).min(catch_up.reachable_for(step));
         // On a slow journal another leader would be no faster, so an append gets the time it needs.
         let expected = || catch_up.latency() + transfer_time(self.outstanding.bytes());
         if self.mode != Mode::Candidate
-            && let Some(failure) = self.detector.failure(step, blocked, expected)
+            && let Some(failure) = self.detector.failure(step, parts.geography, blocked, expected)
         {
-            self.leader_failed(step, failure, leases);
+            self.leader_failed(step, failure, parts);
         }
     }
 
     /// Becomes a candidate, or detaches from a leader that is in grace.
-    fn leader_failed(&mut self, step: &mut Step<'_>, failure: Failure, leases: &mut LeaseRequests) {
+    fn leader_failed(&mut self, step: &mut Step<'_>, failure: Failure, parts: &mut Lasting<'_>) {
         if failure == Failure::Silent && self.connection == Connection::Open {
             // If the leader is alive, this tells it that its messages do not arrive.
-            self.disconnect(step, leases);
+            self.disconnect(step, parts);
+        }
+
+        let is_far = parts.geography.is_far(step.config.member);
+        if matches!(failure, Failure::Silent | Failure::Unreachable)
+            && let Some(distance) = parts.geography.distance_to_remote_leader()
+        {
+            let caution = self.caution.get_or_insert(Caution::new(step.now));
+            let is_over = if is_far {
+                caution.is_over_if_far(step, distance)
+            } else {
+                caution.is_over_if_near(step, distance)
+            };
+            if !is_over {
+                return;
+            }
         }
 
         let epoch = step.epoch();
-        if failure == Failure::Removed || !self.detector.is_in_grace(step) {
+        if failure == Failure::Removed || is_far || !self.detector.is_in_grace(step) {
             tracing::warn!(%epoch, ?failure, "the leader has failed, claiming the next epoch");
             self.mode = Mode::Candidate;
         } else if self.mode == Mode::Forwarding {
@@ -222,7 +333,7 @@ impl Follower {
         }
     }
 
-    pub(super) fn connect_if_due(&mut self, step: &mut Step<'_>) {
+    pub(super) fn connect_if_due(&mut self, step: &mut Step<'_>, geography: &Geography) {
         let is_due =
             matches!(self.connection, Connection::Closed { retry_at } if retry_at <= step.now);
         if !is_due {
@@ -230,20 +341,18 @@ impl Follower {
         }
         let Some(leader) = step.cluster().leader() else { return };
 
-        let urls = step.cluster().peer_urls(leader).unwrap_or_default().to_vec();
-        let Config { member, session, .. } = step.config;
-        let hello =
-            Hello { member, session, epoch: step.epoch(), applied: step.applied(), proof: None };
+        let wants = self.sources.first_wish(step, geography);
+        let mut dial =
+            step.dial(leader, Reach::Leader { is_observer: step.config.is_observer, wants });
+        if step.config.may_overlap_tries && self.detector.has_lost_connection() {
+            dial.overlap = geography.distance_to_remote_leader().map(|it| it.max(RECONNECT_PAUSE));
+        }
         self.connection = Connection::Connecting;
-        step.push(Action::Connect { leader, urls, hello });
+        step.push(Action::Connect(dial));
     }
 
-    fn connected(
-        &mut self,
-        step: &mut Step<'_>,
-        catch_up: &mut CatchUp,
-        leases: &mut LeaseRequests,
-    ) {
+    fn connected(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
+        self.caution = None;
         self.connection = Connection::Open;
         self.detector.message_received(step.now);
         if matches!(self.mode, Mode::Detached { .. }) {
@@ -253,15 +362,21 @@ impl Follower {
         // Nobody knows how much of the last connection arrived. The old commands go before any new
         // one, because the leader skips every number below the highest that it has seen.
         self.outstanding.resend(step);
-        leases.retry(step, Route::Leader);
+        parts.leases.retry(step, Route::Leader);
 
-        // The leader sends only the entries that it commits from now on.
-        catch_up.read(step);
+        // Unless it was asked for more, the leader sends only the entries that it commits from now
+        // on. One of an earlier version ignores the wish, and the regular read makes up for that.
+        if !self.sources.is_supplied() {
+            parts.catch_up.read(step);
+        }
     }
 
-    fn disconnect(&mut self, step: &mut Step<'_>, leases: &mut LeaseRequests) {
+    fn disconnect(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
         self.connection = Connection::Closed { retry_at: step.now };
-        leases.connection_closed();
+        self.reports = None;
+        self.sources.leader_lost(step);
+        parts.catch_up.set_supply_delay(None);
+        parts.leases.connection_closed();
         step.push(Action::Disconnect);
     }
 

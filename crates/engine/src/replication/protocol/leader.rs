@@ -12,10 +12,13 @@ use state::{Cluster, Command, MemberId, Origin};
 use super::catch_up::{CatchUp, EntrySource, SLOW_POLL};
 use super::contact::JournalContact;
 use super::event::{Action, Event, Forwarded, Step};
+use super::geography::Geography;
+use super::placement::Placement;
 use crate::commit::ForwardedId;
 use crate::error::EngineError;
 use crate::level::{check_command, next_level};
-use crate::replication::message::LeaderMessage;
+use crate::replication::message::{LeaderMessage, Overview};
+use crate::replication::place::Standing;
 
 /// A detached member must read the journal before each append, so it never wins a slot against a
 /// busy leader. The leader therefore pauses once in this many ticks, until `PAUSE_WINDOW` after the
@@ -37,6 +40,8 @@ pub(super) struct Leader {
     accepted: BTreeMap<Sender, u64>,
     /// The follower that is to lead the next epoch.
     successor: Option<MemberId>,
+    /// The leader has chosen the successor by itself, so no client ends a transfer that fails.
+    is_placing: bool,
     /// At the last tick, all members supported a higher level.
     may_raise_level: bool,
     /// The last sign that a member may be detached.
@@ -89,16 +94,25 @@ impl Leader {
         self.has_dismissed = contact.is_cut_off();
     }
 
-    pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event<'_>, catch_up: &mut CatchUp) {
+    pub(super) fn handle(
+        &mut self,
+        step: &mut Step<'_>,
+        event: Event<'_>,
+        catch_up: &mut CatchUp,
+        geography: &mut Geography,
+    ) {
         match event {
             Event::Tick => {
                 catch_up.poll(step, SLOW_POLL);
-                self.update_pause(step);
+                self.update_pause(step, geography);
                 self.may_raise_level = next_level(step.cluster(), step.config.level).is_some();
             }
             Event::Ready if self.paused_until.is_none() => self.dispatch(step),
-            Event::BatchClosed(commands) => self.transfer_before_removal(step, commands),
+            Event::BatchClosed(commands) => self.transfer_before_removal(step, commands, geography),
             Event::AppendRefused(entry, error) => {
+                if std::mem::take(&mut self.is_placing) {
+                    self.successor = None;
+                }
                 // No entry will ever tell the followers about these commands, so a message must.
                 for &Origin { member, session, first, count, .. } in &entry.origins {
                     let message = LeaderMessage::Refused { first, count, error: error.clone() };
@@ -106,12 +120,25 @@ impl Leader {
                 }
             }
             Event::ReadWaiting(slot) => catch_up.want(step, slot, EntrySource::Journal),
+            Event::FollowerIntroduced { member, session, is_observer } => {
+                geography.introduced(step.now, member, is_observer);
+                send_overview(step, geography, Sender { member, session }, None);
+            }
+            Event::Reported { member, session, report } => {
+                let sent_at = report.sent_at;
+                geography.reported(step.now, member, *report);
+                send_overview(step, geography, Sender { member, session }, Some(sent_at));
+            }
             Event::FollowerConnected { connection, member } => {
                 self.shut_down.remove(&member);
                 self.connections.insert(connection, member);
             }
             Event::FollowerDisconnected { connection } => {
-                self.connections.remove(&connection);
+                if let Some(member) = self.connections.remove(&connection)
+                    && self.connections_of(member) == 0
+                {
+                    geography.disconnected(member);
+                }
                 self.detached_sign = Some(step.now);
             }
             // With a second connection the member has already restarted.
@@ -124,10 +151,30 @@ impl Leader {
             Event::Forwarded(forwarded) if forwarded.epoch == step.epoch() => {
                 self.accept(step, forwarded)
             }
-            Event::Transfer(to) => self.transfer(step, to),
+            Event::Transfer(to) => self.transfer(step, to, geography),
             Event::TransferCancelled => self.successor = None,
             _ => {}
         }
+    }
+
+    /// Begins a transfer if another member should lead: one that is nearer to the journal, or any
+    /// in place of an observer. An observer leads only if it was restarted as one in its own epoch,
+    /// or if a leader of an earlier version has handed over to it.
+    pub(super) fn place(
+        &mut self,
+        step: &Step<'_>,
+        geography: &Geography,
+        placement: &mut Placement,
+    ) {
+        if self.successor.is_some() {
+            return;
+        }
+        self.successor = if step.config.is_observer {
+            self.find_successor(step.cluster(), None, geography)
+        } else {
+            placement.successor(step, geography, self.voters(step.cluster(), geography))
+        };
+        self.is_placing = self.successor.is_some();
     }
 
     /// Decides what is appended next.
@@ -179,18 +226,27 @@ impl Leader {
 
     /// Chooses a successor. [`Leader::dispatch`] then appends the claim in its name, so the
     /// handover takes one append and no time-out.
-    fn transfer(&mut self, step: &mut Step<'_>, to: Option<MemberId>) {
+    fn transfer(&mut self, step: &mut Step<'_>, to: Option<MemberId>, geography: &Geography) {
         if to == Some(step.config.member) {
             return step.push(Action::CompleteTransfer(Ok(step.config.member)));
         }
-        self.successor = self.find_successor(step.cluster(), to);
+        if to.is_some_and(|member| geography.is_observer(member)) {
+            return fail_transfer(step, "that member is an observer, which never leads");
+        }
+
+        self.successor = self.find_successor(step.cluster(), to, geography);
         if self.successor.is_none() {
             fail_transfer(step, "no such follower is connected");
         }
     }
 
     /// Lets a successor order the leader's own removal, so that the cluster needs no election.
-    fn transfer_before_removal(&mut self, step: &Step<'_>, commands: &[Command]) {
+    fn transfer_before_removal(
+        &mut self,
+        step: &Step<'_>,
+        commands: &[Command],
+        geography: &Geography,
+    ) {
         // Permissions are checked only in apply. Without this look ahead, any user could move the
         // leadership with a removal that is going to be refused.
         let leader = step.config.member;
@@ -199,14 +255,29 @@ impl Leader {
                 && step.local.state.auth().may_administer(command.identity()).is_ok()
         };
         if commands.iter().any(removes_leader) {
-            self.successor = self.find_successor(step.cluster(), None);
+            self.successor = self.find_successor(step.cluster(), None, geography);
         }
     }
 
-    /// A connected follower that may lead: `wanted`, or else the one with the lowest id.
-    fn find_successor(&self, cluster: &Cluster, wanted: Option<MemberId>) -> Option<MemberId> {
-        let voters = self.connections.values().copied().filter(|id| cluster.may_lead(*id));
-        voters.filter(|id| wanted.is_none_or(|wanted| *id == wanted)).min()
+    /// A connected follower that may lead: `wanted`, or else the nearest to the journal. Among
+    /// those that are about as near as the leader, the lowest id wins.
+    fn find_successor(
+        &self,
+        cluster: &Cluster,
+        wanted: Option<MemberId>,
+        geography: &Geography,
+    ) -> Option<MemberId> {
+        let voters = self.voters(cluster, geography);
+        let distance_if_far = |id| geography.journal_distance(id).filter(|_| geography.is_far(id));
+        voters
+            .filter(|id| wanted.is_none_or(|wanted| *id == wanted))
+            .min_by_key(|id| (distance_if_far(*id), *id))
+    }
+
+    /// The connected followers that may lead.
+    fn voters(&self, cluster: &Cluster, geography: &Geography) -> impl Iterator<Item = MemberId> {
+        let connected = self.connections.values().copied();
+        connected.filter(|id| cluster.may_lead(*id) && !geography.is_observer(*id))
     }
 
     pub(super) fn connections_of(&self, member: MemberId) -> usize {
@@ -214,8 +285,9 @@ impl Leader {
     }
 
     /// Ends a pause that is over, and begins one if it is due and a member may be detached: one
-    /// that has started, has no connection and has not said that it shuts down.
-    fn update_pause(&mut self, step: &Step<'_>) {
+    /// that has started, has no connection and has not said that it shuts down, and is neither an
+    /// observer nor far.
+    fn update_pause(&mut self, step: &Step<'_>, geography: &Geography) {
         if self.paused_until.is_some_and(|until| step.now < until) {
             return;
         }
@@ -229,6 +301,8 @@ impl Leader {
                 *id != step.config.member
                     && self.connections_of(*id) == 0
                     && !self.shut_down.contains(id)
+                    && !geography.is_observer(*id)
+                    && !geography.is_far(*id)
             });
         self.paused_until =
             pause.then(|| step.now + pause_length(self.last_append, step.config.election_timeout));
@@ -256,6 +330,23 @@ impl Leader {
             None => {}
         }
     }
+}
+
+/// The standing of a member that leads.
+pub(super) fn standing(geography: &Geography) -> Standing {
+    Standing { lag: Some(Duration::ZERO), ..geography.own_standing() }
+}
+
+fn send_overview(
+    step: &mut Step<'_>,
+    geography: &Geography,
+    Sender { member, session }: Sender,
+    report_sent_at: Option<Duration>,
+) {
+    let members = geography.overview(step.now, standing(geography));
+    let overview = Overview { members, applied: step.applied(), report_sent_at };
+    let message = LeaderMessage::Overview(Box::new(overview));
+    step.push(Action::SendToFollower { member, session, message });
 }
 
 fn fail_transfer(step: &mut Step<'_>, why: &str) {

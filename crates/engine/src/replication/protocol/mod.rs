@@ -14,31 +14,42 @@
 //! * The rest outlives epochs and serves both roles: `catch_up` reads the journal, `contact`
 //!   watches whether it answers, `leases` routes renewals, and `digests` compares the members'
 //!   states.
+//! * `geography` has the distances, which followers exchange with the leader in `reports`. By them
+//!   `placement` moves the lead to the journal, `sources` sends each entry to a region once, and
+//!   `caution` keeps a broken link from causing an election.
 
 mod catch_up;
+mod caution;
 mod contact;
 mod digests;
 mod election;
 mod event;
 mod follower;
 mod forwarding;
+mod geography;
 mod leader;
 mod leases;
+mod placement;
+mod reports;
+mod sources;
 
 use std::time::Duration;
 
-use state::{Cluster, Entry, Epoch, Level, Outcome, State};
+use state::{Cluster, Entry, Epoch, Level, Outcome, Slot, State};
 
 use self::catch_up::{CatchUp, SLOW_POLL};
 use self::contact::JournalContact;
 use self::digests::Digests;
 use self::event::Step;
-pub(crate) use self::event::{Action, Config, Event, Forwarded, Local, Numbered};
-use self::follower::Follower;
+pub(crate) use self::event::{Action, Config, Dial, Event, Forwarded, Local, Numbered};
+use self::follower::{Follower, Lasting};
+use self::geography::Geography;
 use self::leader::Leader;
 use self::leases::{LeaseRequests, Route};
+use self::placement::Placement;
 use super::changes::REMOVED;
 use super::message::LeaderMessage;
+use super::place::{Place, Standing};
 use crate::commit::JournalAnswers;
 use crate::entries::Stored;
 use crate::error::EngineError;
@@ -49,6 +60,9 @@ use crate::status::{Role, StopReason};
 pub(super) const TICK: Duration = Duration::from_millis(25);
 /// That interval while the member is calm. Ticks are most of what an idle cluster costs.
 const SLOW_TICK: Duration = crate::commit::TICK;
+/// The election time-out grows by this many round trips to a leader in another place, and with it
+/// every time-out that is derived from it. That is what a new connection takes.
+const TIMEOUT_ROUND_TRIPS: u32 = 4;
 
 /// What a member tells its clients about the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +91,10 @@ pub(super) struct Protocol {
     missing_since: Option<Duration>,
     leases: LeaseRequests,
     digests: Digests,
+    geography: Geography,
+    placement: Placement,
+    /// When the overview is published next.
+    next_overview: Duration,
     /// The journal has refused an append since the last tick. A claim is not repeated before the
     /// next one.
     refused: bool,
@@ -95,7 +113,7 @@ struct LevelReport {
 /// A role with its data. Each epoch starts with a new one.
 enum RoleState {
     Leader(Leader),
-    Follower(Follower),
+    Follower(Box<Follower>),
 }
 
 impl RoleState {
@@ -104,7 +122,7 @@ impl RoleState {
         if state.cluster().leader() == Some(config.member) {
             Self::Leader(Leader::new(epoch_began))
         } else {
-            Self::Follower(Follower::new(now, epoch_began))
+            Self::Follower(Box::new(Follower::new(now, epoch_began)))
         }
     }
 
@@ -117,7 +135,8 @@ impl RoleState {
 }
 
 impl Protocol {
-    pub(super) fn new(config: Config, state: &State, now: Duration) -> Self {
+    pub(super) fn new(config: Config, region: String, state: &State, now: Duration) -> Self {
+        let place = Place { region, is_observer: config.is_observer };
         Self {
             config,
             epoch: state.epoch(),
@@ -128,6 +147,9 @@ impl Protocol {
             missing_since: None,
             leases: LeaseRequests::default(),
             digests: Digests::new(now, state.slot()),
+            geography: Geography::new(config.member, place, state.cluster().leader()),
+            placement: Placement::new(),
+            next_overview: now,
             refused: false,
             logged_level: None,
         }
@@ -155,11 +177,27 @@ impl Protocol {
         matches!(&self.role, RoleState::Leader(leader) if leader.is_transferring())
     }
 
-    /// True if this member leads, and has a connection from every other member of `cluster`.
+    /// True if this member leads, and has a connection from every other member of `cluster` that
+    /// could append. An observer cannot.
     pub(super) fn is_followed_by_all(&self, cluster: &Cluster) -> bool {
         let RoleState::Leader(leader) = &self.role else { return false };
         let mut others = cluster.members().keys().filter(|id| **id != self.config.member);
-        others.all(|id| leader.connections_of(*id) > 0)
+        others.all(|id| leader.connections_of(*id) > 0 || self.geography.is_observer(*id))
+    }
+
+    /// The number of listed members from which this one has a connection as their leader.
+    pub(super) fn connected_members(&self, cluster: &Cluster) -> usize {
+        let RoleState::Leader(leader) = &self.role else { return 0 };
+        cluster.members().keys().filter(|id| leader.connections_of(**id) > 0).count()
+    }
+
+    /// The standings of all members that this one knows about.
+    pub(super) fn overview(&self, now: Duration, applied: Slot) -> Vec<Standing> {
+        let own = match &self.role {
+            RoleState::Leader(_) => leader::standing(&self.geography),
+            RoleState::Follower(follower) => follower.standing(now, applied, &self.geography),
+        };
+        self.geography.overview(now, own)
     }
 
     /// True if no time-out can run out within a [`SLOW_TICK`]: the member waits for nothing, and is
@@ -197,18 +235,24 @@ impl Protocol {
         local: Local<'_>,
     ) -> Vec<Action> {
         let mut step = Step { now, config: self.config, local, actions: Vec::new() };
+        if matches!(self.role, RoleState::Follower(_))
+            && let Some(distance) = self.geography.distance_to_remote_leader()
+        {
+            step.config.election_timeout += TIMEOUT_ROUND_TRIPS * distance;
+        }
 
         self.watch_journal(&mut step, &event);
         self.handle_in_any_role(&mut step, &event);
-        match (event, &mut self.role) {
+        let Self { role, catch_up, leases, geography, .. } = self;
+        match (event, role) {
             (Event::Applied { entry, outcomes, append }, _) => {
                 self.applied(&mut step, entry, outcomes, append)
             }
             (event, RoleState::Leader(leader)) => {
-                leader.handle(&mut step, event, &mut self.catch_up)
+                leader.handle(&mut step, event, catch_up, geography)
             }
             (event, RoleState::Follower(follower)) => {
-                follower.handle(&mut step, event, &mut self.catch_up, &mut self.leases)
+                follower.handle(&mut step, event, &mut Lasting { catch_up, leases, geography })
             }
         }
         self.judge_leadership(&mut step);
@@ -290,6 +334,7 @@ impl Protocol {
                     self.digests.propose_if_due(step);
                 }
                 self.log_level(step.local.state);
+                self.survey(step);
             }
             // The regular read must not be late: `election` relies on its interval.
             Event::TicksSlowDown => self.catch_up.poll(step, SLOW_POLL - SLOW_TICK + TICK),
@@ -298,7 +343,20 @@ impl Protocol {
             Event::Received(LeaderMessage::Entry { slot, nonce, body }) => {
                 self.catch_up.entry_received(step, Stored { slot: *slot, nonce: *nonce, body });
             }
-            Event::JournalRead(result) => self.catch_up.read_finished(step, result),
+            Event::Received(LeaderMessage::Continues(position)) => {
+                self.catch_up.leader_continues(*position);
+            }
+            Event::JournalRead(result) => {
+                if let RoleState::Follower(follower) = &mut self.role {
+                    let found = result.as_ref().ok().copied();
+                    follower.journal_read(step.now, self.catch_up.read_began(), found);
+                }
+                self.catch_up.read_finished(step, result);
+            }
+            Event::JournalProbed(end) => self.catch_up.probe_ended(step, *end),
+            Event::JournalPinged(round_trip) => {
+                self.geography.journal_pinged(step.now, *round_trip)
+            }
             Event::LeaseRequest { id, request } => self.leases.add(step, *id, *request, route),
             Event::LeaseResponse { id, response }
             | Event::Received(LeaderMessage::Lease { id, response }) => {
@@ -309,6 +367,20 @@ impl Protocol {
                 self.digests.computed(step, *slot, *digest, role)
             }
             _ => {}
+        }
+    }
+
+    /// Measures distances, acts on them, and shows them.
+    fn survey(&mut self, step: &mut Step<'_>) {
+        self.geography.tick(step);
+        match &mut self.role {
+            RoleState::Leader(leader) => leader.place(step, &self.geography, &mut self.placement),
+            RoleState::Follower(_) => self.placement.review(step, &self.geography),
+        }
+
+        if step.now >= self.next_overview {
+            self.next_overview = step.now + 2 * SLOW_TICK - TICK;
+            step.push(Action::PublishOverview(self.overview(step.now, step.applied())));
         }
     }
 
@@ -329,7 +401,12 @@ impl Protocol {
 
         match &mut self.role {
             _ if step.epoch() != self.epoch => self.begin_epoch(step),
-            RoleState::Leader(leader) => leader.applied(step.now, append),
+            RoleState::Leader(leader) => {
+                leader.applied(step.now, append);
+                if append.is_none() {
+                    self.geography.doubt_the_absent();
+                }
+            }
             RoleState::Follower(follower) => {
                 let is_own = append.is_some();
                 follower.applied(step, is_own);
@@ -349,6 +426,10 @@ impl Protocol {
         // new one.
         self.epoch = step.epoch();
         step.push(Action::BeginEpoch);
+        self.geography.begin_epoch(step);
+        self.placement.begin_epoch();
+        self.catch_up.set_supply_delay(None);
+        self.next_overview = step.now;
 
         let next = RoleState::new(&self.config, step.local.state, step.now, Some(step.now));
         match std::mem::replace(&mut self.role, next) {
@@ -357,7 +438,7 @@ impl Protocol {
         }
 
         if let RoleState::Follower(follower) = &mut self.role {
-            follower.connect_if_due(step);
+            follower.connect_if_due(step, &self.geography);
         }
 
         // The old leader will not respond any more. A lease request may safely be served twice, so

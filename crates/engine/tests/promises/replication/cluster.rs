@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::replication::{
     ClusterOptions, ConnectError, FoundingMember, Hello, Joining, LocalMember, PeerConnection,
-    Peers, Role,
+    Peers, Place, Role,
 };
 use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
@@ -265,6 +265,7 @@ pub(crate) fn local_member(n: u64) -> LocalMember {
         peer_urls: vec![format!("http://member{n}:2380")],
         client_urls: vec![format!("http://member{n}:2379")],
         version: ClusterVersion { major: 3, minor: 7 },
+        place: Place::default(),
     }
 }
 

@@ -219,6 +219,7 @@ async fn a_member_that_added_itself_through_the_journal_is_admitted_at_once() {
         epoch: status.epoch,
         applied: status.applied,
         proof: None,
+        reach: None,
     };
     assert!(first.engine.cluster().admits(hello).await);
 }
@@ -236,6 +237,7 @@ async fn an_idle_leader_sends_heartbeats_at_the_given_interval() {
         epoch: status.epoch,
         applied: status.applied,
         proof: None,
+        reach: None,
     };
     for (millis, expected) in [(20, 50), (500, 2)] {
         let (_to_leader, from_follower) = mpsc::channel(1);

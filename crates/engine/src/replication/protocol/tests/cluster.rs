@@ -131,8 +131,12 @@ impl Cluster {
             state.apply(Slot(slot), entry);
         }
         self.sessions += 1;
-        let protocol =
-            Protocol::new(Config { session: self.sessions, ..config(id) }, &state, self.now);
+        let protocol = Protocol::new(
+            Config { session: self.sessions, ..config(id) },
+            String::new(),
+            &state,
+            self.now,
+        );
         let backlog = VecDeque::new();
         self.members.insert(
             id,
@@ -278,7 +282,7 @@ impl Cluster {
                 drop(self.apply(id, slot, &Entry::decode(&body).unwrap(), None))
             }
             Action::ReadJournal(from) => self.read_journal(id, from),
-            Action::Connect { leader, .. } => self.connect(id, leader),
+            Action::Connect(dial) => self.connect(id, dial.member),
             Action::SendToLeader(FollowerMessage::Commands { epoch, first, body }) => {
                 let leader = self.member(id).connected_to.unwrap();
                 let session = self.member(id).protocol.config.session;
@@ -306,6 +310,8 @@ impl Cluster {
                 let end = Slot(self.journal.len() as u64);
                 self.step(id, Event::JournalProbed((!self.cut.contains(&id)).then_some(end)));
             }
+            // These members have no distances.
+            Action::PingJournal { .. } | Action::PublishOverview(_) => {}
             Action::DismissFollowers => {
                 self.print(id, "sends its followers away");
                 self.dismissing.insert(id);
@@ -356,7 +362,8 @@ impl Cluster {
         } else if !failed_before {
             self.print(id, format!("cannot connect to m{}", leader.0));
         }
-        self.events.push_back((id, if failed { Event::ConnectFailed } else { Event::Connected }));
+        let failure = Event::ConnectFailed { is_refusal: false, is_over: true };
+        self.events.push_back((id, if failed { failure } else { Event::Connected }));
     }
 
     /// Appends the first command of the backlog as an entry.

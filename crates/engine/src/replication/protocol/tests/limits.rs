@@ -17,7 +17,7 @@ fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     let mut state = State::new();
     let claim = Command::Claim { epoch: Epoch(1), member: leader };
     state.apply(Slot(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
-    let mut protocol = Protocol::new(config(member), &state, Duration::ZERO);
+    let mut protocol = Protocol::new(config(member), String::new(), &state, Duration::ZERO);
     let mut step = move |seconds, event: Event<'_>| {
         let local = Local {
             state: &state,

@@ -33,6 +33,8 @@ pub(super) fn config(member: MemberId) -> Config {
         member,
         session: 1,
         level: Level::FIRST,
+        is_observer: false,
+        may_overlap_tries: true,
         election_timeout: Duration::from_secs(1),
         request_timeout: Duration::from_secs(7),
         digest_interval: Duration::MAX,

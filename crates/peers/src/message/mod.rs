@@ -1,12 +1,16 @@
 //! Encodes and decodes peer messages. An unknown message is an error, which closes the connection.
 
+mod places;
+
 use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use engine::EngineError;
 use engine::StoreId;
-use engine::replication::{FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse};
+use engine::replication::{
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Position,
+};
 use grpc::frame;
 use journal::{Nonce, Slot};
 use pb::answer::What as LeaseResponseKind;
@@ -56,6 +60,7 @@ pub(super) fn encode_hello(Opening { cluster, store, hello, heartbeat }: Opening
         epoch: hello.epoch.0,
         applied: hello.applied.0,
         proof: encode_nonce(hello.proof),
+        reach: hello.reach.map(places::encode_reach),
         heartbeat_ms: u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX),
     }))
 }
@@ -76,6 +81,7 @@ pub fn decode_hello(message: Bytes) -> Result<Opening, UnknownMessage> {
         epoch: Epoch(message.epoch),
         applied: Slot(message.applied),
         proof: decode_nonce(&message.proof),
+        reach: message.reach.map(places::decode_reach),
     };
     let heartbeat = match message.heartbeat_ms {
         0 => UNSTATED_HEARTBEAT,
@@ -97,6 +103,14 @@ fn decode_nonce(bytes: &[u8]) -> Option<Nonce> {
     bytes.try_into().map(u128::from_le_bytes).ok().map(Nonce)
 }
 
+fn encode_position(Position { slot, nonce }: Position) -> pb::Position {
+    pb::Position { slot: slot.0, nonce: encode_nonce(Some(nonce)) }
+}
+
+fn decode_position(position: &pb::Position) -> Option<Position> {
+    Some(Position { slot: Slot(position.slot), nonce: decode_nonce(&position.nonce)? })
+}
+
 pub(super) fn encode_follower_message(message: FollowerMessage) -> Bytes {
     request(match message {
         FollowerMessage::Commands { epoch, first, body } => {
@@ -111,6 +125,9 @@ pub(super) fn encode_follower_message(message: FollowerMessage) -> Bytes {
             Request::Ask(pb::Ask { id, what: Some(what) })
         }
         FollowerMessage::Leaving => Request::Leaving(pb::Nothing {}),
+        FollowerMessage::Report(report) => Request::Report(places::encode_report(*report)),
+        FollowerMessage::Wants(wants) => Request::Wants(places::encode_wants(wants)),
+        FollowerMessage::Confirm { id } => Request::Confirm(id),
     })
 }
 
@@ -133,6 +150,11 @@ pub fn decode_follower_message(message: Bytes) -> Result<FollowerMessage, Unknow
             Ok(FollowerMessage::Lease { id, request })
         }
         Some(Request::Leaving(_)) => Ok(FollowerMessage::Leaving),
+        Some(Request::Report(report)) => {
+            Ok(FollowerMessage::Report(Box::new(places::decode_report(report))))
+        }
+        Some(Request::Wants(wants)) => Ok(FollowerMessage::Wants(places::decode_wants(wants))),
+        Some(Request::Confirm(id)) => Ok(FollowerMessage::Confirm { id }),
         _ => Err(UnknownMessage("a follower's message")),
     }
 }
@@ -164,6 +186,7 @@ pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
             let what = match response {
                 LeaseResponse::Seconds(Some(seconds)) => LeaseResponseKind::Seconds(seconds),
                 LeaseResponse::Seconds(None) => LeaseResponseKind::NoSuchLease(pb::Nothing {}),
+                LeaseResponse::Renewed(seconds) => LeaseResponseKind::Renewed(seconds),
                 LeaseResponse::Leases(leases) => {
                     let ids = leases.into_iter().map(|lease| lease.0).collect();
                     LeaseResponseKind::Leases(pb::Leases { ids })
@@ -173,6 +196,11 @@ pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
             Response::Answer(pb::Answer { id, what: Some(what) })
         }
         LeaderMessage::Heartbeat => Response::Idle(pb::Nothing {}),
+        LeaderMessage::Overview(overview) => Response::Overview(places::encode_overview(*overview)),
+        LeaderMessage::Continues(position) => Response::Continues(encode_position(position)),
+        LeaderMessage::Confirmed { id, end } => {
+            Response::Confirmed(pb::Confirmed { id, end: end.map(encode_position) })
+        }
     })
 }
 
@@ -194,6 +222,7 @@ pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, UnknownMes
             let response = match what {
                 LeaseResponseKind::Seconds(seconds) => LeaseResponse::Seconds(Some(seconds)),
                 LeaseResponseKind::NoSuchLease(_) => LeaseResponse::Seconds(None),
+                LeaseResponseKind::Renewed(seconds) => LeaseResponse::Renewed(seconds),
                 LeaseResponseKind::Leases(leases) => {
                     LeaseResponse::Leases(leases.ids.into_iter().map(LeaseId).collect())
                 }
@@ -202,6 +231,16 @@ pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, UnknownMes
             Ok(LeaderMessage::Lease { id, response })
         }
         Some(Response::Idle(_)) => Ok(LeaderMessage::Heartbeat),
+        Some(Response::Overview(overview)) => {
+            Ok(LeaderMessage::Overview(Box::new(places::decode_overview(overview))))
+        }
+        Some(Response::Continues(position)) => {
+            let position = decode_position(&position).ok_or(UnknownMessage("a position"))?;
+            Ok(LeaderMessage::Continues(position))
+        }
+        Some(Response::Confirmed(pb::Confirmed { id, end })) => {
+            Ok(LeaderMessage::Confirmed { id, end: end.as_ref().and_then(decode_position) })
+        }
         _ => Err(UnknownMessage("the leader's message")),
     }
 }
@@ -241,12 +280,25 @@ fn decode_error(fault: Option<pb::Fault>) -> EngineError {
 
 #[cfg(test)]
 mod tests {
+    use engine::replication::{Overview, Place, Reach, Report, Standing, Wants};
     use grpc::PREFIX;
 
     use super::*;
 
     fn bare(framed: Bytes) -> Bytes {
         framed.slice(PREFIX..)
+    }
+
+    fn standing() -> Standing {
+        Standing {
+            member: MemberId(3),
+            place: Place { region: "west".to_owned(), is_observer: true },
+            is_connected: true,
+            journal_distance: Some(Duration::from_micros(70_100)),
+            leader_distance: Some(Duration::ZERO),
+            lag: None,
+            relay: Some(MemberId(2)),
+        }
     }
 
     #[test]
@@ -257,6 +309,7 @@ mod tests {
             epoch: Epoch(7),
             applied: Slot(9),
             proof: Some(Nonce(5)),
+            reach: Some(Reach::Leader { is_observer: true, wants: Wants::EntriesAfter(Slot(0)) }),
         };
         let opening = Opening {
             cluster: 0xc1,
@@ -267,6 +320,7 @@ mod tests {
         assert_eq!(decode_hello(bare(encode_hello(opening))), Ok(opening));
         let earlier = decode_hello(bare(request(Request::Hello(pb::Hello::default())))).unwrap();
         assert_eq!((earlier.hello.proof, earlier.heartbeat), (None, UNSTATED_HEARTBEAT));
+        assert_eq!(earlier.hello.reach, None);
         assert!(decode_hello(Bytes::from_static(b"\xff\xff")).is_err());
         assert!(
             decode_hello(bare(encode_leader_message(LeaderMessage::Heartbeat))).is_err(),
@@ -284,6 +338,14 @@ mod tests {
             FollowerMessage::Lease { id: 1, request: LeaseRequest::Remaining(LeaseId(-1)) },
             FollowerMessage::Lease { id: 2, request: LeaseRequest::Leases },
             FollowerMessage::Leaving,
+            FollowerMessage::Report(Box::new(Report {
+                standing: standing(),
+                newest_distance: None,
+                sent_at: Duration::from_secs(9),
+            })),
+            FollowerMessage::Wants(Wants::NewEntries),
+            FollowerMessage::Wants(Wants::NoEntries),
+            FollowerMessage::Confirm { id: 0 },
         ] {
             assert_eq!(
                 decode_follower_message(bare(encode_follower_message(message.clone()))),
@@ -317,7 +379,19 @@ mod tests {
             response(LeaseResponse::Leases(Vec::new())),
             response(LeaseResponse::Leases(vec![LeaseId(1), LeaseId(-1), LeaseId(i64::MAX)])),
             response(LeaseResponse::Unknown),
+            response(LeaseResponse::Renewed(60)),
             LeaderMessage::Heartbeat,
+            LeaderMessage::Overview(Box::new(Overview {
+                members: vec![standing(), Standing::default()],
+                applied: Slot(4),
+                report_sent_at: Some(Duration::ZERO),
+            })),
+            LeaderMessage::Continues(Position { slot: Slot(4), nonce: Nonce(0) }),
+            LeaderMessage::Confirmed {
+                id: 1,
+                end: Some(Position { slot: Slot(4), nonce: Nonce(8) }),
+            },
+            LeaderMessage::Confirmed { id: 2, end: None },
         ] {
             assert_eq!(
                 decode_leader_message(bare(encode_leader_message(message.clone()))),
