@@ -17,7 +17,8 @@ fn main() -> ExitCode {
             print_line(&format!(
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
                  [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
-                 [--full-disk] [--memory-cap] [--timelines] [--hosts]"
+                 [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
+                 [--no-regions]"
             ));
             return ExitCode::FAILURE;
         }
@@ -43,18 +44,24 @@ struct Args {
     calm: bool,
     trace: bool,
     kind: Option<Deployment>,
+    regions: Option<bool>,
 }
 
 impl Args {
     fn parse(arguments: impl Iterator<Item = String>) -> Result<Self, String> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let first = false;
-        let calm = false;
-        let trace = false;
-        let only = None;
-        let kind = None;
-        let mut args =
-            Self { seeds: 100, from: 1, jobs: cores, only, seconds: 60, first, calm, trace, kind };
+        let mut args = Self {
+            seeds: 100,
+            from: 1,
+            jobs: cores,
+            only: None,
+            seconds: 60,
+            first: false,
+            calm: false,
+            trace: false,
+            kind: None,
+            regions: None,
+        };
         let mut arguments = arguments;
         while let Some(argument) = arguments.next() {
             let mut number = || {
@@ -77,6 +84,11 @@ impl Args {
                 "--memory-cap" => args.kind = Some(Deployment::MemoryCap),
                 "--timelines" => args.kind = Some(Deployment::Timelines),
                 "--hosts" => args.kind = Some(Deployment::Hosts),
+                "--regions" => {
+                    args.regions = Some(true);
+                    args.kind.get_or_insert(Deployment::Cluster);
+                }
+                "--no-regions" => args.regions = Some(false),
                 seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
@@ -85,7 +97,7 @@ impl Args {
 
     fn plan(&self, seed: u64, readable: bool) -> Plan {
         let length = Duration::from_secs(self.seconds);
-        Plan { length, readable, faults: !self.calm, kind: self.kind, ..Plan::of(seed) }
+        Plan { seed, length, readable, faults: !self.calm, kind: self.kind, regions: self.regions }
     }
 
     fn command(&self, seed: u64) -> String {
@@ -101,8 +113,13 @@ impl Args {
             Some(Deployment::Timelines) => " --timelines",
             Some(Deployment::Hosts) => " --hosts",
         };
+        let regions = match self.regions {
+            None => "",
+            Some(true) => " --regions",
+            Some(false) => " --no-regions",
+        };
         let seconds = self.seconds;
-        format!("just sim --only {seed} --seconds {seconds}{calm}{kind} --trace")
+        format!("just sim --only {seed} --seconds {seconds}{calm}{kind}{regions} --trace")
     }
 }
 

@@ -61,6 +61,16 @@ fn a_run_with_timelines_is_deterministic_and_begins_some() {
 }
 
 #[test]
+fn a_run_with_regions_is_deterministic_and_takes_the_far_ways() {
+    for kind in [Deployment::Cluster, Deployment::Timelines] {
+        // A third of all seeds have regions, this one among them.
+        let counts = run_twice(kind, 2).counts;
+        assert!(counts.entries_relayed > 0 && counts.supplies > 0, "{kind:?}: {counts:?}");
+        assert!(counts.reads_confirmed > 0, "{kind:?}: {counts:?}");
+    }
+}
+
+#[test]
 fn a_run_with_hosts_is_deterministic_and_moves_accounts() {
     let counts = run_twice(Deployment::Hosts, 2).counts;
     assert!(counts.accounts_moved > 0 && counts.accounts_unloaded > 0, "{counts:?}");

@@ -14,7 +14,7 @@ use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
 use super::{
     CLIENTS, Deployment, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal,
-    journal_loss, levels, memory_cap, nemesis,
+    journal_loss, levels, memory_cap, nemesis, placement,
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
@@ -35,7 +35,12 @@ pub(super) fn run(world: &mut World) {
         let text = describe_members(world);
         return world.findings.push(format!("not all members serve again: {text}"));
     }
-    world.run_for(5 * SECOND);
+    world.run_for(if world.has_regions { placement::RETURN_WITHIN } else { 5 * SECOND });
+    let settled = placement::epoch(world);
+    if world.has_regions && world.findings.is_empty() {
+        placement::check_leader(world);
+    }
+
     world.workload.history.lock().limits = LeaseTolerance {
         late: Some(LEASES_LATE),
         recovered_at: super::server::to_time(world.now()),
@@ -48,6 +53,9 @@ pub(super) fn run(world: &mut World) {
     if !run_until(world, RECOVERY, is_idle) {
         let text = describe_members(world);
         return world.findings.push(format!("members do not become idle: {text}"));
+    }
+    if world.has_regions && world.findings.is_empty() {
+        placement::check_stayed(world, settled);
     }
     // A member that was down at first has loaded its damaged files since.
     bit_flips::heal(world);

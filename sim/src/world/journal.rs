@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::journal_message::{Caller, JournalMessage, Operation, Reply};
 use super::net::{Event, Net, State};
 use super::rng::Rng;
-use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND};
+use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, capture};
 
 /// The timeout after which a member treats the outcome as unknown.
 const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(2500);
@@ -386,6 +386,13 @@ impl SimJournal {
 
 impl Journal for SimJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
+        if self.net.0.lock().machine(self.node).is_observing {
+            capture::fail(format!(
+                "{} appends to slot {slot}, though it is an observer",
+                self.node
+            ));
+        }
+
         let retry = !self.sent.lock().insert((slot, nonce.0));
         let answered = self.wait(|reply| Operation::Append { slot, nonce, body, retry, reply });
         async move { answered.await.unwrap_or_else(|| Append::Unknown(failed())) }.boxed()

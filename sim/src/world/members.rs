@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use engine::Engine;
+use engine::replication::{Role, Standing};
 use parking_lot::Mutex;
 use state::Level;
 
@@ -97,6 +98,22 @@ impl Member {
 
     pub(crate) fn engine(&self) -> Option<Engine> {
         self.running.as_ref()?.process.state.lock().engine.clone()
+    }
+
+    pub(crate) fn is_observer(&self) -> bool {
+        self.spec.net.0.lock().links.geography.is_observer(self.node)
+    }
+
+    /// True if the member takes itself for the leader.
+    pub(crate) fn leads(&self) -> bool {
+        self.engine().is_some_and(|engine| engine.cluster().role() == Role::Leader)
+    }
+
+    /// What the member says of its own place in the cluster.
+    pub(crate) fn standing(&self) -> Option<Standing> {
+        let engine = self.engine()?;
+        let id = engine.status().member;
+        engine.cluster().overview().into_iter().find(|standing| standing.member == id)
     }
 
     pub(crate) fn is_removed(&self) -> bool {

@@ -13,6 +13,7 @@ mod entropy;
 mod filler;
 mod final_checks;
 mod full_disk;
+mod geography;
 mod heap;
 mod host;
 mod hosts;
@@ -25,6 +26,8 @@ mod members;
 mod memory_cap;
 mod nemesis;
 mod net;
+mod placement;
+mod region_faults;
 pub mod rng;
 mod scenario;
 mod server;
@@ -34,6 +37,7 @@ mod spawner;
 mod stalled_reader;
 mod stranger;
 mod stream;
+mod tap;
 mod timelines;
 mod trace;
 mod truth;
@@ -49,6 +53,7 @@ use std::time::Duration;
 
 pub use counts::Counts;
 use filler::Filler;
+use geography::Geography;
 use host::Host;
 use journal::Database;
 use levels::Levels;
@@ -56,6 +61,7 @@ use members::Member;
 use nemesis::Nemesis;
 use net::{Event, Links, Net};
 use parking_lot::Mutex;
+use region_faults::RegionFaults;
 use rng::Rng;
 use scenario::Scenario;
 use single::SingleServer;
@@ -129,6 +135,8 @@ pub struct Plan {
     pub faults: bool,
     /// The kind of deployment; `None` derives it from the seed.
     pub kind: Option<Deployment>,
+    /// Whether the members of a cluster are in several regions; `None` derives it from the seed.
+    pub regions: Option<bool>,
 }
 
 /// The kinds of simulated deployment.
@@ -184,7 +192,13 @@ impl Plan {
     /// A run of one minute with faults.
     #[must_use]
     pub fn of(seed: u64) -> Self {
-        Self { seed, length: Duration::from_secs(60), readable: false, faults: true, kind: None }
+        let length = Duration::from_secs(60);
+        Self { seed, length, readable: false, faults: true, kind: None, regions: None }
+    }
+
+    /// True for a third of the seeds, unless the plan says otherwise.
+    fn has_regions(&self) -> bool {
+        self.regions.unwrap_or(self.seed % 3 == 2)
     }
 }
 
@@ -267,6 +281,9 @@ struct World {
     /// The number of clients that only hold leases.
     lease_holders: u8,
     levels: Levels,
+    has_regions: bool,
+    /// Present if the run has both regions and faults.
+    region_faults: Option<RegionFaults>,
     /// Bits flip often. A single server has flips only then.
     flips_bits: bool,
     flips: Vec<bit_flips::Flip>,
@@ -286,15 +303,33 @@ impl World {
             scenario.flips_bits = kind == Deployment::Disk && rng.chance(500);
         }
 
+        // Regions have generators of their own, so that a seed has the same scenario without them.
+        let has_regions = plan.has_regions() && !kind.is_single();
+        let mut geography = Geography::default();
+        if has_regions {
+            geography = Geography::random(&mut Rng::new(plan.seed, 9));
+            scenario = scenario.with_regions();
+            trace.record(JOURNAL, format_args!("{geography:?}"));
+        }
+        let founders = geography.founders;
+        let region_faults =
+            (has_regions && plan.faults).then(|| RegionFaults::new(Rng::new(plan.seed, 10)));
+
         let folder = temporary_folder();
         trace.ignore_folder(folder.path().file_name().unwrap_or_default().as_encoded_bytes());
-        let links = random_links(&mut rng, &scenario);
+        let links = Links { geography, ..random_links(&mut rng, &scenario) };
         let net = Net(Arc::new(Mutex::new(net::State::new(Rng::new(plan.seed, 2), links, trace))));
         let database = Arc::new(Mutex::new(Database::default()));
         let server_config = server::ServerConfig::of(&mut rng, kind, &scenario);
 
         let count = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
-        let count = if kind.is_single() { 1 } else { count };
+        let count = if kind.is_single() {
+            1
+        } else if has_regions {
+            founders
+        } else {
+            count
+        };
         let initial_members: Vec<Node> = (1..=count).map(Node).collect();
         let mut members: Vec<Member> = initial_members
             .iter()
@@ -339,6 +374,8 @@ impl World {
             server_config,
             kind,
             levels,
+            has_regions,
+            region_faults,
             flips_bits: scenario.flips_bits,
             flips: Vec::new(),
             filler: kind.is_filled().then(Arc::default),
@@ -438,6 +475,7 @@ impl World {
         let now = self.now();
         nemesis::repair_expired(self, now);
         levels::step(self, now);
+        region_faults::step(self, now);
         if !self.nemesis.take_due(now) {
             return;
         }
@@ -474,6 +512,9 @@ impl World {
         self.findings.extend(self.single().map(SingleServer::findings).unwrap_or_default());
         if now.is_multiple_of(SAMPLE) {
             self.sample(now);
+            if self.has_regions {
+                placement::check_observers(self);
+            }
         }
         if now.is_multiple_of(NEIGHBOUR_TURN)
             && let Some(volume) = self.volume()
@@ -539,6 +580,7 @@ fn random_links(rng: &mut Rng, scenario: &Scenario) -> Links {
         delayed: (rng.below(20), rng.between(5, 400) * MILLISECOND),
         cut: Default::default(),
         slow: Default::default(),
+        geography: Geography::default(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use state::{Command, Outcome};
 
+use super::geography::Region;
 use super::journal::FaultRates;
 use super::members::Member;
 use super::rng::Rng;
@@ -15,9 +16,10 @@ use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, TICK, World, bit_flips};
 const STOP_AFTER_PANIC: Nanos = 10 * SECOND;
 
 /// The action that ends a fault.
-enum Repair {
+pub(super) enum Repair {
     RestoreLinks(Vec<(Node, Node)>),
     RestoreLatency(Node, Node),
+    ReconnectRegion(Region),
     EndJournalOutage,
     EndJournalFaults,
     ResetClock(usize),
@@ -74,6 +76,10 @@ fn apply_repair(world: &mut World, repair: Repair) {
         Repair::RestoreLatency(from, to) => {
             net.links.slow.remove(&(from, to));
         }
+        Repair::ReconnectRegion(region) => {
+            net.trace.record(JOURNAL, format_args!("{region} is connected again"));
+            net.links.geography.cut_off.remove(&region);
+        }
         Repair::EndJournalOutage => {
             net.trace.record(JOURNAL, format_args!("answers again"));
             world.database.lock().is_down = false;
@@ -103,7 +109,8 @@ pub(super) fn heal(world: &mut World) {
     }
 }
 
-fn schedule_repair(world: &mut World, from: Nanos, to: Nanos, repair: Repair) -> Nanos {
+/// Schedules `repair` after a random time between `from` and `to`, and returns that time.
+pub(super) fn schedule_repair(world: &mut World, from: Nanos, to: Nanos, repair: Repair) -> Nanos {
     let duration = world.nemesis.rng.between(from, to);
     let at = world.now() + duration;
     world.nemesis.repairs.push((at, repair));
@@ -130,7 +137,7 @@ pub(super) fn inject(world: &mut World, now: Nanos) {
     }
 }
 
-fn crash(world: &mut World, at: usize, now: Nanos) {
+pub(super) fn crash(world: &mut World, at: usize, now: Nanos) {
     if !world.members[at].is_running() {
         return;
     }
@@ -361,6 +368,9 @@ fn add_member(world: &mut World) {
 
 fn remove_member(world: &mut World, at: usize) {
     let node = world.members[at].node;
+    if world.net.0.lock().links.geography.anchor == Some(node) {
+        return;
+    }
     let id = world.members[at].engine().map(|engine| engine.status().member);
     let Some(id) = id else { return };
     let mut others = world.members.iter().filter(|other| other.node != node && !other.is_removed());

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::counts::Counts;
+use super::geography::Geography;
 use super::journal_message::JournalMessage;
 use super::rng::Rng;
 use super::trace::Trace;
@@ -63,6 +64,7 @@ pub(crate) struct Links {
     pub(crate) cut: BTreeSet<(Node, Node)>,
     /// The extra latency of directed links.
     pub(crate) slow: BTreeMap<(Node, Node), Nanos>,
+    pub(crate) geography: Geography,
 }
 
 #[derive(Default)]
@@ -73,6 +75,8 @@ pub(crate) struct Machine {
     pub(crate) is_dead: bool,
     /// The number of effects after which the process crashes.
     pub(crate) dies_after: Option<u64>,
+    /// The process is an observer that has started, so it must not append.
+    pub(crate) is_observing: bool,
     listeners: BTreeMap<u16, Listener>,
 }
 
@@ -197,12 +201,13 @@ impl State {
 
     /// Picks the latency of one packet.
     pub(crate) fn latency(&mut self, from: Node, to: Node) -> Nanos {
-        let Links { usual, journal_latency, delayed, slow, .. } = &self.links;
+        let Links { usual, journal_latency, delayed, slow, geography, .. } = &self.links;
         let mut delay = self.rng.between(usual.0, usual.1);
         if journal_latency.1 > 0 && [from, to].contains(&JOURNAL) {
             delay += self.rng.between(journal_latency.0, journal_latency.1);
         }
         delay += slow.get(&(from, to)).copied().unwrap_or_default();
+        delay += geography.delay(from, to);
         if self.rng.chance(delayed.0) {
             self.counts.packets_delayed += 1;
             delay += self.rng.below(delayed.1);
@@ -211,7 +216,7 @@ impl State {
     }
 
     pub(crate) fn is_cut(&self, from: Node, to: Node) -> bool {
-        self.links.cut.contains(&(from, to))
+        self.links.cut.contains(&(from, to)) || self.links.geography.is_cut(from, to)
     }
 
     /// Counts a lost packet and picks the delay of its retransmission.
@@ -456,6 +461,7 @@ impl State {
         machine.listeners.clear();
         machine.is_dead = true;
         machine.dies_after = None;
+        machine.is_observing = false;
         let of_node = |(conn, found): (&u64, &Conn)| {
             let held = |at: usize| found.ends[at].node == node && found.ends[at].is_open;
             [held(0).then_some((*conn, 0)), held(1).then_some((*conn, 1))]

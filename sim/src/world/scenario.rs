@@ -89,6 +89,13 @@ impl Scenario {
         self
     }
 
+    /// Keeps the journal's own latency small beside the distances, which it would otherwise hide.
+    pub(crate) fn with_regions(mut self) -> Self {
+        let (least, most) = self.journal_latency;
+        self.journal_latency = (least.min(MILLISECOND), most.min(5 * MILLISECOND));
+        self
+    }
+
     /// Members heal while they serve, and start on damaged files.
     fn with_flipping_bits(mut self) -> Self {
         let stops = [(Fault::Crash, 4), (Fault::Terminate, 1), (Fault::Panic, 1)];

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place};
+use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Peers};
 use engine::{Clock, Engine, Options, Parts};
 use grpc::Settings;
 use observe::metrics::Settings as MetricsSettings;
@@ -28,6 +28,7 @@ use super::scenario::{Scenario, ServerLimits};
 use super::single::SingleServer;
 use super::spawner::SimSpawner;
 use super::stream::{NodeNetwork, Port};
+use super::tap::Tap;
 use super::{Deployment, MILLISECOND, Nanos, Node, entropy, memory_cap};
 
 /// The id of every simulated cluster.
@@ -200,6 +201,10 @@ impl Spec {
             tokio::spawn(single.check(member.engine().clone()));
         }
         state.lock().engine = Some(member.engine().clone());
+        {
+            let mut net = self.net.0.lock();
+            net.machine(self.node).is_observing = net.links.geography.is_observer(self.node);
+        }
 
         member.add_task("a simulated task", async {
             if panicked.await.is_ok() {
@@ -220,13 +225,19 @@ impl Spec {
         let Self { node, net, database, .. } = self;
         let network = NodeNetwork { net: net.clone(), node: *node };
         let dialer = Dialer::on(Arc::new(network));
+        let mut peers: Arc<dyn Peers> =
+            Arc::new(PeerClient::new(CLUSTER, dialer, Handle::current()));
+        if net.0.lock().links.geography.region_of(*node).is_some() {
+            peers = Arc::new(Tap { peers, net: net.clone() });
+        }
+
         let local = LocalMember {
             member: self.member.map(MemberId),
             name: node.to_string(),
             peer_urls: vec![peer_url(*node)],
             client_urls: vec![client_url(*node)],
             version: VERSION,
-            place: Place::default(),
+            place: net.0.lock().links.geography.place(*node),
         };
         let initial_members = self.initial_members.iter().map(|node| FoundingMember {
             id: MemberId(u64::from(node.0)),
@@ -248,7 +259,7 @@ impl Spec {
             spawner: Arc::new(spawner),
             member: MemberId(0),
             cluster: Some(ClusterOptions {
-                peers: Arc::new(PeerClient::new(CLUSTER, dialer, Handle::current())),
+                peers,
                 objects: Arc::new(objects),
                 local,
                 initial_members: initial_members.collect(),

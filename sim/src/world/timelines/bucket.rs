@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::context::Context;
 use super::network::Line;
+use crate::world::geography::Region;
 
 pub(super) const NO_SUCH_KEY: ErrorResponse = ErrorResponse { status: 404, code: "NoSuchKey" };
 pub(super) const UNAVAILABLE: ErrorResponse = ErrorResponse { status: 503, code: "SlowDown" };
@@ -39,6 +40,8 @@ struct State {
     down_until: Option<Instant>,
     /// The answer to every write.
     refusal: Option<ErrorResponse>,
+    /// `None` is near to everything.
+    region: Option<Region>,
 }
 
 impl Bucket {
@@ -60,6 +63,10 @@ impl Bucket {
         state.incarnation.run += 1;
         change(&mut state.incarnation);
         state.down_until = Some(Instant::now() + DOWNTIME);
+    }
+
+    pub(super) fn move_to(&self, region: Region) {
+        self.0.lock().region = Some(region);
     }
 
     pub(super) fn refuse_writes(&self, refusal: Option<ErrorResponse>) {
@@ -98,6 +105,7 @@ impl Client {
         request: impl FnOnce(&mut State) -> Result<T, ErrorResponse>,
     ) -> Result<T, ErrorResponse> {
         sleep(self.context.millis(4, 8)).await;
+        self.cross().await;
         self.travel().await?;
         let response = {
             let mut state = self.bucket.0.lock();
@@ -107,6 +115,7 @@ impl Client {
             *self.found.lock() = Some(state.incarnation);
             request(&mut state)
         };
+        self.cross().await;
         self.travel().await?;
         response
     }
@@ -114,6 +123,14 @@ impl Client {
     fn may_append_to(&self, present: Incarnation) -> bool {
         let admitted = self.admitted.lock();
         admitted.is_none_or(|it| it.place == present.place && it.branch == present.branch)
+    }
+
+    /// Takes a request or a response over the distance.
+    async fn cross(&self) {
+        let region = self.bucket.0.lock().region;
+        if let Some(delay) = self.line.delay_to(region) {
+            sleep(delay).await;
+        }
     }
 
     /// Decides whether a request or a response arrives.

@@ -39,7 +39,7 @@ impl Drop for Terminal {
 
 impl Terminal {
     pub(super) fn new(context: &Arc<Context>) -> Self {
-        Self { context: Arc::clone(context), line: Line::new() }
+        Self { context: Arc::clone(context), line: Line::new(None) }
     }
 
     /// Runs `meridian repair` on a stopped member. Keeps the database's state if the member's is

@@ -13,7 +13,7 @@ use super::ledger::Ledger;
 use super::network::Network;
 use crate::world::rng::Rng;
 use crate::world::trace::Trace;
-use crate::world::{Counts, Report, capture};
+use crate::world::{Counts, Node, Plan, Report, capture};
 
 /// The interval at which the run looks for findings.
 const LOOK: Duration = Duration::from_millis(50);
@@ -45,6 +45,8 @@ pub(super) struct Context {
 #[derive(Debug)]
 pub(super) struct Settings {
     pub(super) members: usize,
+    /// In a run with regions, the one member that is not in the far one.
+    pub(super) home: Option<Node>,
     pub(super) checkpoint_after: u64,
     /// A small value moves values to files.
     pub(super) recent_bytes: Option<u64>,
@@ -61,10 +63,14 @@ pub(super) struct Traffic {
 }
 
 impl Context {
-    pub(super) fn new(seed: u64, trace: &Trace, folder: &Path) -> Self {
-        let mut rng = Rng::new(seed, 7);
+    pub(super) fn new(plan: &Plan, trace: &Trace, folder: &Path) -> Self {
+        let mut rng = Rng::new(plan.seed, 7);
+        let members = *rng.pick(&[1, 2, 3, 3]);
+        let home = plan.has_regions().then(|| Node(Rng::new(plan.seed, 9).between(1, 3) as u8));
         let settings = Settings {
-            members: *rng.pick(&[1, 2, 3, 3]),
+            // Of two far members, one relays.
+            members: if home.is_some() { 3 } else { members },
+            home,
             checkpoint_after: *rng.pick(&[1 << 10, 4 << 10, 64 << 20]),
             recent_bytes: *rng.pick(&[None, None, Some(512)]),
             failing_requests: *rng.pick(&[0, 0, 2, 10]),

@@ -16,6 +16,7 @@ use super::machine::{Machine, MachineClock, Site};
 use super::mishaps::{stop, wipe, wrong_time};
 use super::network::Line;
 use super::routines::{ATTEMPTS, await_archive, give_up, repair, settle};
+use crate::world::geography::Region;
 
 /// What the members do while their database is replaced.
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +81,10 @@ fn go_back(context: &Context, site: &Site, copy: &Bucket) {
     site.database.go_back_to(copy);
     let is_promotion = context.chance(600);
     site.database.restart(|it| if is_promotion { it.branch += 1 } else { it.place += 1 });
+
+    if context.settings.home.is_some() {
+        site.database.move_to(if context.chance(300) { Region::FAR } else { Region::HOME });
+    }
 }
 
 async fn fail_over_once(context: &Context, site: &mut Site) {

@@ -19,6 +19,7 @@ use super::bucket::Bucket;
 use super::context::Context;
 use super::member::{self, Observed, Spec};
 use super::network::{Endpoint, Line};
+use crate::world::geography::Region;
 use crate::world::{JOURNAL, Node, capture};
 
 /// One cluster: production, its replacement after a restore, or a drill.
@@ -36,6 +37,7 @@ impl Site {
     /// A site whose members have not been started yet.
     pub(super) fn new(context: &Arc<Context>, database: Bucket, archive: Option<Bucket>) -> Self {
         let id = context.unique();
+        database.move_to(Region::HOME);
         let machine = |number: usize| {
             Machine::new(Spec {
                 context: Arc::clone(context),
@@ -123,7 +125,8 @@ impl Machine {
         }
         self.spec.context.say(format_args!("start {}", self.spec.label()));
 
-        let (line, (terminate, terminated)) = (Line::new(), watch::channel(false));
+        let line = Line::new(self.spec.region());
+        let (terminate, terminated) = watch::channel(false);
         let run = member::run(self.spec.clone(), line.clone(), terminated, self.observed.clone());
         let task = spawn_local(on_node(self.spec.node, run));
         self.process = Some(Process { task, line, terminate });

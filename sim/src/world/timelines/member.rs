@@ -32,6 +32,7 @@ use super::bucket::{Bucket, Client};
 use super::context::Context;
 use super::machine::MachineClock;
 use super::network::{Dialer, Endpoint, Line};
+use crate::world::geography::Region;
 use crate::world::server::{client_url, peer_url};
 use crate::world::{Node, capture};
 
@@ -70,6 +71,12 @@ pub(super) struct Observed {
 impl Spec {
     pub(super) fn label(&self) -> String {
         format!("{} of site {}", self.node, self.site)
+    }
+
+    /// `None` in a run without regions.
+    pub(super) fn region(&self) -> Option<Region> {
+        let home = self.context.settings.home?;
+        Some(if self.node == home { Region::HOME } else { Region::FAR })
     }
 
     pub(super) fn checkpoints(&self) -> PathBuf {
@@ -250,7 +257,10 @@ impl Start<'_> {
                 peer_urls: vec![peer_url(spec.node)],
                 client_urls: vec![client_url(spec.node)],
                 version: VERSION,
-                place: Place::default(),
+                place: Place {
+                    region: spec.region().map(|region| region.to_string()).unwrap_or_default(),
+                    is_observer: false,
+                },
             },
             initial_members: initial_members.collect(),
             joining: Joining {

@@ -65,7 +65,7 @@ pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
         .build()
         .expect("a runtime without I/O");
 
-    let context = Arc::new(Context::new(plan.seed, trace, folder.path()));
+    let context = Arc::new(Context::new(&plan, trace, folder.path()));
     let simulated = LocalSet::new().block_on(&runtime, async {
         clients::spawn(&context);
         let operator = Operator::new(&context);

@@ -5,45 +5,58 @@ use std::time::Duration;
 
 use backup::Archiver;
 use engine::Engine;
-use engine::replication::{ConnectError, Hello, PeerConnection, Peers, Role};
+use engine::replication::{ConnectError, Hello, PeerConnection, Peers};
 use engine::timeline::Bases;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use state::MemberId;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
+use crate::world::geography::Region;
+use crate::world::tap;
 
 const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Between the two regions of a run that has them.
+const ROUND_TRIP: Duration = Duration::from_millis(70);
 /// The messages that may wait in one direction of a peer connection.
 const PEER_BUFFER: usize = 1_024;
 
 /// The link of one process to its peers and its buckets. Clients reach it even while the line is
 /// cut.
 #[derive(Clone)]
-pub(super) struct Line(watch::Sender<bool>);
+pub(super) struct Line {
+    is_up: watch::Sender<bool>,
+    /// `None` is near to everything.
+    region: Option<Region>,
+}
 
 impl Line {
-    pub(super) fn new() -> Self {
-        Self(watch::Sender::new(true))
+    pub(super) fn new(region: Option<Region>) -> Self {
+        Self { is_up: watch::Sender::new(true), region }
+    }
+
+    /// The time that a message takes to `region`; `None` if either end is in none.
+    pub(super) fn delay_to(&self, region: Option<Region>) -> Option<Duration> {
+        Some(if self.region? == region? { Duration::ZERO } else { ROUND_TRIP / 2 })
     }
 
     pub(super) fn is_up(&self) -> bool {
-        *self.0.borrow()
+        *self.is_up.borrow()
     }
 
     pub(super) fn cut(&self) {
-        self.0.send_replace(false);
+        self.is_up.send_replace(false);
     }
 
     pub(super) fn mend(&self) {
-        self.0.send_replace(true);
+        self.is_up.send_replace(true);
     }
 
     async fn down(&self) {
-        drop(self.0.subscribe().wait_for(|is_up| !is_up).await);
+        drop(self.is_up.subscribe().wait_for(|is_up| !is_up).await);
     }
 }
 
@@ -116,27 +129,71 @@ impl Dialer {
         let leader = found.filter(|leader| leader.line.is_up() && self.line.is_up());
         let leader = leader.ok_or("connection refused")?;
 
-        if !leader.engine.cluster().admits(hello).await {
-            return Err("not a member".into());
+        let delay = self.line.delay_to(leader.line.region);
+        if let Some(delay) = delay {
+            sleep(2 * delay).await;
         }
-        if leader.engine.cluster().role() != Role::Leader {
-            return Err("not the leader".into());
+        if !leader.engine.cluster().admits(hello).await {
+            return Err(refusal("not a member"));
         }
 
-        let (to_leader, from_follower) = mpsc::channel(PEER_BUFFER);
-        let (to_follower, from_leader) = mpsc::channel(PEER_BUFFER);
-        tokio::spawn(async move {
+        let context = self.context;
+        let (to_leader, from_follower) = pipe(delay, |_| {});
+        let (to_follower, from_leader) =
+            pipe(delay, move |message| tap::count(&mut context.counts(), &hello, message));
+        let line = self.line;
+        let mut serving = Box::pin(async move {
             let cluster = leader.engine.cluster();
             tokio::select! {
                 biased;
-                () = self.line.down() => {}
+                () = line.down() => {}
                 () = leader.line.down() => {}
                 () = leader.closed() => {}
                 _ = cluster.serve_follower(hello, HEARTBEAT, from_follower, to_follower) => {}
             }
         });
+
+        // A member that serves no such caller says so at the first poll.
+        if futures::poll!(&mut serving).is_ready() {
+            return Err(refusal("neither the leader nor a relay"));
+        }
+        tokio::spawn(serving);
         Ok(PeerConnection { to_leader, from_leader })
     }
+}
+
+fn refusal(cause: &str) -> ConnectError {
+    ConnectError { cause: cause.to_owned(), is_refusal: true }
+}
+
+/// One direction of a connection. In a run with regions, it delays each message and shows it to
+/// `observe`.
+fn pipe<T: Send + 'static>(
+    delay: Option<Duration>,
+    observe: impl Fn(&T) + Send + 'static,
+) -> (mpsc::Sender<T>, mpsc::Receiver<T>) {
+    let Some(delay) = delay else { return mpsc::channel(PEER_BUFFER) };
+    let (input, mut sent) = mpsc::channel(PEER_BUFFER);
+    let (wire, mut under_way) = mpsc::channel(PEER_BUFFER);
+    let (output, received) = mpsc::channel(1);
+
+    tokio::spawn(async move {
+        while let Some(message) = sent.recv().await {
+            observe(&message);
+            if wire.send((Instant::now() + delay, message)).await.is_err() {
+                return;
+            }
+        }
+    });
+    tokio::spawn(async move {
+        while let Some((due, message)) = under_way.recv().await {
+            sleep_until(due).await;
+            if output.send(message).await.is_err() {
+                return;
+            }
+        }
+    });
+    (input, received)
 }
 
 impl Peers for Dialer {
