@@ -62,6 +62,11 @@ impl Network {
         self.changed.send_modify(|n| *n += 1);
     }
 
+    /// The member, if it runs.
+    pub(crate) fn engine(&self, member: MemberId) -> Option<Engine> {
+        self.engines.lock().get(&member).cloned()
+    }
+
     fn is_cut(&self, one: MemberId, other: MemberId) -> bool {
         self.cut.lock().contains(&(one, other))
     }
@@ -83,8 +88,7 @@ impl Peers for PeerClient {
         let network = Arc::clone(&self.network);
         async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            let engine = network.engines.lock().get(&member).cloned();
-            let engine = engine.ok_or("the member is not running")?;
+            let engine = network.engine(member).ok_or("the member is not running")?;
             if network.is_cut(me, member) {
                 return Err("cut".into());
             }
@@ -214,6 +218,18 @@ impl Cluster {
         local: LocalMember,
         joining: Joining,
     ) -> Result<TestMember, OpenError> {
+        self.open(self.parts(journal, n, options, local, joining)).await
+    }
+
+    /// The parts of a process on machine `n`.
+    pub(crate) fn parts(
+        &self,
+        journal: Arc<dyn Journal>,
+        n: u64,
+        options: Options,
+        local: LocalMember,
+        joining: Joining,
+    ) -> Parts {
         let url = |n: u64| local_member(n).peer_urls;
         let client = PeerClient { me: MemberId(n), network: Arc::clone(&self.network) };
         let cluster = ClusterOptions {
@@ -227,7 +243,7 @@ impl Cluster {
             digest_every: Duration::from_secs(60),
             election_timeout: Duration::from_secs(1),
         };
-        let parts = Parts {
+        Parts {
             journal,
             checkpoints: self.folder.as_ref().map(|folder| folder.join(n.to_string())),
             clock: Arc::new(TestClock { wall: self.began, monotonic: Instant::now() }),
@@ -236,7 +252,11 @@ impl Cluster {
             cluster: Some(cluster),
             observer: Arc::new(()),
             options,
-        };
+        }
+    }
+
+    /// Starts a process, and lets others connect to it.
+    pub(crate) async fn open(&self, parts: Parts) -> Result<TestMember, OpenError> {
         let (engine, tasks) = Engine::open(parts).await?;
         let tasks = tokio::spawn(engine::run(tasks));
         let member = engine.status().member;

@@ -18,6 +18,7 @@ mod pausable_journal;
 mod pod;
 mod processes;
 mod reads;
+mod regions;
 mod repair;
 mod rest;
 mod retirement;
