@@ -48,16 +48,13 @@ pub(super) async fn serve(
     tracing::debug!(%member, applied = %hello.applied, "a follower has connected");
 
     // This goes first, so that an observer is never taken for a follower that could lead.
-    let (wish, wishes) = watch::channel(Wants::NewEntries);
-    if let Some(Reach::Leader { is_observer, wants }) = hello.reach {
-        wish.send_replace(wants);
-        let session = hello.session;
-        driver
-            .send(Input::Event(Event::FollowerIntroduced { member, session, is_observer }))
-            .await?;
-    }
-
+    introduce(driver, hello).await;
     driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
+
+    let (wish, wishes) = watch::channel(Wants::NewEntries);
+    if let Some(Reach::Leader { wants, .. }) = hello.reach {
+        wish.send_replace(wants);
+    }
     let feed = Feed::new(driver, &to_follower, heartbeat);
     tokio::select! {
         () = receive(driver, hello, from_follower, &to_follower, &wish) => {}
@@ -65,6 +62,15 @@ pub(super) async fn serve(
     }
     drop(driver.send(Input::Event(Event::FollowerDisconnected { connection })).await);
     Ok(())
+}
+
+/// Has the protocol note a follower that knows of regions, and send it the first overview.
+async fn introduce(driver: &DriverHandle, hello: Hello) {
+    let Hello { member, session, reach, .. } = hello;
+    if let Some(Reach::Leader { is_observer, .. }) = reach {
+        let event = Event::FollowerIntroduced { member, session, is_observer };
+        drop(driver.send(Input::Event(event)).await);
+    }
 }
 
 /// Passes the entries that this member applies on to another of its region.
@@ -220,8 +226,13 @@ async fn send(
             {
                 message
             }
-            // The feed or the follower notices the gap, and reads the journal.
-            Ok(Ok(Outgoing::One { .. }) | Err(RecvError::Lagged(_))) => continue,
+            Ok(Ok(Outgoing::One { .. })) => continue,
+            // The feed or the follower notices the gap, and reads the journal. But the first
+            // overview may be lost too, without which the follower would never ask for another.
+            Ok(Err(RecvError::Lagged(_))) => {
+                introduce(driver, hello).await;
+                continue;
+            }
             Ok(Err(RecvError::Closed)) => return,
         };
 

@@ -47,6 +47,10 @@ impl Caution {
         self.quiet_since = None;
     }
 
+    pub(super) fn is_quiet(&self) -> bool {
+        self.quiet_since.is_some()
+    }
+
     /// The time for which the journal has been quiet.
     fn quiet(&self, step: &Step<'_>) -> Option<Duration> {
         self.quiet_since.map(|since| step.since(since))

@@ -195,10 +195,9 @@ impl FailureDetector {
         step.since(self.last_message) < step.config.election_timeout
     }
 
-    /// True if neither a message nor the journal has shown a leader at work for longer than an
-    /// election should take.
-    pub(super) fn has_lost_leader(&self, config: &Config, now: Duration) -> bool {
-        self.since_last_sign(now) > 2 * config.election_timeout
+    /// The time since the leader's last message.
+    pub(super) fn silence(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.last_message)
     }
 
     /// The time since a message or the journal has shown a leader at work.

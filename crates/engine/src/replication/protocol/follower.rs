@@ -83,8 +83,12 @@ enum Mode {
 /// The state of the connection to the leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Connection {
-    Closed { retry_at: Duration },
+    Closed {
+        retry_at: Duration,
+    },
     Connecting,
+    /// As `Connecting`, with [overlapping tries](super::event::Dial::overlap).
+    Persisting,
     Open,
 }
 
@@ -119,8 +123,17 @@ impl Follower {
         }
     }
 
-    pub(super) fn has_lost_leader(&self, config: &Config, now: Duration) -> bool {
-        self.detector.has_lost_leader(config, now)
+    /// True if there has been no sign of a leader for longer than an election should take. Entries
+    /// in the journal are one only for a member that can append beside them. The clients of any
+    /// other would wait in vain, and must be told so that they go elsewhere.
+    pub(super) fn has_lost_leader(&self, step: &Step<'_>, geography: &Geography) -> bool {
+        let can_detach = !step.config.is_observer && !geography.is_far(step.config.member);
+        let since_sign = if can_detach {
+            self.detector.since_last_sign(step.now)
+        } else {
+            self.detector.silence(step.now)
+        };
+        since_sign > 2 * step.config.election_timeout
     }
 
     /// True if the leader cannot be found at fault before `until`, unless the connection breaks.
@@ -209,10 +222,16 @@ impl Follower {
     /// Shows a suspicion the result of a read, before another read begins.
     pub(super) fn journal_read(&mut self, now: Duration, began: Duration, found: Option<bool>) {
         let Some(caution) = &mut self.caution else { return };
+        let was_quiet = caution.is_quiet();
         match found {
             Some(true) => caution.entries_found(),
             Some(false) => caution.end_found(now, began),
             None => caution.read_failed(),
+        }
+
+        // A lone try that began while the link was cut would end only by its time-out.
+        if !was_quiet && caution.is_quiet() && self.connection == Connection::Connecting {
+            self.connection = Connection::Closed { retry_at: now };
         }
     }
 
@@ -344,10 +363,12 @@ impl Follower {
         let wants = self.sources.first_wish(step, geography);
         let mut dial =
             step.dial(leader, Reach::Leader { is_observer: step.config.is_observer, wants });
-        if step.config.may_overlap_tries && self.detector.has_lost_connection() {
+        let has_failed = self.detector.has_lost_connection() || self.caution.is_some();
+        if step.config.may_overlap_tries && has_failed {
             dial.overlap = geography.distance_to_remote_leader().map(|it| it.max(RECONNECT_PAUSE));
         }
-        self.connection = Connection::Connecting;
+        self.connection =
+            if dial.overlap.is_some() { Connection::Persisting } else { Connection::Connecting };
         step.push(Action::Connect(dial));
     }
 

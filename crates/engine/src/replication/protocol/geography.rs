@@ -3,7 +3,7 @@
 //!
 //! A distance is the least of the last few round trips, because load and queues only ever add to
 //! one. It therefore follows a journal that has come nearer at once, and one that has moved away
-//! within eight seconds.
+//! within six seconds.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::replication::place::{Place, Standing};
 /// Two distances that differ by less count as the same. Zones of one region are within 2 ms.
 pub(super) const MARGIN: Duration = Duration::from_millis(10);
 const PING_INTERVAL: Duration = Duration::from_secs(2);
-const KEPT_ROUND_TRIPS: usize = 4;
+const KEPT_ROUND_TRIPS: usize = 3;
 
 /// True if `near` is less than `far` by `margin`, and by more than the noise of a slow journal.
 pub(super) fn is_nearer(near: Duration, far: Duration, margin: Duration) -> bool {
@@ -165,6 +165,11 @@ impl Geography {
         self.others.get(&member)?.standing.journal_distance
     }
 
+    /// The lag that another member has last reported.
+    pub(super) fn lag(&self, member: MemberId) -> Duration {
+        self.others.get(&member).and_then(|heard| heard.standing.lag).unwrap_or_default()
+    }
+
     pub(super) fn is_observer(&self, member: MemberId) -> bool {
         if member == self.member {
             return self.place.is_observer;
@@ -185,14 +190,15 @@ impl Geography {
     }
 
     /// The distance to the leader, if that is in another place. Until it is measured, the two
-    /// members' distances to the journal give a lower bound.
+    /// members' distances to the journal give a lower bound, and a leader of which nothing is known
+    /// is taken to be beside the journal.
     pub(super) fn distance_to_remote_leader(&self) -> Option<Duration> {
         if let Some(distance) = self.to_leader.distance().filter(|distance| *distance >= MARGIN) {
             return Some(distance);
         }
 
         let own = self.journal_distance(self.member)?;
-        let of_leader = self.journal_distance(self.leader?)?;
+        let of_leader = self.journal_distance(self.leader?).unwrap_or_default();
         let is_apart = is_nearer(own.min(of_leader), own.max(of_leader), MARGIN);
         is_apart.then(|| own.abs_diff(of_leader))
     }
@@ -208,8 +214,9 @@ impl Geography {
 
         let others = self.others.values().map(|heard| &heard.standing);
         let neighbours = others.filter(|other| other.is_connected && other.place.region == *region);
-        let first = neighbours.map(|other| other.member).min()?;
-        Some(first.min(self.member))
+        // An observer may be slow, and comes last so that it delays nobody else.
+        let first = neighbours.map(|other| (other.place.is_observer, other.member)).min()?;
+        Some(first.min((self.place.is_observer, self.member)).1)
     }
 
     /// What this member knows of itself, without what only its role knows.

@@ -306,7 +306,7 @@ impl Protocol {
                 // sends.
                 let is_supplied = follower.is_connected() && !self.catch_up.needs_journal(step);
                 is_cut_off = self.contact.is_cut_off() && !is_supplied;
-                is_missing = follower.has_lost_leader(&step.config, step.now);
+                is_missing = follower.has_lost_leader(step, &self.geography);
             }
         }
 

@@ -1,6 +1,7 @@
 //! Decides where a follower's entries come from, so that each crosses to a region once.
 //!
-//! Of the members of a region other than the leader's, the one with the lowest id is the *relay*.
+//! Of the members of a region other than the leader's, the one with the lowest id is the *relay*,
+//! observers last.
 //! Each member works that out from the leader's overview. The others connect to the relay as well,
 //! and once its entries fit, they tell the leader to send none.
 //!
@@ -18,7 +19,8 @@ use super::event::{Action, Step};
 use super::geography::Geography;
 use crate::replication::message::{FollowerMessage, Reach, Wants};
 
-/// A relay is left if an entry of the leader's takes this much longer through it.
+/// A relay is left if an entry of the leader's takes this much longer through it than the relay's
+/// own lag explains. On a narrow link all lag, and going back to the leader would make that worse.
 const MAX_RELAY_DELAY: Duration = Duration::from_millis(250);
 /// The pause after a relay has refused, which it does until it has heard that it is one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -105,7 +107,9 @@ impl Sources {
             (Relay::Trying(member), _) if catch_up.is_level_with_relay(step) => {
                 self.relay = Relay::InUse(member);
             }
-            (Relay::InUse(_), _) if overdue > MAX_RELAY_DELAY => self.relay_failed(step),
+            (Relay::InUse(member), _) if overdue > MAX_RELAY_DELAY + geography.lag(member) => {
+                self.relay_failed(step)
+            }
             _ => {}
         }
 
@@ -129,9 +133,12 @@ impl Sources {
         self.leave_relay(step);
     }
 
-    /// Without the leader, this member neither is a relay nor knows who is.
+    /// Without the leader, this member is no relay. It keeps listening to its own, which may be
+    /// about to pass on the entry that has ended the epoch.
     pub(super) fn leader_lost(&mut self, step: &mut Step<'_>) {
-        self.leave_relay(step);
+        if let Relay::InUse(member) = self.relay {
+            self.relay = Relay::Trying(member);
+        }
         self.set_relaying(step, false);
     }
 
