@@ -13,6 +13,7 @@ use crate::error::ConfigError;
 use crate::flags::Flags;
 use crate::journal::JournalPlace;
 use crate::notice::Notice;
+use crate::place::is_word;
 use crate::tls::{self, AllowedClients, Side, Tls, TlsVersions};
 use crate::url::{ListenAddress, Url};
 use crate::{Config, Listen, environment, resolve, table};
@@ -78,7 +79,7 @@ pub(crate) fn load(
         admin_tls: admin_tls(&flags, &listen_admin_urls, tls_versions, &cipher_suites)?,
         service: service(&flags)?,
         domain: domain(&flags)?,
-        region: region(&flags)?,
+        region: member.region.clone(),
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
         member,
         tls_versions,
@@ -269,31 +270,12 @@ fn domain(flags: &Flags) -> Result<Option<String>, String> {
     Ok(Some(domain))
 }
 
-fn region(flags: &Flags) -> Result<String, String> {
-    let region = flags.text("region");
-    if !region.is_empty() && !is_word(&region, MAX_LABEL) {
-        return Err(format!(
-            "--region {region:?} must have at most {MAX_LABEL} letters, digits, dots, hyphens and \
-             underscores"
-        ));
-    }
-    Ok(region)
-}
-
 fn is_label(text: &str) -> bool {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     (1..=MAX_LABEL).contains(&text.len())
         && text.bytes().all(is_allowed)
         && !text.starts_with('-')
         && !text.ends_with('-')
-}
-
-/// Returns true if `text` is safe in a URL's path, a shell command and a metric label.
-fn is_word(text: &str, max_length: usize) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-    text.len() <= max_length
-        && text.bytes().all(is_allowed)
-        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
 }
 
 #[cfg(test)]
@@ -345,6 +327,13 @@ mod tests {
     }
 
     #[test]
+    fn the_members_of_a_host_have_its_place() {
+        let env = [("MERIDIAN_REGION", "east")];
+        let member = parse(&format!("{SHARED} --observer"), &env).unwrap().member;
+        assert_eq!((member.region.as_str(), member.is_observer), ("east", true));
+    }
+
+    #[test]
     fn an_admin_url_with_tls_demands_a_certificate() {
         let line = "--listen-admin-urls https://0.0.0.0:1 --admin-cert-file c --admin-key-file k";
         assert!(parse(line, &[]).unwrap_err().contains("--admin-trusted-ca-file"));
@@ -372,6 +361,8 @@ mod tests {
             ("--service a.b", "lower-case letters"),
             ("--domain *.example.com", "must be a DNS name"),
             ("--name a/b", "cannot be the name of a host"),
+            ("--region a/b", "at most 63 letters"),
+            ("--journal file --observer", "remove --observer"),
             ("--unload-after 0", "above 0"),
             ("--domian a", "did you mean --domain?"),
         ] {

@@ -30,6 +30,7 @@ mod memory;
 pub mod node;
 mod notice;
 mod peers;
+mod place;
 mod resolve;
 mod rotation;
 mod size;
@@ -127,6 +128,10 @@ pub struct Config {
     pub initial_cluster_state: InitialClusterState,
     /// How a member of a shared journal joins, and when it retires others.
     pub membership: Membership,
+    /// The name that the members close to this one share. Empty if it has none.
+    pub region: String,
+    /// The member serves every request but never leads. Only with a shared journal.
+    pub is_observer: bool,
     /// The ids for a new data directory; an existing one keeps its own. A shared journal may assign
     /// a different member id.
     pub identity: Identity,

@@ -18,7 +18,7 @@ use super::table::{self, Effect, FlagValues};
 use super::tls::{self, Tls};
 use super::tracing::Tracing;
 use super::url::Url;
-use super::{ByteSize, Config, KeepAlive, Listen, dashboard, gates, peers};
+use super::{ByteSize, Config, KeepAlive, Listen, dashboard, gates, peers, place};
 
 const GIB: u64 = 1 << 30;
 const DEFAULT_QUOTA: ByteSize = ByteSize(2 * GIB);
@@ -79,6 +79,8 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         listen_metrics_urls: listeners.metrics,
         listen_dashboard_urls: listen_addresses(dashboard::urls(flags)?)?,
         tls: listeners.tls,
+        region: place::region(flags)?,
+        is_observer: place::is_observer(flags, &journal)?,
         journal,
         archive: archive(flags)?,
         listen_peer_urls: listen_addresses(flags.urls("listen-peer-urls"))?,

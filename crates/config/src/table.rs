@@ -147,6 +147,13 @@ declare_flags! {
         )
             => encryption_config: Option<PathBuf>,
         used(
+            "region",
+            Text,
+            "",
+            "Name shared by the members that are close to this one, such as eu-west.",
+        ),
+        used("observer", Bool, "false", "Serve every request but never lead; needs a shared journal."),
+        used(
             "retire-members-after",
             Duration,
             "10m0s",

@@ -20,6 +20,7 @@ type Fact = (&'static str, String);
 /// The settings. Those of features that are off are left out.
 pub(crate) fn of_settings(config: &Config) -> Summary {
     let mut facts = vec![("member", config.flags.name.clone())];
+    facts.extend(place(config));
     facts.extend(storage(config));
 
     let mut add = |label, listeners: &[Listen], tls: &Option<Tls>, advertised: &[Url]| {
@@ -49,9 +50,7 @@ pub(crate) fn of_host_settings(settings: &HostSettings) -> Summary {
         facts.push(("service", settings.service.clone()));
     }
     facts.extend(settings.domain.clone().map(|domain| ("domain", domain)));
-    if !settings.region.is_empty() {
-        facts.push(("region", settings.region.clone()));
-    }
+    facts.extend(place(config));
     facts.extend(storage(config));
 
     let mutual = |_: &Listen| Protection::MutualTls;
@@ -72,6 +71,18 @@ pub(crate) fn of_host_settings(settings: &HostSettings) -> Summary {
 
     let heading = format!("Meridian {}, as a host of accounts", announce::VERSION);
     Summary { heading, facts, commands: Vec::new() }
+}
+
+/// Where the process runs, and whether it may lead.
+fn place(config: &Config) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    if !config.region.is_empty() {
+        facts.push(("region", config.region.clone()));
+    }
+    if config.is_observer {
+        facts.push(("observer", "never leads".to_owned()));
+    }
+    facts
 }
 
 /// Where the data is kept.

@@ -109,6 +109,8 @@ pub fn log_settings(config: &Config) {
             "listen-metrics-urls" = listed(&config.listen_metrics_urls),
             "listen-dashboard-urls" = listed(&config.listen_dashboard_urls),
             "initial-cluster-token" = config.initial_cluster_token,
+            region = config.region,
+            observer = config.is_observer,
         },
         "starting an etcd server"
     );

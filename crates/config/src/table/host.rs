@@ -1,7 +1,7 @@
 //! The flags in which `meridian host` differs from the server. It takes all others as they are.
 
 use super::{CONFIG_FILE, Flag, used};
-use crate::value::ValueType::{Duration, List, OneOf, Path, Text, Urls};
+use crate::value::ValueType::{Bool, Duration, List, OneOf, Path, Text, Urls};
 
 /// Flags of the server that have another default or meaning on a host.
 const CHANGED: &[Flag] = &[
@@ -20,13 +20,14 @@ const CHANGED: &[Flag] = &[
     ),
     used("cert-file", Path, "", "Certificate that clients see, if not the service's own"),
     used("key-file", Path, "", "Key of --cert-file"),
+    used("region", Text, "", "Region that accounts can ask for"),
+    used("observer", Bool, "false", "Serve accounts, but never lead one"),
 ];
 
 /// Flags that only a host has.
 pub(crate) const OWN: &[Flag] = &[
     used("service", Text, "meridian", "Tells apart services on one journal"),
     used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
-    used("region", Text, "", "Region that accounts can ask for"),
     used("unload-after", Duration, "5m", "Unload an account without connections"),
     used("listen-admin-urls", Urls, "http://127.0.0.1:2383", "For the admin API"),
     used("admin-cert-file", Path, "", "Certificate of an https admin URL"),

@@ -58,6 +58,35 @@ fn hold_level_accepts_only_known_levels() {
 }
 
 #[test]
+fn the_place_comes_from_flags_variables_or_the_file() {
+    let place = |parsed| {
+        let (config, _) = served(parsed);
+        (config.region, config.is_observer)
+    };
+    let expected = ("eu-west.1".to_owned(), true);
+    assert_eq!(place(run(&[JOURNAL], &[], None)), (String::new(), false));
+    assert_eq!(place(run(&[JOURNAL, "--region=eu-west.1", "--observer"], &[], None)), expected);
+
+    let env = [("MERIDIAN_REGION", "eu-west.1"), ("MERIDIAN_OBSERVER", "true")];
+    assert_eq!(place(run(&[JOURNAL], &env, None)), expected);
+    let file = Some(("f", "region: eu-west.1\nobserver: true\n"));
+    assert_eq!(place(run(&[JOURNAL, "--config-file=f"], &[], file)), expected);
+}
+
+#[test]
+fn a_file_journal_takes_a_region_but_no_observer() {
+    assert_eq!(config(&["--region=west"]).region, "west");
+    let (code, message) = refused(&["--observer"]);
+    assert!(code == 1 && message.contains("remove --observer"), "{message}");
+
+    for name in ["West Europe", "-west", "a\x1b[2J", &"a".repeat(64)] {
+        let (code, message) = refused(&[&format!("--region={name}")]);
+        assert!(code == 1 && message.contains("at most 63 letters"), "{message}");
+        assert!(!message.contains('\x1b'));
+    }
+}
+
+#[test]
 fn parses_max_learners() {
     assert_eq!(shared(&[]).0.max_learners, 1);
     assert_eq!(shared(&["--max-learners=7"]).0.max_learners, 7);
