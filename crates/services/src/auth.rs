@@ -155,17 +155,36 @@ async fn authenticate(
 ) -> Result<pb::AuthenticateResponse, Status> {
     let pb::AuthenticateRequest { name, password } = request;
     let password = Password::from(password);
-    server.engine.linearizable_view().await?;
+
+    // A stored token is committed only if users and roles are still those that the password was
+    // checked against. So a login that succeeds needs no read before it, and takes one round trip.
+    // Only a refusal must be confirmed, because the user may be newer than this member's state.
+    let mut is_caught_up = false;
+    if !server.authentication.tokens.are_stored() {
+        server.engine.linearizable_view().await?;
+        is_caught_up = true;
+    }
+
     for _ in 0..MAX_LOGIN_ATTEMPTS {
         let auth = server.engine.auth();
-        if !auth.is_enabled() {
-            // Not logged: many clients send a configured password on every connection.
-            return Err(Refusal::AuthNotEnabled.into());
-        }
         if let Err(status) = check_password(server, &auth, context, &name, &password).await {
-            tracing::warn!("user-name" = name, error = %status, "authentication failed");
+            if !is_caught_up {
+                server.engine.linearizable_view().await?;
+                is_caught_up = true;
+                let now = server.engine.auth();
+                if now.is_enabled() != auth.is_enabled() || now.revision() != auth.revision() {
+                    continue;
+                }
+            }
+
+            // Many clients send a configured password on every connection, also where
+            // authentication is off.
+            if auth.is_enabled() {
+                tracing::warn!("user-name" = name, error = %status, "authentication failed");
+            }
             return Err(status);
         }
+
         if let Some((token, revision)) = issue_token(server, &name, auth.revision()).await? {
             let header = Some(server.header(revision));
             return Ok(pb::AuthenticateResponse { header, token });
@@ -182,6 +201,9 @@ async fn check_password(
     name: &str,
     password: &Password,
 ) -> Result<(), Status> {
+    if !auth.is_enabled() {
+        return Err(Refusal::AuthNotEnabled.into());
+    }
     let user = auth.user(name).ok_or(Refusal::AuthFailed)?;
     if user.has_no_password() {
         return Err(Refusal::NoPasswordUser.into());

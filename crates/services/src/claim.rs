@@ -240,6 +240,11 @@ impl Claim {
         let mut before = oldest(&self.prefix);
         before.sort_order = pb::range_request::SortOrder::Descend as i32;
         before.max_create_revision = self.create_revision.0 - 1;
+
+        // This member has applied the claim, and older claims can only disappear. So one that it
+        // does not see is gone for good, and the watch tells when one that it sees has gone: the
+        // read needs no round trip to the leader or the journal.
+        before.serializable = true;
         loop {
             let (revision, found) = self.session.first(before.clone()).await?;
             let Some(last) = found else { return Ok(()) };

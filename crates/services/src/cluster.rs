@@ -73,7 +73,7 @@ pub(super) async fn member_add(
     Ok(pb::MemberAddResponse { header, member: Some(added), members: all_members(server) })
 }
 
-/// The last voting member cannot be removed.
+/// The last member that can lead cannot be removed.
 pub(super) async fn member_remove(
     server: &ServerState,
     audience: Audience,
@@ -88,12 +88,33 @@ pub(super) async fn member_remove(
         return Err(status::NOT_ENOUGH_MEMBERS);
     }
     let member = MemberId(request.id);
+    if would_leave_only_observers(server, member) {
+        return Err(status::NOT_ENOUGH_MEMBERS);
+    }
     let command = authorize::as_caller(server, context, Command::MemberRemove { member })?;
     let Reply::MemberRemove = server.commit(command).await?.result? else {
         return Err(unexpected_reply());
     };
     let header = Some(server.header_without_revision());
     Ok(pb::MemberRemoveResponse { header, members: all_members(server) })
+}
+
+/// The state machine refuses to remove the last member that is no learner, but it does not know
+/// which of the others are observers.
+fn would_leave_only_observers(server: &ServerState, removed: MemberId) -> bool {
+    let observers = observers(server);
+    let cluster = server.engine.status().cluster;
+    let can_lead = |id: &MemberId, member: &Member| !member.learner && !observers.contains(id);
+
+    let members = cluster.members().iter();
+    let able: Vec<_> = members.filter(|(id, it)| can_lead(id, it)).map(|(id, _)| *id).collect();
+    !observers.is_empty() && able == [removed]
+}
+
+/// The members that are known to run with `--observer`. The list of members does not record that.
+pub(super) fn observers(server: &ServerState) -> Vec<MemberId> {
+    let standings = server.engine.cluster().overview().into_iter();
+    standings.filter(|it| it.place.is_observer).map(|it| it.member).collect()
 }
 
 pub(super) async fn member_update(

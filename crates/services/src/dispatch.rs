@@ -27,8 +27,8 @@ use super::server::{Authentication, Identity, Limits, PacerSlot, ServerState};
 use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
 use super::{
-    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, kv, leader,
-    lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
+    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, keep_alive, kv,
+    leader, lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
 };
 
 /// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
@@ -291,7 +291,7 @@ impl Services {
         usage::count(self, method, context, 0);
         let responses = match method {
             Method::Watch => watch::watch(&self.server, self.audience, context, requests),
-            Method::LeaseKeepAlive => lease::keep_alive(&self.server, context, requests),
+            Method::LeaseKeepAlive => keep_alive::keep_alive(&self.server, context, requests),
             other => return Err(other.misrouted()),
         };
         Ok(self.shutdown.interrupt_stream(leader::require_for_stream(self, context, responses)))

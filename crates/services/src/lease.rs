@@ -1,19 +1,15 @@
-//! The Lease service. Grants and revocations are committed; renewals only move a deadline in
-//! memory.
+//! The Lease service. Grants and revocations are committed; renewals (`keep_alive.rs`) only move a
+//! deadline in memory.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use engine::provenance::Source;
 use engine::{LeaseKeys, LeaseStatus};
-use futures::{StreamExt, stream};
-use grpc::{Context, Messages, Payload, Requests, Status, frame};
+use grpc::{Context, Payload, Status};
 use state::{Command, LeaseId, Reply, Selection};
 use wire::etcdserverpb as pb;
 
-use super::authorize::StreamCredentials;
-use super::pacing::{Lane, cost};
 use super::response::{self, Shape, UnaryResponse};
 use super::{ServerState, authorize, decode, reply, unexpected_reply, usage};
 
@@ -110,39 +106,4 @@ pub(super) async fn list(
     authorize::may_list_leases(server, context).await?;
     let leases = leases.into_iter().map(|id| pb::LeaseStatus { id: id.0 }).collect();
     Ok(pb::LeaseLeasesResponse { header: Some(server.current_header()), leases })
-}
-
-pub(super) fn keep_alive(
-    server: &Arc<ServerState>,
-    context: &Context,
-    requests: Requests,
-) -> Messages {
-    let start = Some((Arc::clone(server), authorize::credentials(server, context), requests));
-    Box::pin(stream::unfold(start, |state| async move {
-        let (server, credentials, mut requests) = state?;
-        let request = requests.next().await?;
-        match renew(&server, &credentials, request).await {
-            Ok(message) => Some((Ok(message), Some((server, credentials, requests)))),
-            Err(status) => Some((Err(status), None)),
-        }
-    }))
-}
-
-async fn renew(
-    server: &ServerState,
-    credentials: &StreamCredentials,
-    request: Result<Bytes, Status>,
-) -> Result<Bytes, Status> {
-    let request = request?;
-    server.pacing().wait(Lane::Heartbeat, cost::of_receiving(request.len())).await;
-    let request: pb::LeaseKeepAliveRequest = decode(request)?;
-
-    // Take the header before renewing: the client must not conclude that the lease was alive at
-    // a later revision.
-    let header = Some(server.current_header());
-    let id = LeaseId(request.id);
-    authorize::may_renew(server, credentials, id).await?;
-    let ttl = server.engine.leases().keep_alive(id).await?;
-    server.metrics.leases.renewed.fetch_add(u64::from(ttl != 0), Relaxed);
-    Ok(frame(&pb::LeaseKeepAliveResponse { header, id: request.id, ttl }))
 }

@@ -119,6 +119,8 @@ pub(super) async fn move_leader(
         cluster::check_is_local(server, target.0).map_err(|_| status::BAD_TRANSFEREE)?;
     } else if members.get(&target).is_none_or(|member| member.learner) {
         return Err(status::BAD_TRANSFEREE);
+    } else if cluster::observers(server).contains(&target) {
+        return Err(status::TRANSFEREE_IS_OBSERVER);
     }
     if target != engine.member {
         tracing::info!(to = %target, "leadership transfer starting");

@@ -59,6 +59,12 @@ pub const SINGLE_MEMBER_JOURNAL: Status = Status::fixed(
 /// The member that is to take over the leadership cannot lead.
 pub const BAD_TRANSFEREE: Status =
     Status::fixed(Code::FailedPrecondition, "etcdserver: bad leader transferee");
+/// The member that is to take over the leadership runs with `--observer`.
+pub const TRANSFEREE_IS_OBSERVER: Status = Status::fixed(
+    Code::FailedPrecondition,
+    "etcdserver: bad leader transferee: the member is an observer, which never leads; choose \
+     another, or restart it without --observer",
+);
 /// The target of a downgrade is not written as a version.
 pub const BAD_VERSION: Status =
     Status::fixed(Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
