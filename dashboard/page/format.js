@@ -15,6 +15,12 @@ export const percent = (share) => `${Number((share * 100).toFixed(1))} %`;
 /** @param {number} seconds */
 export const latency = (seconds) => (seconds < 1 ? `${short.format(seconds * 1000)} ms` : `${short.format(seconds)} s`);
 
+/** A distance or a lag, or a dash if it is not known. @param {number | null | undefined} seconds */
+export function measured(seconds) {
+  if (seconds === null || seconds === undefined) return "–";
+  return seconds < 60 ? latency(Number(seconds.toFixed(4))) : duration(seconds);
+}
+
 /** RFC 3339, as `--at` takes it. @param {number} milliseconds */
 export const time = (milliseconds) => `${new Date(milliseconds).toISOString().slice(0, 19)}Z`;
 

@@ -57,6 +57,8 @@ export type Health = {
   verdict: "healthy" | "warning" | "critical";
   findings: Finding[];
   members: Member[];
+  /** The cluster has regions, observers or distances to show. */
+  spread: boolean;
   summary: Summary;
 };
 export type Finding = Record<"check" | "subject" | "problem" | "remedy", string> & {
@@ -76,6 +78,9 @@ export type Host = Record<"name" | "state" | "region" | "version", string> & {
   placed: number;
   loaded: number | null;
   connections: number | null;
+  /** A host of an earlier release sends neither of these, nor an account's regions. */
+  is_observer?: boolean;
+  journal_distance_seconds?: number | null;
 };
 export type Account = {
   name: string;
@@ -84,6 +89,13 @@ export type Account = {
   hosts: string[];
   quota_bytes: number;
   use: Use | null;
+  regions?: AccountRegion[];
+};
+export type AccountRegion = Record<"journal_distance_seconds" | "lag_seconds", number | null> & {
+  name: string;
+  state: string;
+  hosts: string[];
+  has_leader: boolean;
 };
 export type Use = Record<"size_bytes" | "keys" | "revision" | "connections" | "watchers", number> &
   Record<"requests" | "errors" | "delayed_requests" | "delay_seconds", number> & { archive_lag_seconds: number | null };
@@ -106,6 +118,13 @@ export type Member = {
   revision: number | null;
   lag: number | null;
   error: string | null;
+  region: string | null;
+  observer: boolean;
+  standing: Standing | null;
+};
+export type Standing = Record<"journal_distance_seconds" | "leader_distance_seconds" | "lag_seconds", number | null> & {
+  connected: boolean;
+  relay_id: string | null;
 };
 export type Entry = { key: string; keys: number } | { key: string; bytes: number };
 export type Change = Record<"revision" | "created" | "version" | "bytes", number> & {

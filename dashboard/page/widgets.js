@@ -68,10 +68,11 @@ export function tiles(...all) {
  * @template Row
  * @param {Row[]} rows
  * @param {string} ifEmpty
- * @param {[title: string, cell: (row: Row) => Child, classes?: string][]} columns
+ * @param {([title: string, cell: (row: Row) => Child, classes?: string] | false)[]} wanted the columns; false is none
  */
-export function table(rows, ifEmpty, columns) {
+export function table(rows, ifEmpty, wanted) {
   if (rows.length === 0) return empty(ifEmpty);
+  const columns = wanted.filter((column) => column !== false);
   const titles = columns.map(([title, , classes]) => h("th", { scope: "col", class: classes }, title));
   const body = rows.map((row) =>
     h(

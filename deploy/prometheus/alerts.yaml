@@ -96,6 +96,13 @@ groups:
         annotations:
           summary: "only {{ $value }} other members are connected to the leader {{ $labels.instance }}"
           description: "Start the missing member, or remove it from the cluster."
+      - alert: MeridianMemberLag
+        expr: meridian_member_lag_seconds{job="meridian"} > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has entries {{ $value | humanizeDuration }} after the leader"
+          description: "Its watches and linearizable reads are that late. Check its processor load, and its network to the leader."
       - alert: MeridianLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total{job="meridian"}[15m]) >= 4
         labels: {severity: warning}

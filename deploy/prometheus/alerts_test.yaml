@@ -43,6 +43,8 @@ tests:
       - {series: 'meridian_members{job="meridian",instance="bad"}', values: 3x130}
       - {series: 'meridian_member_role{job="meridian",instance="good",role="leader"}', values: 1x130}
       - {series: 'meridian_member_role{job="meridian",instance="bad",role="leader"}', values: 1x130}
+      - {series: 'meridian_member_lag_seconds{job="meridian",instance="good"}', values: 0.1x130}
+      - {series: 'meridian_member_lag_seconds{job="meridian",instance="bad"}', values: 9x130}
       - {series: 'etcd_server_leader_changes_seen_total{job="meridian",instance="good"}', values: 9x130}
       - {series: 'etcd_server_leader_changes_seen_total{job="meridian",instance="bad"}', values: 0+1x130}
       - {series: 'meridian_postgres_weakened_total{job="meridian",instance="good"}', values: 1x130}
@@ -66,7 +68,7 @@ tests:
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 2h
-        exp_samples: [{labels: '{instance="bad"}', value: 19}]
+        exp_samples: [{labels: '{instance="bad"}', value: 20}]
   # The host "away" has lost its database, which is one alert and not one for each account.
   - interval: 1m
     input_series:

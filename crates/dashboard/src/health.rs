@@ -4,7 +4,7 @@
 use diagnosis::{Asker, Verdict, finding_json};
 use grpc::Status;
 use serde_json::{Value, json};
-use wire::doctor::{Detail, Diagnosis, Member, Summary};
+use wire::doctor::{Detail, Diagnosis, Member, Standing, Summary};
 
 use super::caller::Caller;
 
@@ -20,6 +20,7 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
         "verdict": Verdict::of(&found.findings).name(),
         "findings": found.findings.iter().map(finding_json).collect::<Value>(),
         "members": found.members.iter().map(|it| member(it, &found)).collect::<Value>(),
+        "spread": diagnosis::is_spread(&found.members),
         "summary": found.summary.as_ref().map(|it| summary(it, &found.version)),
     }))
 }
@@ -38,6 +39,19 @@ fn member(member: &Member, found: &Diagnosis) -> Value {
         "lag": progress.map(|it| it.lag_entries),
         "error": non_empty(&member.unreachable),
         "version": progress.and_then(|it| non_empty(&it.version)),
+        "region": non_empty(&member.region),
+        "observer": member.observer,
+        "standing": member.standing.as_ref().map(standing),
+    })
+}
+
+fn standing(standing: &Standing) -> Value {
+    json!({
+        "connected": standing.connected,
+        "journal_distance_seconds": standing.journal_distance_seconds,
+        "leader_distance_seconds": standing.leader_distance_seconds,
+        "lag_seconds": standing.lag_seconds,
+        "relay_id": (standing.relay_id != 0).then(|| format!("{:x}", standing.relay_id)),
     })
 }
 

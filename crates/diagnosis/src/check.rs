@@ -61,6 +61,12 @@ checks! {
     Downgrade "downgrade"
         "A downgrade is in progress, so members of a newer version are not wanted."
 
+    // Regions.
+    OnlyObservers "only-observers" "No member that can lead is running, so writes wait."
+    FarLeader "far-leader" "The leader is further from the journal than another member."
+    UnnamedRegion "unnamed-region"
+        "Far members seem to be in one place, but each gets its own copy of every entry."
+
     // The store.
     Quota "quota" "The quota is nearly used up, or the NOSPACE alarm is raised."
     History "history" "Old revisions take most of the space, because they are not compacted."
@@ -139,11 +145,13 @@ impl Check {
         match error {
             EngineError::Stopped => &[Self::Stopping],
             EngineError::TooManyRequests => &[Self::Overload, Self::Memory],
-            EngineError::Timeout => &[Self::Stalled, Self::Leader],
+            EngineError::Timeout => &[Self::Stalled, Self::Leader, Self::OnlyObservers],
             EngineError::NoSpace => &[Self::Writes, Self::Memory],
             EngineError::HeldBack(_) => &[Self::Level],
             EngineError::Damaged(_) => &[Self::Damage],
-            EngineError::Unavailable(_) => &[Self::LostEntries, Self::Stopping, Self::Leader],
+            EngineError::Unavailable(_) => {
+                &[Self::LostEntries, Self::Stopping, Self::Leader, Self::OnlyObservers]
+            }
         }
     }
 }

@@ -109,6 +109,7 @@ impl Examiner {
         let settings = Settings {
             backend: host.backend,
             archive: host.archive.map(|_| String::new()),
+            region: host.region,
             is_account: true,
             ..Settings::default()
         };
@@ -266,6 +267,7 @@ impl Examiner {
     ) -> Runtime {
         let Running { engine, metrics, .. } = *member;
         let status = engine.status();
+        let standings = engine.cluster().overview();
         let view = engine.view();
         let connections = self.surroundings.as_ref().map(|surroundings| Share {
             used: metrics.connections.count() as u64,
@@ -273,9 +275,10 @@ impl Examiner {
         });
 
         Runtime {
-            position: Position::of(&status, metrics),
+            position: Position::of(&status, &standings, metrics),
             status,
             survey,
+            standings,
             level: engine.cluster().level(),
             is_stopping: engine.stopping(),
             diverged: engine.diverged().map(str::to_owned),
@@ -312,7 +315,7 @@ fn conclude(
     runtime: Runtime,
     started_ms: i64,
 ) -> Diagnosis {
-    let members = summary::members(member, &runtime);
+    let members = summary::members(member, &settings, &runtime);
     let summary = summary::summary(member, &settings, &runtime);
     let name = member.name.to_owned();
     let member_id = runtime.status.member.0;

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use audit::WhenFull;
 use engine::EngineError;
+use engine::replication::{Place, Standing};
 use journal::remote::Outage;
 use observe::connections::Presented;
 use observe::encryption::Rotating;
 use observe::limits::Reached;
 use observe::usage::Report;
 use security::Validity;
-use state::{AlarmType, Level};
+use state::{AlarmType, Level, MemberId};
 
 use crate::peers::{ArchiveProgress, Position, Survey};
 use crate::recent::Totals;
@@ -41,6 +42,8 @@ pub(super) struct Settings {
     pub(super) unsafe_no_fsync: bool,
     /// `--initial-advertise-peer-urls`
     pub(super) peer_urls: Vec<String>,
+    /// `--region`
+    pub(super) region: String,
     /// The member belongs to an account, whose settings are in a document and not in flags.
     pub(super) is_account: bool,
 }
@@ -123,6 +126,8 @@ pub(super) struct Runtime {
     pub(super) status: engine::Status,
     pub(super) position: Position,
     pub(super) survey: Arc<Survey>,
+    /// This member's own, and what the leader has last said of the others.
+    pub(super) standings: Vec<Standing>,
     /// The highest level that this member declares.
     pub(super) level: Level,
     pub(super) is_stopping: bool,
@@ -153,6 +158,41 @@ pub(super) struct Runtime {
 impl Runtime {
     pub(super) fn has_alarm(&self, kind: AlarmType) -> bool {
         self.status.alarms.iter().any(|alarm| alarm.alarm == kind)
+    }
+
+    /// What a member has answered in the survey, or else what the leader has last said of it.
+    pub(super) fn place(&self, member: MemberId) -> Option<&Place> {
+        if member == self.status.member {
+            return Some(&self.position.place);
+        }
+        let answered = self.survey.position(member).map(|position| &position.place);
+        answered
+            .or_else(|| self.standings.iter().find(|it| it.member == member).map(|it| &it.place))
+    }
+
+    pub(super) fn is_observer(&self, member: MemberId) -> bool {
+        self.place(member).is_some_and(|place| place.is_observer)
+    }
+
+    /// A member's present figures. Those of the others come from the leader, so there are none
+    /// while this member is not connected to it.
+    pub(super) fn standing(&self, member: MemberId) -> Option<&Standing> {
+        let find = |member| self.standings.iter().find(|it| it.member == member);
+        let own = find(self.status.member)?;
+        if member == own.member || own.is_connected { find(member) } else { None }
+    }
+
+    /// The longest mean duration of this member's appends that is normal.
+    ///
+    /// A follower appends only to join, while it is detached, or when it led a moment ago, and may
+    /// well be far away. The distance of the leader is no excuse, because all writes wait for it.
+    pub(super) fn append_limit_seconds(&self, backend: Backend) -> f64 {
+        let limit = backend.append_limit_seconds();
+        if self.status.leader == self.status.member {
+            return limit;
+        }
+        let distance = self.standing(self.status.member).and_then(|own| own.journal_distance);
+        limit + distance.unwrap_or_default().as_secs_f64()
     }
 
     /// The archive as the leader sees it, which may be this member.

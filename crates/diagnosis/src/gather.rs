@@ -70,6 +70,7 @@ pub(super) fn settings(config: &Config) -> Settings {
         archive: config.archive.as_ref().map(|archive| archive.url.to_string()),
         unsafe_no_fsync: config.flags.unsafe_no_fsync,
         peer_urls: peer_urls.collect(),
+        region: config.region.clone(),
         is_account: false,
     }
 }

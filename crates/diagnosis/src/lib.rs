@@ -8,6 +8,7 @@
 mod cached;
 mod check;
 mod clock;
+mod distance;
 mod examiner;
 mod facts;
 mod findings;
@@ -25,14 +26,15 @@ pub use cached::{Cached, Reading};
 pub use check::Check;
 pub use clock::now_ms;
 use config::Config;
+pub use distance::is_spread;
 pub use examiner::{Asker, Examiner, Surroundings};
 pub use findings::Findings;
 pub use gather::{Running, certificate};
 pub use json::finding_json;
-pub use metrics::{expose, expose_while_starting};
+pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
-pub use rules::{Expiry, check_certificate, period};
+pub use rules::{Expiry, check_certificate, latency, period};
 pub use verdict::{Verdict, severity_name};
 use wire::doctor::Finding;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::Status;
-use engine::replication::Role;
+use engine::replication::{Place, Role, Standing};
 use futures::future::{BoxFuture, join_all};
 use observe::metrics::Metrics;
 use state::{MemberId, Revision, Slot};
@@ -42,6 +42,8 @@ pub struct Position {
     pub revision: Revision,
     /// Its release; empty if that does not tell.
     pub version: String,
+    /// The default if its release has no regions.
+    pub place: Place,
     /// Present on a leader with an archive.
     pub archive: Option<ArchiveProgress>,
 }
@@ -62,21 +64,23 @@ pub struct ArchiveProgress {
 }
 
 impl Position {
-    /// The position of the member with this status and these metrics.
+    /// The position of the member with this status, overview and metrics.
     #[must_use]
-    pub fn of(status: &Status, metrics: &Metrics) -> Self {
+    pub fn of(status: &Status, overview: &[Standing], metrics: &Metrics) -> Self {
         let role = match status.role {
             Role::Leader => "leader",
             Role::Follower => "follower",
             Role::Detached => "detached",
             Role::Candidate => "candidate",
         };
+        let own = overview.iter().find(|standing| standing.member == status.member);
         Self {
             member: status.member,
             role: role.to_owned(),
             applied: status.applied,
             revision: status.revision,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            place: own.map(|own| own.place.clone()).unwrap_or_default(),
             archive: if status.leader == status.member { archive_progress(metrics) } else { None },
         }
     }

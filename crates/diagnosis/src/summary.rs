@@ -2,7 +2,7 @@
 
 use engine::level::held_back;
 use state::{AlarmType, Level, MemberId};
-use wire::doctor::{Backup, Detail, Journal, Member, Progress, Summary};
+use wire::doctor::{Backup, Detail, Journal, Member, Progress, Standing, Summary};
 
 use crate::facts::{Runtime, Settings};
 use crate::gather::Running;
@@ -10,7 +10,7 @@ use crate::peers::Position;
 use crate::rules::SLOW_READ;
 
 /// All members by name. A file journal lists none, and has this one.
-pub(super) fn members(local: &Running<'_>, runtime: &Runtime) -> Vec<Member> {
+pub(super) fn members(local: &Running<'_>, settings: &Settings, runtime: &Runtime) -> Vec<Member> {
     let Runtime { status, survey, .. } = runtime;
     let progress = |position: &Position| Progress {
         role: position.role.clone(),
@@ -28,6 +28,9 @@ pub(super) fn members(local: &Running<'_>, runtime: &Runtime) -> Vec<Member> {
             progress: survey.position(*id).map(progress),
             unreachable: survey.unreachable(*id).unwrap_or_default().to_owned(),
             learner: member.learner,
+            region: runtime.place(*id).map(|place| place.region.clone()).unwrap_or_default(),
+            observer: runtime.is_observer(*id),
+            standing: standing(runtime, *id),
         })
         .collect();
     members.push(Member {
@@ -37,9 +40,28 @@ pub(super) fn members(local: &Running<'_>, runtime: &Runtime) -> Vec<Member> {
         progress: Some(progress(&runtime.position)),
         unreachable: String::new(),
         learner: local.engine.cluster().is_learner(),
+        // The engine of a single server knows no region.
+        region: if status.cluster.members().is_empty() {
+            settings.region.clone()
+        } else {
+            runtime.position.place.region.clone()
+        },
+        observer: runtime.is_observer(status.member),
+        standing: standing(runtime, status.member),
     });
     members.sort_by(|one, other| one.name.cmp(&other.name));
     members
+}
+
+fn standing(runtime: &Runtime, member: MemberId) -> Option<Standing> {
+    let found = runtime.standing(member)?;
+    Some(Standing {
+        connected: found.is_connected,
+        journal_distance_seconds: found.journal_distance.map(|it| it.as_secs_f64()),
+        leader_distance_seconds: found.leader_distance.map(|it| it.as_secs_f64()),
+        lag_seconds: found.lag.map(|it| it.as_secs_f64()),
+        relay_id: found.relay.map_or(0, |relay| relay.0),
+    })
 }
 
 pub(super) fn summary(member: &Running<'_>, settings: &Settings, runtime: &Runtime) -> Summary {
@@ -88,7 +110,7 @@ fn journal(member: &Running<'_>, settings: &Settings, runtime: &Runtime) -> Jour
         place: settings.journal.clone(),
         append_seconds: runtime.recent.mean_append_seconds(),
         details,
-        append_limit_seconds: settings.backend.append_limit_seconds(),
+        append_limit_seconds: runtime.append_limit_seconds(settings.backend),
     }
 }
 

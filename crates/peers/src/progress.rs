@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use config::Url;
 use diagnosis::{Answer, ArchiveProgress, Peers, Position};
+use engine::replication::Place;
 use futures::future::BoxFuture;
 use http::HeaderMap;
 use serde_json::{Value, json};
@@ -57,11 +58,13 @@ pub fn describe(position: &Position) -> Value {
         "applied": position.applied.0,
         "revision": position.revision.0,
         "version": position.version,
+        "region": position.place.region,
+        "observer": position.place.is_observer,
         "archive": archive,
     })
 }
 
-/// Reads what [`describe`] has written. Earlier releases send no `version` and no `archive`.
+/// Reads what [`describe`] has written. Earlier releases send only its first four fields.
 fn parse(body: &Value) -> Option<Position> {
     Some(Position {
         member: MemberId(u64::from_str_radix(body["id"].as_str()?, 16).ok()?),
@@ -69,6 +72,10 @@ fn parse(body: &Value) -> Option<Position> {
         applied: Slot(body["applied"].as_u64()?),
         revision: Revision(body["revision"].as_i64()?),
         version: body["version"].as_str().unwrap_or_default().to_owned(),
+        place: Place {
+            region: body["region"].as_str().unwrap_or_default().to_owned(),
+            is_observer: body["observer"].as_bool().unwrap_or_default(),
+        },
         archive: parse_archive(&body["archive"]),
     })
 }
@@ -167,6 +174,7 @@ mod tests {
         assert_eq!((position.version.as_str(), position.archive), ("", None));
 
         position.version = "1.2.3".to_owned();
+        position.place = Place { region: "east".to_owned(), is_observer: true };
         position.archive = Some(ArchiveProgress {
             lag: Duration::from_millis(1500),
             is_failing: true,

@@ -4,14 +4,17 @@
 import { address } from "../address.js";
 import { call } from "../api.js";
 import { fill, h, refresh } from "../dom.js";
-import { bytes, count, duration, percent, plural, visible } from "../format.js";
+import { bytes, count, duration, measured, percent, plural, visible } from "../format.js";
 import { poll } from "../poll.js";
 import { yamlLines } from "../values/yaml.js";
 import { examineService, unanswered } from "../verdict.js";
-import { card, note, prose, tiles } from "../widgets.js";
+import { badge, card, note, prose, table, tiles } from "../widgets.js";
 import { healthCard } from "./findings.js";
 
 const PAUSE_MS = 5000;
+
+/** @type {Record<string, string>} */
+const REGION_TONES = { serving: "ok", no_host: "warning", failed: "critical" };
 
 /** One argument of a command that the user pastes into a shell. @param {string} text */
 const quoted = (text) => (/^[\w./:,@=-]+$/.test(text) ? text : `'${visible(text).replaceAll("'", "'\\''")}'`);
@@ -36,6 +39,21 @@ function figures({ use, quota_bytes: quota }) {
     lag === null
       ? ["Backup", "None", "no --archive"]
       : ["Backup", lag < 1 ? "Up to date" : duration(lag), lag < 1 ? "" : "behind"],
+  );
+}
+
+/** @param {Account} account */
+function regionCard({ regions = [] }) {
+  if (regions.length === 0) return null;
+  return card(
+    "Regions",
+    table(regions, "", [
+      ["Region", (it) => h("span", "", h("strong", "", visible(it.name)), it.has_leader && h("span", "muted", " (leads)"))],
+      ["State", (it) => badge(it.state.replace("_", " "), REGION_TONES[it.state])],
+      ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
+      ["To the journal", (it) => measured(it.journal_distance_seconds), "number"],
+      ["Lag", (it) => measured(it.lag_seconds), "number"],
+    ]),
   );
 }
 
@@ -66,7 +84,7 @@ export function account({ root, query, session, signal }) {
     const verdict = await examineService(name).catch((error) => unanswered(error.message));
     const found = verdict.service?.accounts[0];
     verdictCard.update(verdict, found ? describe(found) : null);
-    if (found) refresh(numbers, figures(found));
+    if (found) refresh(numbers, h("div", "stack", figures(found), regionCard(found)));
   });
 
   // This call fails by itself, so the findings are there even while the document cannot be read.

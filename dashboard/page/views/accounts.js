@@ -19,14 +19,20 @@ const ORDERS = {
   delay: (it) => it.use?.delay_seconds ?? -1,
 };
 
-/** Whether each word is in the name, the state, the verdict or a host. @type {(account: Account, words: string[]) => boolean} */
-function matches({ name, state, verdict, hosts }, words) {
-  const text = [name, state, verdict, ...hosts].join(" ").toLowerCase();
+/** Whether each word is in the name, the state, the verdict, a host or a region. @type {(account: Account, words: string[]) => boolean} */
+function matches({ name, state, verdict, hosts, regions = [] }, words) {
+  const text = [name, state, verdict, ...hosts, ...regions.map((it) => it.name)].join(" ").toLowerCase();
   return words.every((word) => text.includes(word));
 }
 
 /** @type {(figure: (use: Use, account: Account) => string) => (account: Account) => string} */
 const ifLoaded = (figure) => (account) => (account.use ? figure(account.use, account) : "–");
+
+/** A region's state is named only if something is going on there. @param {Account} account */
+function regionNames({ regions = [] }) {
+  const names = regions.map(({ name, state }) => (["serving", "unloaded"].includes(state) ? name : `${name} (${state})`));
+  return visible(names.join(", ")) || "–";
+}
 
 /** @type {(accounts: Account[], ifEmpty: string) => HTMLElement} */
 const rows = (accounts, ifEmpty) =>
@@ -34,6 +40,7 @@ const rows = (accounts, ifEmpty) =>
     ["Name", ({ name }) => item(address("account", { name }), name)],
     ["Verdict", (it) => badge(it.verdict, VERDICTS[it.verdict].tone)],
     ["State", (it) => it.state],
+    accounts.some((it) => it.regions?.length) && ["Regions", regionNames],
     ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
     ["Size", ifLoaded((use) => bytes(use.size_bytes)), "number"],
     ["Of its quota", ifLoaded((use, it) => percent(use.size_bytes / it.quota_bytes)), "number"],

@@ -1,15 +1,16 @@
 // The verdict with its findings, figures, charts, members and jobs.
 
-/** @import { Context, Health, Member, Overview } from "../types.js" */
+/** @import { Context, Health, Overview } from "../types.js" */
 import { call } from "../api.js";
 import { fill, h, refresh } from "../dom.js";
 import { bytes, count, duration, latency, moment, percent, plural, visible } from "../format.js";
 import { poll } from "../poll.js";
 import { onVerdict } from "../verdict.js";
-import { badge, card, table, tiles } from "../widgets.js";
+import { badge, tiles } from "../widgets.js";
 import { activity } from "./activity.js";
 import { healthCard } from "./findings.js";
 import { jobCard } from "./jobs.js";
+import { memberCards } from "./members.js";
 
 /** @param {Health} health */
 const leaderOf = ({ members, summary }) => members.find((it) => it.id === summary.leader_id);
@@ -19,7 +20,9 @@ function describeMember(health) {
   const { version, journal, epoch } = health.summary;
   const leader = leaderOf(health);
   const leadership = leader ? `${visible(leader.name)} leads in epoch ${epoch}` : "no leader";
-  return [`Meridian ${version}`, `${journal.backend} journal`, leadership].join(" · ");
+  const region = health.members.find((it) => it.local)?.region;
+  const place = region ? [`in ${visible(region)}`] : [];
+  return [`Meridian ${version}`, ...place, `${journal.backend} journal`, leadership].join(" · ");
 }
 
 /** Says whether the journal is slow, by the figure and the limit of the diagnosis. @param {Health} health */
@@ -27,7 +30,7 @@ function describeJournal(health) {
   const leader = leaderOf(health);
   if (!leader) return h("p", "", badge("stalled", "critical"), " This member knows no leader, so writes wait.");
   // A detached follower cannot reach the leader, and appends by itself.
-  const isDetached = health.members.some((it) => it.local && it.role === "detached");
+  const isDetached = health.members.some((it) => it.local && it.role === "detached" && !it.observer);
   if (!leader.local && !isDetached) {
     const others = `Only the leader appends; the page of ${visible(leader.name)} shows how long that takes.`;
     return h("p", "", `${others} Here are this member's reads of the journal.`);
@@ -39,22 +42,6 @@ function describeJournal(health) {
   if (health.findings.some((it) => it.check === "latency")) return h("p", "", badge("slow", "warning"), text);
   if (seconds <= limit) return h("p", "", badge("not slow", "ok"), text);
   return h("p", "", badge("was slow", "warning"), text, " Those were too few for a finding, as after one stall.");
-}
-
-/** @param {Member[]} members */
-function memberCard(members) {
-  return card(
-    "Members",
-    table(members, "", [
-      ["Name", (it) => h("span", "", h("strong", "", visible(it.name)), it.local && h("span", "muted", " (this one)"))],
-      ["Role", (it) => (it.error ? badge("unreachable", "critical") : badge(it.role ?? "older version"))],
-      ["ID", (it) => h("code", "", it.id)],
-      ["Version", (it) => visible(it.version ?? "–")],
-      ["Client URLs", (it) => visible(it.urls.join(" ")) || "–"],
-      ["Revision", (it) => (it.revision === null ? "–" : count(it.revision)), "number"],
-      ["Entries behind", (it) => (it.lag === null ? "–" : count(it.lag)), "number"],
-    ]),
-  );
 }
 
 /** @type {(now: Overview, health: Health | null) => [string, string, string]} */
@@ -106,7 +93,7 @@ export function overview({ root, signal }) {
     health = verdict.health ?? null;
     verdictCard.update(verdict, health && describeMember(health));
     refresh(journalNow, health && describeJournal(health));
-    refresh(members, health && memberCard(health.members));
+    refresh(members, health && memberCards(health));
     if (health) charts.hideLeaders(health.summary.journal.backend === "file");
     showFigures();
   });

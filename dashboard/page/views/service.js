@@ -2,7 +2,7 @@
 
 /** @import { Context, Host, Service, Use } from "../types.js" */
 import { fill, h, refresh } from "../dom.js";
-import { bytes, count, plural, visible } from "../format.js";
+import { bytes, count, measured, plural, visible } from "../format.js";
 import { onVerdict } from "../verdict.js";
 import { badge, card, table, tiles } from "../widgets.js";
 import { accountTable } from "./accounts.js";
@@ -53,14 +53,18 @@ function figures({ hosts, accounts }) {
 
 /** @param {Host[]} hosts */
 function hostCard(hosts) {
+  const hasRegions = hosts.some((it) => it.region);
+  // The sort is stable, and the hosts arrive in the order of their names.
+  const sorted = hosts.toSorted((a, b) => a.region.localeCompare(b.region));
   return card(
     "Hosts",
-    table(hosts, "No host has registered yet.", [
+    table(sorted, "No host has registered yet.", [
       ["Name", (it) => h("strong", "", visible(it.name))],
-      ["State", (it) => badge(it.state, HOST_TONES[it.state])],
+      ["State", (it) => h("span", "", badge(it.state, HOST_TONES[it.state]), it.is_observer && " observer")],
       ["Region", (it) => visible(it.region) || "–"],
       ["Version", (it) => visible(it.version)],
       ["Client URLs", (it) => visible(it.client_urls.join(" ")) || "–"],
+      hasRegions && ["To the journal", (it) => measured(it.journal_distance_seconds), "number"],
       ["Accounts", (it) => count(it.placed), "number"],
       ["Loaded", (it) => (it.loaded === null ? "–" : count(it.loaded)), "number"],
       ["Connections", (it) => (it.connections === null ? "–" : count(it.connections)), "number"],

@@ -6,8 +6,14 @@ use crate::check::Check;
 
 /// What the host reports once for all of its accounts, or mends by itself: it adds and retires an
 /// account's members.
-const LEFT_TO_THE_HOST: [Check; 5] =
-    [Check::Backup, Check::NotExamined, Check::Unstarted, Check::Learner, Check::Versions];
+const LEFT_TO_THE_HOST: [Check; 6] = [
+    Check::Backup,
+    Check::NotExamined,
+    Check::Unstarted,
+    Check::Learner,
+    Check::Versions,
+    Check::UnnamedRegion,
+];
 
 const QUOTA_FLAG: &str = "--quota-backend-bytes";
 
@@ -32,6 +38,10 @@ const fn remedy(check: Check) -> Option<&'static str> {
         Check::Leader | Check::Read | Check::Lag => {
             "If this lasts, check the journal's storage, the network between the hosts, and the \
              host's log."
+        }
+        Check::OnlyObservers | Check::FarLeader => {
+            "Check that the account runs on a host without --observer near the database: `meridian \
+             account show NAME` lists its hosts."
         }
         Check::LostEntries => {
             "If the database that has these entries cannot be recovered, run `meridian account \

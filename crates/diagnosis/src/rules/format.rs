@@ -11,6 +11,17 @@ pub fn period(seconds: u64) -> String {
     }
 }
 
+/// A short time, such as a round trip.
+#[must_use]
+pub fn latency(seconds: f64) -> String {
+    match seconds {
+        ..0.01 => format!("{:.1} ms", seconds * 1000.0),
+        ..1.0 => format!("{:.0} ms", seconds * 1000.0),
+        ..10.0 => format!("{seconds:.1} s"),
+        _ => period(seconds as u64),
+    }
+}
+
 /// Quotes one argument of a suggested command. Clients choose keys, and operators paste commands.
 pub(super) fn quoted(text: impl AsRef<[u8]>) -> String {
     let text = text.as_ref();

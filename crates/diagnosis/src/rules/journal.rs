@@ -30,6 +30,9 @@ const CAUSES_OF_OUTAGE: [Check; 7] = [
     Check::Durability,
 ];
 
+/// What makes requests wait although the journal answers.
+const CAUSES_OF_WAITING: [Check; 2] = [Check::Leader, Check::OnlyObservers];
+
 pub(super) fn check_storage(facts: &Facts, member: &str, out: &mut Findings) {
     let backend = facts.settings.backend;
     if facts.settings.unsafe_no_fsync && backend == Backend::File {
@@ -154,7 +157,7 @@ const fn mend(backend: Backend) -> &'static str {
 /// Call it after the rules that can explain why a read fails.
 pub(super) fn check_requests(runtime: &Runtime, backend: Backend, out: &mut Findings) {
     // A disk that hangs gives no error, so the wait is all that shows it.
-    if runtime.write_wait >= MAX_WRITE_WAIT && !out.has_critical(&[Check::Leader]) {
+    if runtime.write_wait >= MAX_WRITE_WAIT && !out.has_critical(&CAUSES_OF_WAITING) {
         let waited = period(runtime.write_wait.as_secs());
         let problem = format!("A write has been waiting for the journal for {waited}.");
         let remedy =
@@ -162,12 +165,13 @@ pub(super) fn check_requests(runtime: &Runtime, backend: Backend, out: &mut Find
         out.add(Critical, Check::Stalled, problem, remedy);
     }
 
+    let is_explained = out.has_critical(&CAUSES_OF_WAITING) || out.has_critical(&[Check::Stalled]);
     let remedy = "Check the journal's storage and this member's log: `journalctl -u meridian`.";
     match &runtime.read {
         Err(error) if !out.has_critical(Check::causes_of(error)) => {
             out.add(Critical, Check::Read, format!("A linearizable read failed: {error}."), remedy);
         }
-        Ok(took) if *took >= SLOW_READ && !out.has_critical(&[Check::Stalled, Check::Leader]) => {
+        Ok(took) if *took >= SLOW_READ && !is_explained => {
             let problem = format!("Catching up with the journal for a read takes {took:.1?}.");
             out.add(Warning, Check::Lag, problem, remedy);
         }
@@ -178,11 +182,13 @@ pub(super) fn check_requests(runtime: &Runtime, backend: Backend, out: &mut Find
     let throttled = recent.throttled_requests;
     let mean = recent.mean_append_seconds().unwrap_or_default();
     let is_telling = recent.appends >= MIN_APPENDS || recent.append_seconds >= MIN_APPEND_SECONDS;
+    let is_slow = is_telling && mean > runtime.append_limit_seconds(backend);
+    let is_far = out.all.iter().any(|finding| finding.check == Check::FarLeader.name());
     if throttled > recent.appends.max(MIN_APPENDS) / 20 {
         let problem = format!("Cosmos DB has throttled {throttled} requests lately.");
         let remedy = "Buy more with `az cosmosdb sql container throughput update`.";
         out.add(Warning, Check::Throttling, problem, remedy);
-    } else if is_telling && mean > backend.append_limit_seconds() {
+    } else if is_slow && !is_far {
         let problem = format!("Appends have lately taken {:.0} ms on average.", mean * 1000.0);
         let remedy = match backend {
             Backend::File => "Give the data directory a faster disk; see `iostat -x 1`.",

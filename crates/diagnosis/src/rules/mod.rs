@@ -14,12 +14,13 @@ mod growth;
 mod journal;
 mod members;
 mod postgres;
+mod regions;
 mod store;
 
 use std::cmp::Reverse;
 
 pub use files::{Expiry, check_certificate};
-pub use format::period;
+pub use format::{latency, period};
 use wire::doctor::Finding;
 
 pub(super) use self::journal::{SLOW_READ, has_problem};
@@ -58,6 +59,7 @@ fn check_running(facts: &Facts, runtime: &Runtime, member: &str, out: &mut Findi
         return;
     }
     members::check_leader(runtime, out.about(member));
+    regions::check(runtime, out);
     clients::check_limits(runtime, out.about(member));
     journal::check_requests(runtime, facts.settings.backend, out.about(member));
     store::check_checkpoint(runtime, out.about(member));

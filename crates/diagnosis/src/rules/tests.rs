@@ -1,5 +1,7 @@
 //! Each test changes the facts of a healthy member and names the findings that follow.
 
+mod regions;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +45,7 @@ fn healthy_runtime() -> Runtime {
         },
         position: Position::default(),
         survey: Arc::default(),
+        standings: Vec::new(),
         level: Level::NEWEST,
         is_stopping: false,
         diverged: None,

@@ -6,7 +6,7 @@ use observe::{gauges, process};
 use services::{ETCD_VERSION, Services};
 
 pub(super) async fn of_member(services: &Services) -> String {
-    let findings = services.diagnose(Asker::Scrape).await.findings;
+    let found = services.diagnose(Asker::Scrape).await;
     let sources = gauges::Sources {
         engine: &services.engine,
         metrics: &services.metrics,
@@ -24,7 +24,8 @@ pub(super) async fn of_member(services: &Services) -> String {
         log.expose(&mut out);
     }
     services.metrics.archive.expose(&mut out);
-    diagnosis::expose(&findings, &mut out);
+    diagnosis::expose(&found.findings, &mut out);
+    diagnosis::expose_place(&found, &mut out);
     if sources.shows_machine {
         process::expose(&mut out, services.metrics.started);
     }

@@ -151,7 +151,9 @@ impl Pages {
                 if !is_member {
                     return error(StatusCode::FORBIDDEN, "for members only").map(ReplyBody::plain);
                 }
-                let progress = progress::describe(&Position::of(&status, &self.services.metrics));
+                let overview = self.services.engine.cluster().overview();
+                let position = Position::of(&status, &overview, &self.services.metrics);
+                let progress = progress::describe(&position);
                 page(StatusCode::OK, JSON, progress.to_string()).map(ReplyBody::plain)
             }
             _ => error(StatusCode::NOT_FOUND, "404 page not found").map(ReplyBody::plain),

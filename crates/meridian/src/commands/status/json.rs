@@ -45,6 +45,13 @@ fn member(row: &MemberRow<'_>) -> Value {
         "revision": row.progress.map(|progress| progress.revision),
         "version": row.version,
         "client_urls": row.member.client_urls,
+        "region": text(&row.member.region),
+        "observer": row.member.observer,
+        "connected": row.standing.map(|standing| standing.connected),
+        "journal_distance_seconds": row.standing.and_then(|it| it.journal_distance_seconds),
+        "leader_distance_seconds": row.standing.and_then(|it| it.leader_distance_seconds),
+        "lag_seconds": row.standing.and_then(|standing| standing.lag_seconds),
+        "relay_id": row.standing.and_then(|standing| id(standing.relay_id)),
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod json;
+mod members;
 mod service;
 mod text;
 mod view;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use diagnosis::Findings;
 use wire::doctor::Severity::{Critical, Notice, Warning};
-use wire::doctor::{Backup, Detail, Diagnosis, Journal, Member, Progress, Summary};
+use wire::doctor::{Backup, Detail, Diagnosis, Journal, Member, Progress, Standing, Summary};
 use wire::grpc::Code;
 
 use super::view::View;
@@ -168,6 +168,49 @@ fn a_healthy_cluster() {
 #[test]
 fn a_cluster_in_trouble() {
     assert_layout("troubled.txt", || vec![attempt(1, Ok(troubled()))]);
+}
+
+/// A follower that is this many milliseconds from both the journal and the leader.
+fn placed(number: u64, region: &str, milliseconds: f64) -> Member {
+    let seconds = milliseconds / 1000.0;
+    let standing = Standing {
+        connected: true,
+        journal_distance_seconds: Some(seconds),
+        leader_distance_seconds: Some(seconds),
+        lag_seconds: Some(seconds / 2.0),
+        relay_id: 0,
+    };
+    Member { region: region.into(), standing: Some(standing), ..member(number, "follower", 0) }
+}
+
+#[test]
+fn a_cluster_in_several_regions() {
+    assert_layout("regions.txt", || {
+        let leader = Member { progress: member(1, "leader", 0).progress, ..placed(1, "west", 0.4) };
+        let mut relayed = Member { observer: true, ..placed(4, "east", 70.0) };
+        relayed.standing.as_mut().unwrap().relay_id = 0xa2;
+        let mut cut_off = placed(5, "south\x1b[2J", 200.0);
+        let standing = cut_off.standing.as_mut().unwrap();
+        standing.connected = false;
+        standing.lag_seconds = Some(42.0);
+
+        let older = member(0, "follower", 2);
+        let [far, near] = [placed(2, "east", 70.0), placed(3, "west", 0.6)];
+        let members = vec![older, leader, far, near, relayed, cut_off];
+        let summary = Summary { backup: None, encryption: Vec::new(), ..summary() };
+        vec![attempt(1, Ok(Diagnosis { members, summary: Some(summary), ..healthy() }))]
+    });
+}
+
+#[test]
+fn distances_are_shown_without_regions_only_if_a_member_is_far() {
+    let at = |milliseconds| {
+        let mut diagnosis = healthy();
+        diagnosis.members[1] = placed(2, "", milliseconds);
+        shown(vec![attempt(1, Ok(diagnosis))], Medium::Pipe)
+    };
+    assert_eq!(at(3.0), shown(vec![attempt(1, Ok(healthy()))], Medium::Pipe));
+    assert!(at(70.0).contains("70 ms"));
 }
 
 #[test]

@@ -7,7 +7,8 @@ use basics::human_size;
 use diagnosis::{Verdict, period};
 use wire::doctor::{Backup, Finding, Journal, Severity, Summary};
 
-use super::view::{MemberRow, View};
+use super::members;
+use super::view::View;
 use crate::commands::examination::{Attempt, NOT_EXAMINED, write_findings};
 use crate::commands::layout::{
     BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap, without_error_numbers,
@@ -34,12 +35,17 @@ pub(super) fn text(view: &View<'_>, medium: Medium) -> String {
     refused_credentials(view, &mut sheet);
     write_findings(&causes, Wrap::Always, &mut sheet);
     if !view.members.is_empty() {
-        members(&view.members, &mut sheet);
+        members::table(view, &mut sheet);
         sheet.gap();
     }
     if let Some(source) = view.source {
         for attempt in view.attempts {
             readiness(attempt, &mut sheet);
+        }
+        if let [only] = &view.members[..]
+            && !only.member.region.is_empty()
+        {
+            row("region", &only.member.region, &mut sheet);
         }
         if let Some(summary) = source.summary() {
             store(summary, clock_ms(source), &mut sheet);
@@ -80,35 +86,6 @@ fn refused_credentials(view: &View<'_>, sheet: &mut Sheet) {
 fn refusal<'a>(view: &View<'a>) -> Option<&'a Failure> {
     let mut failures = view.attempts.iter().filter_map(|attempt| attempt.result.as_ref().err());
     failures.find(|failure| failure.refuses_credentials())
-}
-
-fn members(members: &[MemberRow<'_>], sheet: &mut Sheet) {
-    let headings = ["MEMBER", "ROLE", "LAG", "VERSION", "CLIENT URL"];
-    let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
-    for MemberRow { member, role, progress, version } in members {
-        let name =
-            if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
-        let style = match *role {
-            "leader" => GOOD,
-            "follower" | "learner" | "unknown" => PLAIN,
-            "unreachable" => BAD,
-            _ => DOUBTFUL,
-        };
-        let lag = match progress.map(|progress| progress.lag_entries) {
-            None => "-".to_owned(),
-            Some(0) => "0".to_owned(),
-            Some(1) => "1 entry".to_owned(),
-            Some(entries) => format!("{entries} entries"),
-        };
-        rows.push([
-            Cell::new(&name, PLAIN),
-            Cell::new(role, style),
-            Cell::new(&lag, PLAIN),
-            Cell::new(version.unwrap_or("-"), PLAIN),
-            Cell::new(member.client_urls.first().map_or("-", String::as_str), PLAIN),
-        ]);
-    }
-    sheet.table(&rows);
 }
 
 fn readiness(attempt: &Attempt, sheet: &mut Sheet) {

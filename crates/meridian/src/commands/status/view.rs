@@ -1,6 +1,6 @@
 //! Chooses, from the answers of all endpoints, what the text and the JSON of a status show.
 
-use wire::doctor::{Member, Progress, Summary};
+use wire::doctor::{Member, Progress, Standing, Summary};
 
 use crate::commands::examination::{Attempt, Examination, Report};
 
@@ -12,6 +12,8 @@ pub(super) struct View<'a> {
     pub(super) source: Option<&'a Attempt>,
     /// Sorted by name. Empty if no member could be examined.
     pub(super) members: Vec<MemberRow<'a>>,
+    /// The cluster has regions, observers or distances to show.
+    pub(super) is_spread: bool,
 }
 
 /// One member of the cluster.
@@ -20,6 +22,7 @@ pub(super) struct MemberRow<'a> {
     /// The member's own word for it, or "learner", "unreachable", "unstarted" or "unknown".
     pub(super) role: &'a str,
     pub(super) progress: Option<&'a Progress>,
+    pub(super) standing: Option<&'a Standing>,
     pub(super) version: Option<&'a str>,
 }
 
@@ -37,7 +40,10 @@ impl<'a> View<'a> {
         let members = source.and_then(Attempt::diagnosis).into_iter().flat_map(|it| &it.members);
         let mut members: Vec<_> = members.map(|member| MemberRow::of(member, attempts)).collect();
         members.sort_by_key(|row| (row.member.name.is_empty(), &row.member.name));
-        Self { report, attempts, source, members }
+
+        let diagnosis = source.and_then(Attempt::diagnosis);
+        let is_spread = diagnosis.is_some_and(|it| diagnosis::is_spread(&it.members));
+        Self { report, attempts, source, members, is_spread }
     }
 
     pub(super) fn summary(&self) -> Option<&'a Summary> {
@@ -52,6 +58,7 @@ impl<'a> MemberRow<'a> {
         let diagnosis = answer.and_then(Attempt::diagnosis);
         let own = diagnosis.and_then(|it| it.members.iter().find(|own| own.id == member.id));
         let progress = member.progress.as_ref().or(own.and_then(|own| own.progress.as_ref()));
+        let standing = member.standing.as_ref().or(own.and_then(|own| own.standing.as_ref()));
 
         let has_failed = |attempt: &Attempt| {
             attempt.result.is_err() && member.client_urls.contains(&attempt.endpoint)
@@ -71,7 +78,7 @@ impl<'a> MemberRow<'a> {
 
         let told = progress.map(|it| it.version.as_str()).filter(|version| !version.is_empty());
         let version = told.or(diagnosis.map(|it| it.version.as_str()));
-        Self { member, role, progress, version }
+        Self { member, role, progress, standing, version }
     }
 }
 
