@@ -60,6 +60,7 @@ fn check_leader(
     let Some(best) = nearer.min_by_key(|it| (obstacles(it), it.to_journal)) else { return };
 
     let name = best.name;
+    let region = &best.standing.place.region;
     let problem = format!(
         "The leader {} is {} from the journal, and {name} only {}. Every write waits for that \
          distance.",
@@ -75,6 +76,11 @@ fn check_leader(
     } else if best.is_learner {
         let id = best.standing.member.0;
         format!("Run `etcdctl member promote {id:x}`, and the leader hands over by itself.")
+    } else if !region.is_empty() && *region == leader.place.region {
+        format!(
+            "Both have --region {region}, and the leader never hands over within its region. If \
+             they are in different places, restart one of them with another name."
+        )
     } else {
         format!(
             "The leader hands over within seconds once {name} has caught up. If this lasts, check \

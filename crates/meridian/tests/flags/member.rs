@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use wire::etcdserverpb as pb;
 
-use super::{Started, command, until};
+use super::{Started, command, status, status_json, until};
 use crate::process::running::{Process, free_address, run};
 use crate::support::{Client, everything};
 
@@ -16,6 +16,20 @@ fn the_version_is_printed_instead_of_starting() {
     let output = command.stdout(Stdio::piped()).output().unwrap();
     assert!(output.status.success() && !dir.path().join("data").exists());
     assert!(String::from_utf8_lossy(&output.stdout).contains(env!("CARGO_PKG_VERSION")));
+}
+
+#[tokio::test]
+async fn a_single_server_shows_its_region_and_cannot_be_an_observer() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["--region=west", "--observer"];
+    run(command(dir.path(), free_address(), &flags)).said(1, &["remove --observer"]);
+
+    let server = Started::in_dir(dir, &flags[..1]);
+    let address = server.process.address;
+    let text = status(address, &[]).await;
+    assert!(text.contains("region west") && !text.contains("TO JOURNAL"), "{text}");
+    assert_eq!(status_json(address).await["members"][0]["region"], "west");
+    assert!(server.metrics().await.contains("\nmeridian_member_region{region=\"west\"} 1\n"));
 }
 
 #[tokio::test]

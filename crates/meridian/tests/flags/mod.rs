@@ -77,3 +77,17 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
     })
     .await;
 }
+
+/// The output of `meridian status`, with single spaces in place of line breaks and padding.
+async fn status(address: SocketAddr, flags: &[&str]) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    command.env_clear().args(["status", "--command-timeout=1m"]).args(flags);
+    command.arg(address.to_string());
+
+    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+async fn status_json(address: SocketAddr) -> serde_json::Value {
+    serde_json::from_str(&status(address, &["-w", "json"]).await).unwrap()
+}

@@ -2,14 +2,15 @@
 
 use std::net::SocketAddr;
 
+use serde_json::Value;
 use wire::etcdserverpb as pb;
 
 use super::bucket::Bucket;
 use super::tls::{assert_self_signed, is_served};
-use super::{Started, command, until};
+use super::{Started, command, status, status_json, until};
 use crate::auth::support::call;
 use crate::process::running::{Process, free_address};
-use crate::support::{everything, soon};
+use crate::support::{clears, everything, finds, soon};
 use crate::tls::support::{Ca, Leaf, TestPki};
 
 /// A member and the address of its peer port.
@@ -113,6 +114,37 @@ async fn learners_are_added_up_to_the_limit() {
 async fn a_held_level_is_the_members_own() {
     let member = Member::start(&Bucket::start().await, "a", &["--hold-level=1"]);
     assert!(member.server.metrics().await.contains("\nmeridian_level_own 1\n"));
+}
+
+/// The remedy of `only-observers` is carried out too.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn an_observer_serves_in_its_region_and_never_leads() {
+    let bucket = Bucket::start().await;
+    let home = Member::start(&bucket, "a", &["--region=west"]);
+    let far = Member::start(&bucket, "b", &["--region=east", "--observer"]);
+    far.server.client().await.put("k", "v").await;
+
+    let address = home.server.process.address;
+    let is_measured = |member: &Value| member["leader_distance_seconds"].is_f64();
+    until(async || is_measured(&status_json(address).await["members"][1])).await;
+    let shown = &status_json(address).await["members"][1];
+    assert_eq!((&shown["region"], &shown["observer"]), (&"east".into(), &true.into()));
+    let text = status(address, &[]).await;
+    assert!(text.contains("west a leader") && text.contains("east b observer"), "{text}");
+
+    let metrics = far.server.metrics().await;
+    for series in ["member_region{region=\"east\"} 1", "member_is_observer 1", "leader_distance"] {
+        assert!(metrics.contains(&format!("\nmeridian_{series}")), "{series}");
+    }
+
+    drop(home);
+    finds(far.server.process.address, "critical only-observers").await;
+    let home = Member::start(&bucket, "a", &["--region=west"]);
+    clears(far.server.process.address, "only-observers").await;
+    far.server.client().await.put("k", "v").await;
+
+    drop(far);
+    finds(home.server.process.address, "notice unreachable").await;
 }
 
 /// A comparison takes two entries that no client has asked for. With the default interval, three

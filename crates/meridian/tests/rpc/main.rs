@@ -24,6 +24,7 @@ mod pings;
 mod pitfalls;
 mod profiles;
 mod raw_client;
+mod regions;
 mod slow;
 mod snapshot;
 mod spans;
