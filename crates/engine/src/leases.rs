@@ -10,9 +10,11 @@
 //! * A leader that was replaced may still grant renewals, of which its successor never hears. So a
 //!   renewal is acknowledged only after the journal has shown that the epoch had not ended.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::{Either, select};
 use state::{Command, LeaseId, Reply, State, View};
 
 use crate::commit::{Renewal, Shared};
@@ -164,6 +166,33 @@ impl Leases<'_> {
         id: LeaseId,
         with_keys: bool,
     ) -> Result<Option<LeaseStatus>, EngineError> {
+        let found = self.find(id, with_keys);
+        let Some(driver) = self.driver else {
+            let found = found.await?;
+            let remaining = self.shared.leases.remaining(id, self.shared.clock.monotonic());
+            return Ok(found.map(|it| LeaseStatus { ttl: remaining.unwrap_or(it.ttl), ..it }));
+        };
+
+        // Each of the two takes a round trip, so they overlap. A lease that does not exist needs no
+        // answer from the leader.
+        let remaining = driver.lease_request(LeaseRequest::Remaining(id));
+        let (found, response) = match select(pin!(found), pin!(remaining)).await {
+            Either::Left((Ok(Some(found)), remaining)) => (Some(found), remaining.await),
+            Either::Left((none_or_error, _)) => return none_or_error,
+            Either::Right((response, found)) => (found.await?, response),
+        };
+        let Some(found) = found else { return Ok(None) };
+
+        // The state says that the lease exists. If the leader cannot say for how long, the granted
+        // time is reported.
+        match response? {
+            LeaseResponse::Seconds(Some(ttl)) => Ok(Some(LeaseStatus { ttl, ..found })),
+            _ => Ok(Some(found)),
+        }
+    }
+
+    /// A lease as the state has it, which is with all of its time left.
+    async fn find(self, id: LeaseId, with_keys: bool) -> Result<Option<LeaseStatus>, EngineError> {
         if let Some(driver) = self.driver {
             // Another member may have granted the lease a moment ago.
             driver.catch_up().await?;
@@ -171,21 +200,11 @@ impl Leases<'_> {
 
         let found = self.shared.inspect(move |state| {
             let ttl = state.leases().ttl(id)?;
-            let none = || LeaseKeys::Copied(Vec::new());
-            Some((ttl, if with_keys { LeaseKeys::of(state, id) } else { none() }))
+            let keys =
+                if with_keys { LeaseKeys::of(state, id) } else { LeaseKeys::Copied(Vec::new()) };
+            Some(LeaseStatus { ttl, granted_ttl: ttl, keys })
         });
-        let Some((granted_ttl, keys)) = found.await? else { return Ok(None) };
-
-        // The state says that the lease exists. If the leader cannot say for how long, the granted
-        // time is reported.
-        let remaining = match self.driver {
-            None => self.shared.leases.remaining(id, self.shared.clock.monotonic()),
-            Some(driver) => match driver.lease_request(LeaseRequest::Remaining(id)).await? {
-                LeaseResponse::Seconds(seconds) => seconds,
-                _ => None,
-            },
-        };
-        Ok(Some(LeaseStatus { ttl: remaining.unwrap_or(granted_ttl), granted_ttl, keys }))
+        found.await
     }
 
     /// All leases, ordered by the leader's deadlines if it can be reached.

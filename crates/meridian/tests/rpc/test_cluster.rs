@@ -99,9 +99,30 @@ pub(crate) async fn start<J: Journal>(
 pub(crate) async fn start_with<J: Journal>(
     journal: &Arc<J>,
     name: &str,
+    port: (TcpListener, String),
+    initial_members: Vec<(MemberId, Vec<String>)>,
+    limits: Limits,
+) -> TestMember {
+    launch(journal, name, port, initial_members, limits, Place::default()).await
+}
+
+/// Starts a member that joins an existing cluster, with a region or as an observer.
+pub(crate) async fn start_at<J: Journal>(
+    journal: &Arc<J>,
+    name: &str,
+    port: (TcpListener, String),
+    place: Place,
+) -> TestMember {
+    launch(journal, name, port, Vec::new(), Limits::default(), place).await
+}
+
+async fn launch<J: Journal>(
+    journal: &Arc<J>,
+    name: &str,
     (peer_socket, peer_url): (TcpListener, String),
     initial_members: Vec<(MemberId, Vec<String>)>,
     limits: Limits,
+    place: Place,
 ) -> TestMember {
     let (socket, client_url) = port().await;
     let address = socket.local_addr().unwrap();
@@ -112,7 +133,7 @@ pub(crate) async fn start_with<J: Journal>(
         peer_urls: vec![peer_url.clone()],
         client_urls: vec![client_url.clone()],
         version: VERSION,
-        place: Place::default(),
+        place,
     };
     let counts = metrics.peers.clone();
     let peers = PeerClient::new(CLUSTER, Dialer::default(), Handle::current()).counting(counts);

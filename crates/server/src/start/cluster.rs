@@ -61,7 +61,7 @@ pub(super) fn options(
         peer_urls: texts(&config.initial_advertise_peer_urls),
         client_urls: texts(&config.flags.advertise_client_urls),
         version: VERSION,
-        place: Place::default(),
+        place: Place { region: config.region.clone(), is_observer: config.is_observer },
     };
     let initial_members = config.initial_members.iter().map(|member| FoundingMember {
         id: MemberId(member.member_id),
