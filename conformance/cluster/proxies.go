@@ -1,18 +1,14 @@
 package cluster
 
 import (
-	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/prometheus/procfs"
-
 	"conformance/must"
+	"conformance/process"
 )
 
 // proxies are those that lead to a member and from it to the journal.
@@ -95,33 +91,11 @@ const clockName = "clock"
 func (m *Member) clockFile() string { return filepath.Join(m.Dir, clockName) }
 
 // named finds the member whose process has the other end of a connection of loopback; empty if none has.
-func (c *Cluster) named(address net.Addr) string {
-	socket := socketOf(address)
+func (c *Cluster) named(accepted net.Conn) string {
+	socket := process.CallerOf(accepted)
 	for _, m := range c.Members {
-		if socket == "" || !m.Alive() {
-			continue
-		}
-		// A descriptor may be closed by now.
-		if p, err := procfs.NewProc(m.PID()); err == nil {
-			if open, err := p.FileDescriptorTargets(); err == nil && slices.Contains(open, socket) {
-				return m.Name
-			}
-		}
-	}
-	return ""
-}
-
-// socketOf is the kernel's name of the socket with this address here.
-func socketOf(address net.Addr) string {
-	tcp, isTCP := address.(*net.TCPAddr)
-	table, err := os.ReadFile("/proc/net/tcp")
-	if !isTCP || err != nil {
-		return ""
-	}
-	ending := fmt.Sprintf(":%04X", tcp.Port)
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Fields(line); len(fields) > 9 && strings.HasSuffix(fields[1], ending) {
-			return "socket:[" + fields[9] + "]"
+		if m.Process().Holds(socket) {
+			return m.Name
 		}
 	}
 	return ""

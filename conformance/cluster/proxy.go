@@ -41,7 +41,7 @@ type Proxy struct {
 	listener net.Listener
 	target   string
 	// caller identifies the source of a connection for per-source rules. It may be nil.
-	caller func(net.Addr) string
+	caller func(accepted net.Conn) string
 
 	mu    sync.Mutex
 	how   Cut
@@ -134,7 +134,7 @@ func (p *Proxy) serve(from net.Conn) {
 	defer from.Close()
 	one := &pair{from: from}
 	if p.caller != nil {
-		one.caller = p.caller(from.RemoteAddr())
+		one.caller = p.caller(from)
 	}
 	if p.state(one.caller) == Refused {
 		return

@@ -96,7 +96,7 @@ func TestOnlyTheNamedCallerIsCut(t *testing.T) {
 	}
 	defer p.Close()
 	callers := make(chan string, 2)
-	p.caller = func(net.Addr) string { return <-callers }
+	p.caller = func(net.Conn) string { return <-callers }
 	var conns []net.Conn
 	for _, name := range []string{"m1", "m2"} {
 		callers <- name
@@ -115,17 +115,5 @@ func TestOnlyTheNamedCallerIsCut(t *testing.T) {
 	}
 	if answer, err := ask(conns[1], "m2"); err != nil {
 		t.Errorf("m2: %q, %v", answer, err)
-	}
-}
-
-func TestASocketOfThisProcessIsFound(t *testing.T) {
-	target, _ := echo(t)
-	conn, err := net.Dial("tcp", target)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if socketOf(conn.LocalAddr()) == "" {
-		t.Error("its own end is not found")
 	}
 }
