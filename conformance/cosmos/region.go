@@ -9,10 +9,11 @@ import (
 
 // Region is one address of the account. Its fields are under the account's lock.
 type Region struct {
-	Name     string
-	service  *Service
-	listener net.Listener
-	server   *http.Server
+	Name    string
+	service *Service
+	// address is the host:port that members use.
+	address string
+	server  *http.Server
 	// gone tells that the region is not part of the account any more.
 	gone bool
 	// down is how the region fails to answer; empty if it answers.
@@ -27,7 +28,13 @@ func (s *Service) listen(name string) (*Region, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Region{Name: name, service: s, listener: listener}
+	r := &Region{Name: name, service: s, address: listener.Addr().String()}
+	if s.options.Expose != nil {
+		if r.address, err = s.options.Expose(name, r.address); err != nil {
+			listener.Close()
+			return nil, err
+		}
+	}
 	r.server = &http.Server{Handler: r}
 	go func() {
 		if err := r.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -37,10 +44,8 @@ func (s *Service) listen(name string) (*Region, error) {
 	return r, nil
 }
 
-func (r *Region) address() string { return r.listener.Addr().String() }
-
 // URL returns the region's address in the account document.
-func (r *Region) URL() string { return "http://" + r.address() + "/" }
+func (r *Region) URL() string { return "http://" + r.address + "/" }
 
 // horizon is the moment whose state the region shows.
 func (r *Region) horizon() time.Time {

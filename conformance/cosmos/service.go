@@ -42,6 +42,9 @@ type Options struct {
 	Page int
 	// Seed seeds the random faults.
 	Seed uint64
+	// Expose, if set, gives the host:port by which members reach a region's listener, such as a proxy's. The account's own address
+	// has no region's name.
+	Expose func(region, address string) (string, error)
 }
 
 // Service is one account and all that can be done to it.
@@ -104,7 +107,7 @@ func (s *Service) Journal(region string) string {
 	if region != "" {
 		words.Set("region", region)
 	}
-	return "cosmos://" + s.global.address() + "/EtcdDB/EtcdData?" + strings.ReplaceAll(words.Encode(), "+", "%20")
+	return "cosmos://" + s.global.address + "/EtcdDB/EtcdData?" + strings.ReplaceAll(words.Encode(), "+", "%20")
 }
 
 // Init has Meridian make the database and the container.

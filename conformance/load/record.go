@@ -240,6 +240,16 @@ func (r *Record) SlowestWrite(from, to time.Duration, through func(name string) 
 	return slowest, unanswered
 }
 
+// FailedSerializableReads counts those that got an error or no answer. The load must have ended.
+func (r *Record) FailedSerializableReads() (failed int) {
+	for _, o := range r.operations {
+		if o.kind == serializable && !o.known {
+			failed++
+		}
+	}
+	return failed
+}
+
 // LongestPause is the longest time without an answer that touches the span. The answer before the span and the one after it
 // count, so that a pause is never cut short. Until is when it ended.
 func LongestPause(all []time.Duration, from, to time.Duration) (most, until time.Duration) {
