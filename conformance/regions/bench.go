@@ -31,6 +31,7 @@ type part struct {
 
 var parts = []part{
 	{"requests", (*trial).requests, false},
+	{"spread", (*trial).spread, true},
 	{"heal", (*trial).heal, true},
 	{"join", (*trial).join, false},
 	{"leader", (*trial).leadership, true},
@@ -98,12 +99,7 @@ func (p part) run(ctx context.Context, binary string, size sizes, results *table
 	var trials sync.WaitGroup
 	for i, c := range results.columns {
 		trials.Go(func() {
-			err := onStage(ctx, binaries[c.system], c.roundTrip, func(s *stage) {
-				if c.system == meridian {
-					s.startPostgres(server{"first", home}, server{"second", home})
-				}
-				p.measure(&trial{s, size, c, results})
-			})
+			err := onStage(ctx, binaries[c.system], c.roundTrip, func(s *stage) { p.measure(&trial{s, size, c, results}) })
 			if err != nil {
 				failures[i] = fmt.Errorf("%s, %v: %w", p.name, c, err)
 			}
@@ -121,6 +117,9 @@ const settling = 4 * time.Second
 
 // startThree starts two members at home, of which the first leads, and a far one with arguments of its own.
 func (t *trial) startThree(farArgs ...string) (leader, distant *cluster.Member) {
+	if t.column.system == meridian {
+		t.startPostgres(server{"first", home}, server{"second", home})
+	}
 	leader = t.add(home)
 	t.add(home)
 	distant = t.add(far, farArgs...)

@@ -28,6 +28,7 @@ The emulated account replicates at once, so a write costs less there than with S
 	conformance/judge regions-bench [-parts requests,heal] [-round-trips 70ms,200ms]
 
 Two members are at home with PostgreSQL and its synchronous standby, and one is far away. Three etcds have the same distances, and their
-leader is at home too. All files are in memory, so that the figures show distance and not disks. The parts are in bench.go.
+leader is at home too. The part "spread" has the rehearsal's three regions instead.
+All files are in memory, so that the figures show distance and not disks. The parts are in bench.go.
 */
 package regions

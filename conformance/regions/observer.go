@@ -13,7 +13,7 @@ import (
 // whose learners serve no watches.
 func (t *trial) observer() {
 	var args []string
-	if !t.isEtcd() {
+	if t.column.system == meridian {
 		args = []string{"--observer"}
 	}
 	leader, distant := t.startThree(args...)

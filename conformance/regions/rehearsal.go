@@ -13,7 +13,10 @@ import (
 	"conformance/wan"
 )
 
-var threeRegions = []string{home, "east", "west"}
+var (
+	threeRegions       = []string{home, "east", "west"}
+	serverInEachRegion = []server{{"first", home}, {"second", "east"}, {"third", "west"}}
+)
 
 // writeGoal is how soon after the database's first commit the members should write again.
 const writeGoal = 2 * time.Second
@@ -43,11 +46,7 @@ func Main(ctx context.Context) error {
 			if *backend == "cosmos" {
 				s.startCosmos()
 			} else {
-				var servers []server
-				for _, region := range threeRegions {
-					servers = append(servers, server{name: region, region: region})
-				}
-				s.startPostgres(servers...)
+				s.startPostgres(serverInEachRegion...)
 			}
 			for _, region := range threeRegions {
 				s.add(region, "--watch-progress-notify-interval=5s")

@@ -27,15 +27,45 @@ func (t *trial) requests() {
 	t.noteRoundTrips("far linearizable get, alone", 1.2, t.sample(afar.get))
 
 	// A read must not wait for the round trip of one that began before it, nor for entries that are on their way.
-	others := t.background()
-	for _, request := range []func(context.Context) error{atHome.put, atHome.get, afar.put, afar.get} {
-		others.every(10*time.Millisecond, func(ctx context.Context) { _ = request(ctx) })
-	}
+	t.startOthers(atHome, afar)
 	gets := t.sample(afar.get)
 	t.noteRoundTrips("far linearizable get, while others write and read", 1.2, gets)
 	t.noteRoundTrips("the slowest of those", noGoal, []time.Duration{slices.Max(gets)})
 	t.noteRoundTrips("far keep-alive, while others write and read", 1.2, t.sample(t.keepAlive(afar)))
 	t.noteRoundTrips("far put, while others write and read", 1.1, t.sample(afar.put))
+}
+
+// spread measures the layout of the rehearsal, in which a commit waits for another region, as that of three etcds does.
+func (t *trial) spread() {
+	if t.column.system == meridian {
+		t.startPostgres(serverInEachRegion...)
+	}
+	for _, region := range threeRegions {
+		t.add(region)
+	}
+	t.start()
+	t.pause(settling)
+
+	atHome, afar := t.connect(t.members.Members[0]), t.connect(t.members.Members[1])
+	t.noteRoundTrips("three regions: put at home", noGoal, t.sample(atHome.put))
+	t.noteRoundTrips("three regions: linearizable get at home", noGoal, t.sample(atHome.get))
+	t.noteRoundTrips("three regions: far put", noGoal, t.sample(afar.put))
+	t.noteRoundTrips("three regions: far linearizable get", noGoal, t.sample(afar.get))
+
+	t.startOthers(atHome, afar)
+	t.noteRoundTrips("three regions, while others write and read: put at home", noGoal, t.sample(atHome.put))
+	t.noteRoundTrips("three regions, while others write and read: linearizable get at home", noGoal, t.sample(atHome.get))
+	t.noteRoundTrips("three regions, while others write and read: far put", noGoal, t.sample(afar.put))
+	t.noteRoundTrips("three regions, while others write and read: far linearizable get", noGoal, t.sample(afar.get))
+}
+
+// startOthers has a hundred puts and a hundred gets a second at each member, until the trial ends.
+func (t *trial) startOthers(clients ...client) {
+	others := t.background()
+	for _, c := range clients {
+		others.every(10*time.Millisecond, func(ctx context.Context) { _ = c.put(ctx) })
+		others.every(10*time.Millisecond, func(ctx context.Context) { _ = c.get(ctx) })
+	}
 }
 
 // sample times a request, one after the other. The first is left out, because it may open connections.
