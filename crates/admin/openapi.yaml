@@ -334,6 +334,7 @@ paths:
                 properties:
                   host: {type: string}
                   residents: {type: array, items: {$ref: "#/components/schemas/Resident"}}
+                  journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
                   erasures:
                     description: By account id, what holds up an erasure that fails or is slow.
                     type: object
@@ -416,6 +417,13 @@ components:
       type: string
       enum: [new, unloaded, loading, serving, failed, unplaced, filling, deleted, erasing, unknown]
 
+    Distance:
+      description: The round trip to the journal. Null if it is not known, as with a single host.
+      type: [number, "null"]
+    Lag:
+      description: How much later than the leader a write is there. Null if it is not known.
+      type: [number, "null"]
+
     Error:
       type: object
       required: [code, error]
@@ -458,9 +466,9 @@ components:
           properties:
             floor: {type: integer, minimum: 0, maximum: 100000000, default: 100}
             ceiling: {type: [integer, "null"], minimum: 1, maximum: 100000000}
-        copies: {type: integer, minimum: 1, maximum: 9, default: 1}
+        copies: {type: integer, minimum: 1, maximum: 9, default: 1, description: In each region.}
         regions:
-          description: The regions whose hosts may run it, the preferred one first. Empty is any.
+          description: It runs in each of these. With none, on any hosts near the journal.
           type: array
           maxItems: 16
           items: {type: string}
@@ -509,7 +517,7 @@ components:
     Account:
       type: object
       required: [name, id, state, document, created, erase_at, endpoints, is_encrypted,
-                 is_rotating, placement, members, warnings]
+                 is_rotating, placement, regions, members, warnings]
       properties:
         name: {$ref: "#/components/schemas/Name"}
         id: {type: string}
@@ -524,11 +532,28 @@ components:
         is_encrypted: {type: boolean}
         is_rotating: {type: boolean, description: Old credentials are still trusted.}
         placement: {$ref: "#/components/schemas/Texts"}
+        regions: {$ref: "#/components/schemas/Regions"}
         members:
           description: Its member on each host that has one.
           type: object
           additionalProperties: {$ref: "#/components/schemas/Resident"}
         warnings: {$ref: "#/components/schemas/Texts"}
+
+    Regions:
+      description: Those that an account declares, and then any others in which it runs.
+      type: array
+      items:
+        type: object
+        required: [name, state, hosts, has_leader, journal_distance_seconds, lag_seconds]
+        properties:
+          name: {type: string}
+          state:
+            type: string
+            enum: [serving, copying, draining, unloaded, no_host, failed, unknown]
+          hosts: {$ref: "#/components/schemas/Texts"}
+          has_leader: {type: boolean}
+          journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
+          lag_seconds: {$ref: "#/components/schemas/Lag"}
 
     Resident:
       description: The member of one account on one host.
@@ -546,6 +571,7 @@ components:
           required: [is_leader, revision, keys, size_bytes, alarms, backup]
           properties:
             is_leader: {type: boolean}
+            lag_seconds: {$ref: "#/components/schemas/Lag"}
             revision: {type: integer, format: int64}
             keys: {type: integer, format: int64}
             size_bytes: {type: integer, format: int64}
@@ -644,6 +670,8 @@ components:
               presence: {type: string, enum: [up, suspected, leaving, down]}
               is_drained: {type: boolean}
               region: {type: string}
+              is_observer: {type: boolean}
+              journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
               version: {type: string}
               client_urls: {$ref: "#/components/schemas/Texts"}
               peer_url: {type: string}
@@ -694,6 +722,8 @@ components:
         name: {type: string}
         state: {type: string, enum: [up, drained, suspected, leaving, down, silent]}
         region: {type: string}
+        is_observer: {type: boolean}
+        journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
         version: {type: string}
         client_urls: {$ref: "#/components/schemas/Texts"}
         placed: {type: integer, description: The active accounts that belong on it.}
@@ -708,6 +738,7 @@ components:
         state: {$ref: "#/components/schemas/AccountState"}
         verdict: {$ref: "#/components/schemas/Verdict"}
         hosts: {$ref: "#/components/schemas/Texts"}
+        regions: {$ref: "#/components/schemas/Regions"}
         quota_bytes: {type: integer}
         use:
           description: Null unless a host serves it. The counts begin when a host loads it.

@@ -222,6 +222,23 @@ mod tests {
     }
 
     #[test]
+    fn a_host_is_read_and_written_with_and_without_its_optional_fields() {
+        let plain = r#"{"name":"h","peer_url":"P","client_urls":["C"],"region":"west",
+            "version":"V","process":7,"presence":"up","is_drained":false}"#;
+        let full = plain.replace('}', r#","is_observer":true,"detour_ms":70}"#);
+
+        for (stored, expected) in [(plain, (false, None)), (&*full, (true, Some(70)))] {
+            let mut contents = Contents::default();
+            contents.set("hosts/h", Some(stored.as_bytes()));
+            let host = Host::clone(&contents.hosts["h"]);
+            assert_eq!((host.is_observer, host.detour_ms), expected);
+
+            let written = Change::Host(host).value().unwrap();
+            assert_eq!(String::from_utf8(written).unwrap(), stored.replace(['\n', ' '], ""));
+        }
+    }
+
+    #[test]
     fn an_account_counts_as_erased_only_if_the_catalogue_says_so() {
         let mut contents = Contents::default();
         assert!(!contents.is_erased(AccountId(255)));

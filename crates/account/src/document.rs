@@ -21,9 +21,10 @@ pub struct Document {
     pub quota_bytes: u64,
     /// Its share of a host.
     pub throughput: Throughput,
-    /// The number of hosts that keep it in memory. The journal's durability does not depend on it.
+    /// The number of hosts that keep it in memory, in each of its regions. The journal's durability
+    /// does not depend on it.
     pub copies: usize,
-    /// The regions whose hosts may run it, the preferred one first. Empty means any.
+    /// The regions in which it runs. Empty means on any hosts, and near the journal if it can.
     pub regions: Vec<String>,
     /// How long the past is kept.
     pub retention: Retention,

@@ -21,6 +21,13 @@ pub struct Host {
     pub presence: Presence,
     /// The operator wants no accounts on it. This outlasts a restart.
     pub is_drained: bool,
+    /// It has `--observer`, so its members never lead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_observer: bool,
+    /// By how much its round trip to the journal is longer than that of the nearest host. It is
+    /// coarse, and seldom changes. `None` if its release does not measure that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detour_ms: Option<u32>,
 }
 
 /// Whether a host runs, as far as the service knows.
@@ -39,6 +46,23 @@ pub enum Presence {
 }
 
 impl Host {
+    /// A host that is up, and has published nothing but its name.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            peer_url: String::new(),
+            client_urls: Vec::new(),
+            region: String::new(),
+            version: String::new(),
+            process: 0,
+            presence: Presence::Up,
+            is_drained: false,
+            is_observer: false,
+            detour_ms: None,
+        }
+    }
+
     /// True unless it is known to be stopping or stopped.
     #[must_use]
     pub fn is_running(&self) -> bool {

@@ -7,34 +7,130 @@
 //!
 //! The function is rendezvous hashing: each pair of account and host has a score, and the highest
 //! win. A host that comes or goes therefore moves only the accounts that it wins or had won.
+//!
+//! An account that lists regions has winners in each of them. One that lists none has them among
+//! the hosts near the journal, because every write waits for a round trip to there.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::contents::Contents;
-use crate::host::Host;
+use crate::document::Document;
+use crate::host::{Host, Presence};
 use crate::id::AccountId;
 use crate::record::Account;
 
-/// The hosts for the copies of `account`, the first choice first. There are fewer if fewer run, and
-/// none if no host of its regions does.
+/// A host is far if it is at least this much further from the journal than another. The zones of
+/// one region differ by much less.
+pub const FAR_MS: u32 = 20;
+/// The most copies of an account in all regions. A cluster can list 100 members, and those that are
+/// moving count twice.
+const MAX_MEMBERS: usize = 80;
+
+/// The hosts for the copies of `account`. There are fewer if fewer run, and none if no host of its
+/// regions does.
+///
+/// The first is the best one to lead: it is no observer unless all are, and no other that may lead
+/// is much nearer to the journal.
 #[must_use]
 pub fn hosts<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
-    let regions = &account.document.regions;
-    let preference = |host: &Host| regions.iter().position(|region| *region == host.region);
+    let document = &account.document;
+    let region = |host: &Host| document.regions.iter().position(|region| *region == host.region);
     let mut hosts: Vec<_> = contents.hosts.values().filter(|host| host.is_running()).collect();
-    if !regions.is_empty() {
-        hosts.retain(|host| preference(host).is_some());
+    if !document.regions.is_empty() {
+        hosts.retain(|host| region(host).is_some());
     }
+    leave_out_drained(&mut hosts);
 
-    // To serve from a drained host is better than not to serve.
-    if hosts.iter().any(|host| !host.is_drained) {
-        hosts.retain(|host| !host.is_drained);
-    }
+    let detours = Detours::new(contents);
+    let may_lead = hosts.iter().filter(|host| !host.is_observer);
+    let least = may_lead.map(|host| detours.of(host)).min().unwrap_or(0);
+    hosts.sort_by_cached_key(|host| {
+        let is_far = exceeds(detours.of(host), least);
+        (host.is_observer, is_far, region(host), Reverse(score(account.id, &host.name)))
+    });
 
-    hosts.sort_by_key(|host| (preference(host), Reverse(score(account.id, &host.name))));
-    hosts.truncate(account.document.copies.max(1));
+    // Without regions, all hosts count as one.
+    let mut counts: BTreeMap<Option<usize>, usize> = BTreeMap::new();
+    hosts.retain(|host| {
+        let count = counts.entry(region(host)).or_default();
+        *count += 1;
+        *count <= copies(document)
+    });
     hosts
+}
+
+/// The number of copies in each region of `document`, or in all if it lists none.
+#[must_use]
+pub fn copies(document: &Document) -> usize {
+    document.copies.min(MAX_MEMBERS / document.regions.len().max(1)).max(1)
+}
+
+/// True if `host` is much further from the journal than `other`.
+#[must_use]
+pub fn is_far(contents: &Contents, host: &Host, other: &Host) -> bool {
+    let detours = Detours::new(contents);
+    exceeds(detours.of(host), detours.of(other))
+}
+
+/// A host that takes accounts, may lead, and is much nearer to the journal than `host`.
+#[must_use]
+pub fn nearer_than<'a>(contents: &'a Contents, host: &Host) -> Option<&'a Arc<Host>> {
+    let detours = Detours::new(contents);
+    let others = contents.hosts.values();
+    let others = others.filter(|it| it.is_running() && !it.is_drained && !it.is_observer);
+    let nearest = others.min_by_key(|other| detours.of(other))?;
+    exceeds(detours.of(host), detours.of(nearest)).then_some(nearest)
+}
+
+/// To serve from a drained host is better than not to serve, so one stays unless another can do its
+/// work. An observer cannot do that of a host that may lead.
+fn leave_out_drained(hosts: &mut Vec<&Arc<Host>>) {
+    let has_other = hosts.iter().any(|host| !host.is_drained);
+    let has_other_leader = hosts.iter().any(|host| !host.is_drained && !host.is_observer);
+    hosts.retain(|host| {
+        let is_replaced = if host.is_observer { has_other } else { has_other_leader };
+        !(host.is_drained && is_replaced)
+    });
+}
+
+const fn exceeds(detour_ms: u32, other_ms: u32) -> bool {
+    detour_ms.saturating_sub(other_ms) >= FAR_MS
+}
+
+/// The detours of hosts to the journal, as far as they count for the placement.
+struct Detours<'a> {
+    /// A host of a release that publishes no detour also places without them. The hosts would
+    /// refuse each other's clients if they disagreed, so none counts while such a host runs.
+    are_known: bool,
+    /// The hosts of a region share their least detour. So they are never told apart by a slow
+    /// moment of one, and they all change at the same revision when the database has moved.
+    by_region: BTreeMap<&'a str, u32>,
+}
+
+impl<'a> Detours<'a> {
+    fn new(contents: &'a Contents) -> Self {
+        let mut detours = Self { are_known: true, by_region: BTreeMap::new() };
+        for host in contents.hosts.values().filter(|host| host.presence != Presence::Down) {
+            match host.detour_ms {
+                None => detours.are_known = false,
+                Some(_) if host.region.is_empty() => {}
+                Some(own) => {
+                    let least = detours.by_region.entry(&host.region).or_insert(own);
+                    *least = own.min(*least);
+                }
+            }
+        }
+        detours
+    }
+
+    fn of(&self, host: &Host) -> u32 {
+        if !self.are_known {
+            return 0;
+        }
+        self.by_region.get(host.region.as_str()).copied().or(host.detour_ms).unwrap_or(0)
+    }
 }
 
 /// Hosts of different releases must agree on this, so it is written out and never changes: FNV-1a
@@ -52,19 +148,18 @@ fn score(account: AccountId, host: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Change, Document, Presence};
+    use crate::Change;
 
     fn host(name: &str, region: &str) -> Host {
-        Host {
-            name: name.to_owned(),
-            peer_url: String::new(),
-            client_urls: Vec::new(),
-            region: region.to_owned(),
-            version: String::new(),
-            process: 1,
-            presence: Presence::Up,
-            is_drained: false,
-        }
+        Host { region: region.to_owned(), detour_ms: Some(0), ..Host::named(name) }
+    }
+
+    fn far(name: &str, region: &str) -> Host {
+        Host { detour_ms: Some(70), ..host(name, region) }
+    }
+
+    fn observer(name: &str, region: &str) -> Host {
+        Host { is_observer: true, ..host(name, region) }
     }
 
     fn service(hosts: impl IntoIterator<Item = Host>) -> Contents {
@@ -111,16 +206,98 @@ mod tests {
         assert_eq!(names(&contents, &account), ["suspected"]);
     }
 
-    #[test]
-    fn an_account_stays_in_its_regions_and_prefers_the_first() {
-        let contents = service([host("e", "east"), host("n", "north"), host("w", "west")]);
-        for mut account in (1..20).map(account) {
-            account.document.copies = 3;
-            account.document.regions = vec!["west".to_owned(), "east".to_owned()];
-            assert_eq!(names(&contents, &account), ["w", "e"]);
+    fn in_regions(id: u64, regions: &[&str]) -> Account {
+        let mut account = account(id);
+        account.document.regions = regions.iter().map(ToString::to_string).collect();
+        account
+    }
 
-            account.document.regions = vec!["south".to_owned()];
-            assert!(names(&contents, &account).is_empty());
+    /// The hosts that are the first choice of any account without regions.
+    fn in_use(contents: &Contents) -> Vec<String> {
+        let mut used: Vec<_> = (1..100).flat_map(|id| names(contents, &account(id))).collect();
+        used.sort();
+        used.dedup();
+        used
+    }
+
+    #[test]
+    fn the_scores_never_change() {
+        assert_eq!(score(AccountId(255), "h1"), 0xa364_96e8_2894_77c0);
+    }
+
+    #[test]
+    fn an_account_has_its_copies_in_each_of_its_regions_and_in_no_other() {
+        let names_of_hosts = ["e1", "e2", "e3", "n1", "w1"];
+        let contents = service(names_of_hosts.map(|name| host(name, &name[..1])));
+        for id in 1..20 {
+            let mut account = in_regions(id, &["w", "s", "e"]);
+            account.document.copies = 2;
+            let regions: Vec<_> = hosts(&contents, &account).iter().map(|it| &it.region).collect();
+            assert_eq!(regions, ["w", "e", "e"]);
+
+            assert!(names(&contents, &in_regions(id, &["s"])).is_empty());
         }
+    }
+
+    #[test]
+    fn a_new_region_moves_no_copy_and_the_first_host_stays_near_the_journal() {
+        let contents = service([host("e1", "east"), host("e2", "east"), far("w", "west")]);
+        for id in 1..20 {
+            let mut expected = names(&contents, &in_regions(id, &["east"]));
+            expected.push("w".to_owned());
+            assert_eq!(names(&contents, &in_regions(id, &["west", "east"])), expected);
+        }
+    }
+
+    #[test]
+    fn an_account_without_regions_follows_the_journal() {
+        let zone = Host { detour_ms: Some(FAR_MS - 1), ..host("b", "") };
+        let mut contents = service([host("a", ""), zone, far("c", "")]);
+        assert_eq!(in_use(&contents), ["a", "b"]);
+
+        for host in [far("a", ""), far("b", ""), host("c", "")] {
+            contents.apply(&Change::Host(host));
+        }
+        assert_eq!(in_use(&contents), ["c"]);
+
+        contents.apply(&Change::Host(Host { presence: Presence::Down, ..host("c", "") }));
+        assert_eq!(in_use(&contents), ["a", "b"]);
+    }
+
+    #[test]
+    fn the_hosts_of_a_region_are_equally_far() {
+        let contents = service([host("e1", "east"), far("e2", "east"), far("w", "west")]);
+        assert_eq!(in_use(&contents), ["e1", "e2"]);
+    }
+
+    #[test]
+    fn no_detour_counts_beside_a_host_that_knows_none() {
+        let mut contents = service([host("a", ""), far("b", ""), Host::named("c")]);
+        assert_eq!(in_use(&contents), ["a", "b", "c"]);
+
+        contents.apply(&Change::Host(Host { presence: Presence::Down, ..Host::named("c") }));
+        assert_eq!(in_use(&contents), ["a"]);
+    }
+
+    #[test]
+    fn an_observer_never_replaces_a_host_that_may_lead() {
+        let mut contents = service([far("e", "east"), observer("w", "west")]);
+        let account = in_regions(1, &["west", "east"]);
+        assert_eq!(in_use(&contents), ["e"]);
+        assert_eq!(names(&contents, &account), ["e", "w"]);
+
+        contents.apply(&Change::Host(Host { is_drained: true, ..far("e", "east") }));
+        assert_eq!(names(&contents, &account), ["e", "w"]);
+
+        // The observer keeps its copy, from which it still answers reads.
+        contents.apply(&Change::Host(Host { presence: Presence::Down, ..far("e", "east") }));
+        assert_eq!(names(&contents, &account), ["w"]);
+    }
+
+    #[test]
+    fn the_copies_of_all_regions_fit_into_a_cluster() {
+        let mut document = in_regions(1, &["r"; 16]).document;
+        document.copies = 9;
+        assert_eq!(copies(&document), 5);
     }
 }

@@ -82,10 +82,10 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
     let name = &drained.name;
     let mut after = contents.clone();
     after.apply(&Change::Host(drained.clone()));
-    if after.hosts.values().all(|host| host.is_drained || !host.is_running()) {
+    if after.hosts.values().all(|host| host.is_drained || host.is_observer || !host.is_running()) {
         return Err(ApiError::conflict(format!(
             "no other host could take the accounts of {name}: start another one with the same \
-             --journal, or undrain one"
+             --journal and without --observer, or undrain one"
         )));
     }
 
@@ -95,7 +95,7 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
         None => Ok(()),
         Some(account) => Err(ApiError::conflict(format!(
             "no other host could take the account {}, whose regions are {:?}: start or undrain a \
-             host there, or add a region to the account",
+             host there that is no observer, or add a region to the account",
             account.name(),
             account.document.regions
         ))),
@@ -121,6 +121,8 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
             presence: host.presence,
             is_drained: host.is_drained,
             region: host.region.clone(),
+            is_observer: host.is_observer,
+            journal_distance_seconds: None,
             version: host.version.clone(),
             client_urls: host.client_urls.clone(),
             peer_url: host.peer_url.clone(),
@@ -132,7 +134,8 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
         match answers.remove(&host.name) {
             None => {}
             Some(Err(error)) => view.silence = Some(error.message),
-            Some(Ok(HostReport { mut residents, .. })) => {
+            Some(Ok(HostReport { mut residents, journal_distance_seconds, .. })) => {
+                view.journal_distance_seconds = journal_distance_seconds;
                 residents.retain(|resident| resident.state != ResidentState::Failed);
                 view.loaded = Some(residents.len() as u64);
                 view.connections = Some(residents.iter().map(|it| it.connections).sum());
@@ -150,16 +153,7 @@ mod tests {
     use super::*;
 
     fn host(name: &str, region: &str) -> Host {
-        Host {
-            name: name.to_owned(),
-            peer_url: String::new(),
-            client_urls: Vec::new(),
-            region: region.to_owned(),
-            version: String::new(),
-            process: 1,
-            presence: Presence::Up,
-            is_drained: false,
-        }
+        Host { region: region.to_owned(), ..Host::named(name) }
     }
 
     #[test]
@@ -178,6 +172,8 @@ mod tests {
         let down = Host { presence: Presence::Down, ..host("w2", "west") };
         assert!(refusal_beside(down).unwrap().contains("the accounts of w1"));
         assert!(refusal_beside(host("e1", "east")).unwrap().contains("the account shop"));
+        let observer = Host { is_observer: true, ..host("w2", "west") };
+        assert!(refusal_beside(observer).unwrap().contains("that is no observer"));
         assert_eq!(refusal_beside(host("w2", "west")), None);
     }
 }

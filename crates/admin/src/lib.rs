@@ -27,6 +27,7 @@ pub mod model;
 mod obstacles;
 mod openapi;
 mod others;
+mod regions;
 pub mod report;
 mod request;
 mod residents;

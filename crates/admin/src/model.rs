@@ -79,6 +79,9 @@ pub struct AccountView {
     pub is_rotating: bool,
     /// The hosts that are meant to run it, the first choice first.
     pub placement: Vec<String>,
+    /// The regions that it declares, and then any others in which it runs.
+    #[serde(default)]
+    pub regions: Vec<RegionView>,
     /// Its member on each host that has one.
     pub members: BTreeMap<String, ResidentReport>,
     /// Why this may be incomplete or out of date, and what holds up its erasure.
@@ -147,6 +150,60 @@ impl AccountState {
     }
 }
 
+/// An account in one region.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RegionView {
+    /// The `--region` of its hosts.
+    pub name: String,
+    /// Its state in one word.
+    pub state: RegionState,
+    /// The hosts there that are meant to run the account, or still do.
+    pub hosts: Vec<String>,
+    /// The member that leads is there.
+    pub has_leader: bool,
+    /// The round trip from the nearest of those hosts to the journal.
+    pub journal_distance_seconds: Option<f64>,
+    /// How much later than the leader the slowest member there has a write.
+    pub lag_seconds: Option<f64>,
+}
+
+/// What the copies of an account in one region are doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RegionState {
+    /// A copy serves.
+    Serving,
+    /// A copy is loading. Another region serves the clients meanwhile, if one can.
+    Copying,
+    /// The account no longer belongs there, and its copies are handing over their clients.
+    Draining,
+    /// No host there has it in memory, because it has no clients.
+    Unloaded,
+    /// No host there runs and takes accounts.
+    NoHost,
+    /// Its copy has stopped or could not start.
+    Failed,
+    /// Its host has not answered, or a later release has named a state.
+    #[serde(other)]
+    Unknown,
+}
+
+impl RegionState {
+    /// The word that JSON has for it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Serving => "serving",
+            Self::Copying => "copying",
+            Self::Draining => "draining",
+            Self::Unloaded => "unloaded",
+            Self::NoHost => "no_host",
+            Self::Failed => "failed",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
 /// What one host has loaded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostReport {
@@ -157,6 +214,9 @@ pub struct HostReport {
     /// What holds up each of its erasures that has failed or is slow.
     #[serde(default)]
     pub erasures: BTreeMap<AccountId, String>,
+    /// Its round trip to the journal.
+    #[serde(default)]
+    pub journal_distance_seconds: Option<f64>,
 }
 
 /// The member of one account on one host.
@@ -210,6 +270,9 @@ impl ResidentState {
 pub struct StoreReport {
     /// This member leads.
     pub is_leader: bool,
+    /// How much later than the leader it has a write; `None` if it is the only member.
+    #[serde(default)]
+    pub lag_seconds: Option<f64>,
     /// The newest revision.
     pub revision: i64,
     /// The number of keys.
@@ -266,6 +329,12 @@ pub struct HostView {
     pub is_drained: bool,
     /// Empty if it has none.
     pub region: String,
+    /// Its members never lead.
+    #[serde(default)]
+    pub is_observer: bool,
+    /// Its round trip to the journal; `None` if it has not answered, or is the only host.
+    #[serde(default)]
+    pub journal_distance_seconds: Option<f64>,
     /// The version of its program.
     pub version: String,
     /// Where clients reach it.

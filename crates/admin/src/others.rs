@@ -58,7 +58,8 @@ impl Api {
     /// Like [`Self::ask`], for a body of any kind.
     pub(crate) async fn ask_bytes(&self, host: &str, request: Request) -> Result<Bytes, ApiError> {
         let limit = request.limit().unwrap_or(DEFAULT_TIMEOUT);
-        let answer = tokio::time::timeout(limit, self.exchange(host, &request)).await;
+        let with_travel = limit + self.host.travel_time(host);
+        let answer = tokio::time::timeout(with_travel, self.exchange(host, &request)).await;
         let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {limit:?}")));
         let answer = answer.map_err(|why| {
             ApiError::unavailable(format!(

@@ -4,7 +4,7 @@ use diagnosis::Verdict;
 use serde::{Deserialize, Serialize};
 use wire::doctor::Severity;
 
-use crate::model::AccountState;
+use crate::model::{AccountState, RegionView};
 
 /// What is wrong with a service, and its hosts and accounts at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -70,6 +70,12 @@ pub struct HostRow {
     pub state: String,
     /// Empty if it has none.
     pub region: String,
+    /// Its members never lead.
+    #[serde(default)]
+    pub is_observer: bool,
+    /// Its round trip to the journal; `None` if it has not answered, or is the only host.
+    #[serde(default)]
+    pub journal_distance_seconds: Option<f64>,
     /// Its release.
     pub version: String,
     /// Where clients reach it.
@@ -94,6 +100,9 @@ pub struct AccountRow {
     pub verdict: Verdict,
     /// The hosts on which it is placed.
     pub hosts: Vec<String>,
+    /// The regions that it declares, and then any others in which it runs.
+    #[serde(default)]
+    pub regions: Vec<RegionView>,
     /// As declared.
     pub quota_bytes: u64,
     /// `None` unless a host serves it now.

@@ -57,7 +57,8 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
 
     let mut erasures = api.obstacles.all();
     erasures.retain(|id, _| is_wanted(*id));
-    HostReport { host: api.host.name().to_owned(), residents, erasures }
+    let journal_distance_seconds = api.host.journal_distance().as_ref().map(Duration::as_secs_f64);
+    HostReport { host: api.host.name().to_owned(), residents, erasures, journal_distance_seconds }
 }
 
 fn describe_resident(resident: &Resident, name: String) -> ResidentReport {
@@ -102,6 +103,7 @@ fn describe_store(services: &Services) -> StoreReport {
     let archiver = if is_leader { services.metrics.archive.archiver() } else { None };
     StoreReport {
         is_leader,
+        lag_seconds: lag_seconds(services),
         revision: status.revision.0,
         keys: services.engine.view().len() as u64,
         size_bytes: status.in_use_bytes,
@@ -112,4 +114,11 @@ fn describe_store(services: &Services) -> StoreReport {
             failure: archiver.last_error(),
         }),
     }
+}
+
+/// How much later than the leader this member has a write.
+pub(crate) fn lag_seconds(services: &Services) -> Option<f64> {
+    let own = services.engine.status().member;
+    let overview = services.engine.cluster().overview();
+    Some(overview.into_iter().find(|standing| standing.member == own)?.lag?.as_secs_f64())
 }

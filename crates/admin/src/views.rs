@@ -11,6 +11,7 @@ use crate::error::ApiError;
 use crate::model::{
     AccountList, AccountState, AccountView, HostReport, ResidentReport, ResidentState,
 };
+use crate::regions::{self, Answered, Member};
 
 /// The members of one account by host.
 type Members = BTreeMap<String, ResidentReport>;
@@ -21,6 +22,7 @@ struct Survey {
     members: HashMap<AccountId, Members>,
     /// What holds up the erasure of an account, and on which host.
     erasures: HashMap<AccountId, String>,
+    answered: Answered,
     /// The others, each with the reason.
     silent_hosts: BTreeMap<String, String>,
 }
@@ -84,6 +86,7 @@ impl Survey {
         for (host, answer) in api.ask_all::<HostReport>(path).await {
             match answer {
                 Ok(report) => {
+                    survey.answered.insert(host.clone(), report.journal_distance_seconds);
                     for resident in report.residents {
                         let members = survey.members.entry(resident.id).or_default();
                         members.insert(host.clone(), resident);
@@ -117,6 +120,15 @@ impl Survey {
         let state = state(account, hosts, &states);
         warnings.extend(self.erasures.remove(&account.id));
 
+        let in_regions = members.iter().map(|(host, member)| Member {
+            host,
+            state: member.state,
+            is_leader: member.store.as_ref().is_some_and(|store| store.is_leader),
+            lag_seconds: member.store.as_ref().and_then(|store| store.lag_seconds),
+        });
+        let in_regions: Vec<_> = in_regions.collect();
+        let regions = regions::describe(contents, account, &in_regions, &self.answered);
+
         AccountView {
             name: account.name().to_string(),
             id: account.id,
@@ -131,6 +143,7 @@ impl Survey {
             is_encrypted: account.key.is_some(),
             is_rotating: account.authorities.len() > 1,
             placement,
+            regions,
             members,
             warnings,
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use account::{Account, AccountId, Contents, Host, Phase, placement};
+use account::{Account, AccountId, Contents, Host, Phase, Presence, placement};
 use config::Url;
 use fairness::Scheduler;
 use peers::Network;
@@ -14,11 +14,15 @@ use crate::catalogue::Catalogue;
 use crate::link::{self, LinkError, Purpose, Stream};
 use crate::link_shares::LinkShares;
 use crate::members::Members;
+use crate::neighbours::Neighbours;
 use crate::residents::{Orders, Residents};
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.
 const MOVES: usize = 8;
+/// The far copies that start on a host at a time. Each reads a whole account from the database,
+/// which the accounts at home are writing to.
+const FAR_LOADS: usize = 16;
 
 /// What differs between a real host and a simulated one.
 pub struct Parts {
@@ -69,6 +73,7 @@ pub(crate) enum Stage {
 pub(crate) struct Context {
     pub(crate) parts: Parts,
     pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) neighbours: Arc<Neighbours>,
     pub(crate) residents: Residents,
     pub(crate) link_shares: LinkShares,
     pub(crate) scheduler: Scheduler,
@@ -78,6 +83,7 @@ pub(crate) struct Context {
     /// member then need not watch its journal.
     pub(crate) may_rest: watch::Sender<bool>,
     pub(crate) moves: Semaphore,
+    pub(crate) far_loads: Semaphore,
 }
 
 impl Context {
@@ -86,17 +92,23 @@ impl Context {
             link_shares: LinkShares::new(parts.links_per_account),
             parts,
             catalogue: Arc::default(),
+            neighbours: Arc::default(),
             residents: Residents::default(),
             scheduler: Scheduler::new(),
             counters: Counters::default(),
             stage: watch::Sender::new(Stage::Starting),
             may_rest: watch::Sender::new(true),
             moves: Semaphore::new(MOVES),
+            far_loads: Semaphore::new(FAR_LOADS),
         }
     }
 
     pub(crate) fn name(&self) -> &str {
         &self.parts.identity.name
+    }
+
+    pub(crate) fn region(&self) -> &str {
+        &self.parts.identity.region
     }
 
     pub(crate) fn stage(&self) -> Stage {
@@ -123,7 +135,23 @@ impl Context {
         if hosts.is_empty() && self.may_stand_in(account) {
             hosts.push(Arc::new(self.parts.identity.clone()));
         }
-        Some(Orders { account: Arc::clone(account), hosts })
+
+        let defers = hosts.first().is_some_and(|first| {
+            !first.is_observer && (self.parts.identity.is_observer || self.is_far(contents, first))
+        });
+        Some(Orders { account: Arc::clone(account), hosts, defers })
+    }
+
+    /// True if this host is much further from the journal than `other`.
+    pub(crate) fn is_far(&self, contents: &Contents, other: &Host) -> bool {
+        contents.hosts.get(self.name()).is_some_and(|own| placement::is_far(contents, own, other))
+    }
+
+    /// Waits while the others take this host for dead. It registers again in a moment.
+    pub(crate) async fn rehabilitated(&self) {
+        let is_down = |host: &Arc<Host>| host.presence == Presence::Down;
+        let mut hosts = self.catalogue.subscribe_to_hosts();
+        drop(hosts.wait_for(|hosts| !hosts.get(self.name()).is_some_and(is_down)).await);
     }
 
     /// True if this host may run an account that is not placed on it.
@@ -148,6 +176,6 @@ impl Context {
     }
 
     pub(crate) async fn link(&self, host: &Host, purpose: Purpose) -> Result<Stream, LinkError> {
-        link::open(&*self.parts.network, host, purpose).await
+        link::open(&*self.parts.network, &self.neighbours, host, purpose).await
     }
 }

@@ -20,14 +20,16 @@ use tokio::time::{sleep, timeout};
 
 use crate::catalogue::Catalogue;
 use crate::context::{Context, Counters, Parts, Stage};
-use crate::link::{Purpose, Stream};
+use crate::link::{self, Purpose, Stream};
 use crate::members::run_beside;
 use crate::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
-use crate::{incoming, presence, residence, route, steward, tenant};
+use crate::{detour, incoming, presence, residence, route, steward, tenant};
 
 // The limits on the steps of a shutdown. Together they leave the catalogue's member time to stop
 // within the ten seconds that the process has.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
+/// A far host needs these on top for each of its two records, and takes them from the hand-over.
+const PUBLISH_ROUND_TRIPS: u32 = 3;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const FORWARDED_POLL: Duration = Duration::from_millis(10);
@@ -140,15 +142,22 @@ impl Host {
             tokio::select! {
                 biased;
                 never = presence::watch_others(context) => never,
+                never = detour::keep_published(context) => never,
                 never = steward::tidy_folders(context) => never,
             }
+        };
+        let stay_up = async {
+            if context.parts.is_shared {
+                detour::measure_first(context).await;
+            }
+            presence::stay_up(context).await
         };
         let stopped = tokio::select! {
             biased;
             stopped = run_beside(member, stop) => stopped,
             never = follow => match never {},
             never = steward::pass_on_changes(context) => match never {},
-            never = presence::stay_up(context) => match never {},
+            never = stay_up => match never {},
             never = among_others => match never {},
         };
         context.catalogue.detach();
@@ -161,7 +170,9 @@ impl Host {
     /// then belong elsewhere, and move as they would to a new host.
     async fn leave(&self) {
         let context = &self.context;
-        let publish = |presence| timeout(PUBLISH_TIMEOUT, presence::publish(context, presence));
+        let travel = PUBLISH_ROUND_TRIPS * context.neighbours.own_detour();
+        let publish =
+            |presence| timeout(PUBLISH_TIMEOUT + travel, presence::publish(context, presence));
         context.advance(Stage::Leaving);
 
         if matches!(publish(Presence::Leaving).await, Ok(Ok(()))) {
@@ -171,7 +182,7 @@ impl Host {
                     sleep(FORWARDED_POLL).await;
                 }
             };
-            if timeout(HAND_OVER_TIMEOUT, handed_over).await.is_err() {
+            if timeout(HAND_OVER_TIMEOUT.saturating_sub(2 * travel), handed_over).await.is_err() {
                 tracing::warn!(
                     accounts = context.residents.all().len(),
                     "stopping before all accounts and connections have moved; `meridian host \
@@ -239,6 +250,22 @@ impl Host {
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.context.parts.is_encrypted
+    }
+
+    /// The time that the distance adds to a request to the admin API of `host`.
+    #[must_use]
+    pub fn travel_time(&self, host: &str) -> Duration {
+        let round_trip = self.listed(host).map(|host| self.context.neighbours.round_trip(&host));
+        (link::ROUND_TRIPS + 1) * round_trip.unwrap_or_default()
+    }
+
+    /// This host's round trip to the journal. Only a service with several hosts measures it.
+    #[must_use]
+    pub fn journal_distance(&self) -> Option<Duration> {
+        let door = self.catalogue_door()?;
+        let engine = &door.services().engine;
+        let own = engine.status().member;
+        engine.cluster().overview().into_iter().find(|it| it.member == own)?.journal_distance
     }
 
     /// Counts for metrics.
@@ -317,7 +344,8 @@ impl Host {
     pub async fn connect_admin(&self, host: &str) -> io::Result<Box<dyn ByteStream>> {
         let down = || io::Error::new(io::ErrorKind::NotConnected, "the host is down");
         let host = self.listed(host).ok_or_else(down)?;
-        Ok(timeout(ADMIN_TIMEOUT, self.context.link(&host, Purpose::Admin)).await??)
+        let limit = ADMIN_TIMEOUT + link::ROUND_TRIPS * self.context.neighbours.round_trip(&host);
+        Ok(timeout(limit, self.context.link(&host, Purpose::Admin)).await??)
     }
 
     /// Waits for another host's [`Host::connect_admin`]. Cancel safe.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use account::AccountId;
 use server::hosted::Door;
+use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 
 use crate::context::{Context, Stage};
@@ -46,7 +47,14 @@ pub(crate) async fn serve(
         _ => None,
     };
 
-    let accepted = match Box::pin(accept(context, request)).await {
+    // The other host sends nothing before the answer, so a read ends only if it has given up. It
+    // asks again and again while a large account loads, and those links must not pile up.
+    let accepted = tokio::select! {
+        biased;
+        accepted = Box::pin(accept(context, request)) => accepted,
+        _ = stream.read_u8() => return Ok(()),
+    };
+    let accepted = match accepted {
         Ok(accepted) => accepted,
         Err(why) => return link::send(&mut stream, &Answer::Refused(why)).await,
     };

@@ -5,21 +5,26 @@
 //! on two hosts are just a cluster, which the slots of its journal order.
 //!
 //! To follow a connection, read `route`, which finds the host that has the account, and then
-//! `residence`, which loads, moves and unloads it. `presence` notices that a host has died, and
-//! `link` is what hosts say to each other. None of these touches a socket, a file or TLS, so that
-//! the simulation can run them. [`Running`] adds those for a real process, and `door` has its TLS.
+//! `residence`, which loads, moves and unloads it, and `copies`, which has other hosts load it too.
+//! `presence` notices that a host has died, `detour` publishes how far this one is from the
+//! journal, and `link` is what hosts say to each other. None of these touches a socket, a file or
+//! TLS, so that the simulation can run them. [`Running`] adds those for a real process, and `door`
+//! has its TLS.
 
 // To prove that a connection's task is `Send`, the compiler descends through a whole member.
 #![recursion_limit = "256"]
 
 mod catalogue;
 mod context;
+mod copies;
+mod detour;
 mod door;
 mod host;
 mod incoming;
 mod link;
 mod link_shares;
 mod members;
+mod neighbours;
 mod presence;
 mod relay;
 mod residence;

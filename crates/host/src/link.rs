@@ -22,9 +22,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::catalogue::Catalogue;
+use crate::neighbours::Neighbours;
 
-/// The time for a connection and its handshake.
+/// The time for a connection and its handshake, besides the round trips of TCP and TLS.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+const CONNECT_ROUND_TRIPS: u32 = 2;
+/// The round trips until a request is answered.
+pub(crate) const ROUND_TRIPS: u32 = CONNECT_ROUND_TRIPS + 1;
 /// The time in which the request must arrive on a new link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest request or answer. A certificate's subject is the only part without a fixed size.
@@ -145,22 +149,25 @@ impl From<LinkError> for io::Error {
 /// Opens a link to `host`. The answer takes as long as the purpose needs, so the caller limits it.
 pub(crate) async fn open(
     network: &dyn Network,
+    neighbours: &Neighbours,
     host: &Host,
     purpose: Purpose,
 ) -> Result<Stream, LinkError> {
     let url = Url::parse(&host.peer_url).map_err(|error| LinkError::Refused(error.to_string()))?;
     let request = Request { to: Some(host.name.clone()), purpose };
-    dial(network, url.host(), url.port(), &request).await
+    dial(network, url.host(), url.port(), neighbours.round_trip(host), &request).await
 }
 
 async fn dial(
     network: &dyn Network,
     address: &str,
     port: u16,
+    round_trip: Duration,
     request: &Request,
 ) -> Result<Stream, LinkError> {
+    let limit = CONNECT_TIMEOUT + CONNECT_ROUND_TRIPS * round_trip;
     let exchange = async {
-        let mut stream = timeout(CONNECT_TIMEOUT, network.connect(address, port)).await??;
+        let mut stream = timeout(limit, network.connect(address, port)).await??;
         send(&mut stream, request).await?;
         io::Result::Ok((receive(&mut stream).await?, stream))
     };
@@ -198,28 +205,34 @@ async fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Result<T> {
 pub(crate) struct StoreNetwork {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) neighbours: Arc<Neighbours>,
     /// `None` for the catalogue.
     pub(crate) account: Option<AccountId>,
 }
 
 impl StoreNetwork {
     async fn open(self, address: String, port: u16) -> io::Result<Stream> {
-        // The catalogue's members must find each other whatever the catalogue says.
-        let Some(account) = self.account else {
-            let request = Request { to: None, purpose: Purpose::CataloguePeer };
-            return Ok(dial(&*self.network, &address, port, &request).await?);
-        };
-
-        // An account dials only hosts of the service. For one that is down it fails at once, so
-        // that a member which takes over waits for no time-out.
         let has_address = |host: &Host| {
             Url::parse(&host.peer_url).is_ok_and(|url| url.host() == address && url.port() == port)
         };
         let contents = self.catalogue.contents();
-        let mut hosts = contents.hosts.values();
-        let host = hosts.find(|host| host.presence != Presence::Down && has_address(host));
+        let mut hosts = contents.hosts.values().filter(|host| has_address(host));
+
+        // The catalogue's members must find each other whatever the catalogue says.
+        let Some(account) = self.account else {
+            let request = Request { to: None, purpose: Purpose::CataloguePeer };
+            let round_trip = match hosts.next() {
+                Some(host) => self.neighbours.round_trip(host),
+                None => self.neighbours.own_detour(),
+            };
+            return Ok(dial(&*self.network, &address, port, round_trip, &request).await?);
+        };
+
+        // An account dials only hosts of the service. For one that is down it fails at once, so
+        // that a member which takes over waits for no time-out.
+        let host = hosts.find(|host| host.presence != Presence::Down);
         let host = host.ok_or_else(|| LinkError::Refused("its host is down".to_owned()))?;
-        Ok(open(&*self.network, host, Purpose::AccountPeer(account)).await?)
+        Ok(open(&*self.network, &self.neighbours, host, Purpose::AccountPeer(account)).await?)
     }
 }
 

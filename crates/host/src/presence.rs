@@ -6,7 +6,8 @@
 //! accounts belong to the others from that revision on.
 //!
 //! One sign needs no such question: an address that answered as that very process refuses
-//! connections, because the process has ended.
+//! connections, because the process has ended. A host that is far from the journal does not go by
+//! that sign for a near one, since a tunnel between the regions may be what refuses.
 //!
 //! A wrong verdict loses nothing. The host sets itself up again and gets its accounts back. But the
 //! two moves are work, and its usual cause is a host with too much of that already. So each wrong
@@ -26,9 +27,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
-use crate::link::{Purpose, Stream};
+use crate::link::{self, Purpose, Stream};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// The time for an answer, besides the round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long after a link was closed a refusal counts as the end of the process, and the pause
 /// between the attempts in that time.
@@ -37,6 +39,12 @@ const DYING_PAUSE: Duration = Duration::from_millis(10);
 /// The time for a suspected host to answer. One that is cut off from the catalogue's leader learns
 /// of the suspicion only from the journal, which it reads once a second.
 const ANSWER_TIME: Duration = Duration::from_millis(2500);
+/// The round trips to the journal on top of that: the suspected host reads the suspicion, makes
+/// sure of the newest contents and writes, and this one reads the answer. Each may take two.
+const ANSWER_ROUND_TRIPS: u32 = 8;
+/// A verdict that is not written within this time is dropped. A host that was cut off would
+/// otherwise deliver all of its verdicts on the others when it is back.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long wrong verdicts lengthen that time, and how often they double it.
 const VERDICT_MEMORY: Duration = Duration::from_secs(5 * 60);
 const MAX_DOUBLINGS: u32 = 3;
@@ -47,15 +55,14 @@ const SUSPICION_INTERVAL: Duration = Duration::from_secs(5);
 const ALERT_TIME: Duration = Duration::from_secs(15);
 /// A catalogue without a leader for this long is not just electing one.
 const LEADERLESS_TIME: Duration = Duration::from_secs(2);
-/// The pause after a write to the catalogue has failed.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Publishes this host's record with the given presence.
 pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(), CatalogueError> {
     let plan = |contents: &Contents| {
         let listed = contents.hosts.get(context.name());
         let is_drained = listed.is_some_and(|listed| listed.is_drained);
-        let own = Host { presence, is_drained, ..context.parts.identity.clone() };
+        let detour_ms = context.neighbours.own_detour_ms();
+        let own = Host { presence, is_drained, detour_ms, ..context.parts.identity.clone() };
 
         // Without a shared journal, any other host is this one under an earlier name.
         let mut changes = Vec::new();
@@ -127,22 +134,29 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
 /// Wakes the members of a host that cannot be reached, through the journal. This one runs a member
 /// of an account that the other has too, and a resting member would not notice its writes.
 pub(crate) async fn alert(context: &Context, host: &Host) {
-    let is_up = |presence| presence == Presence::Up;
+    // Each answer changes the orders of the account, which then tries that host again at once.
+    if context.neighbours.was_alerted_within(host, SUSPICION_INTERVAL) {
+        return;
+    }
+
+    let is_up = |_: &Contents, listed: &Arc<Host>| listed.presence == Presence::Up;
     // If the catalogue is unavailable, that wakes them as well.
-    drop(set_presence(context, host, Presence::Suspected, is_up).await);
+    if set_presence(context, host, Presence::Suspected, is_up).await == Ok(true) {
+        context.neighbours.note_alert(host);
+    }
 }
 
-/// Sets the presence of that very process of `host`, if its present one `allows` it. Returns true
-/// if it did.
+/// Sets the presence of that very process of `host`, if its present record `allows` it. Returns
+/// true if it did.
 async fn set_presence(
     context: &Context,
     host: &Host,
     presence: Presence,
-    allows: fn(Presence) -> bool,
+    allows: impl Fn(&Contents, &Arc<Host>) -> bool + Send + Sync,
 ) -> Result<bool, CatalogueError> {
     let plan = |contents: &Contents| {
         let listed = contents.hosts.get(&host.name);
-        let listed = listed.filter(|it| it.process == host.process && allows(it.presence));
+        let listed = listed.filter(|it| it.process == host.process && allows(contents, it));
         let change = listed.map(|listed| Change::Host(Host { presence, ..Host::clone(listed) }));
         Ok((change.into_iter().collect(), listed.is_some()))
     };
@@ -158,6 +172,7 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
         let mut others = hosts.borrow_and_update().clone();
         others.remove(context.name());
         watches.retain(|process, _| others.values().any(|host| host.process == *process));
+        context.neighbours.retain(|name| others.contains_key(name));
         while tasks.try_join_next().is_some() {}
 
         for host in others.into_values() {
@@ -240,10 +255,11 @@ impl Prober {
         let mut last_answer: Option<Instant> = None;
         let mut next_suspicion = Instant::now();
         loop {
-            let link = timeout(PROBE_TIMEOUT, self.context.link(&self.host, Purpose::Probe)).await;
+            let limit = PROBE_TIMEOUT + link::ROUND_TRIPS * self.round_trip();
+            let link = timeout(limit, self.context.link(&self.host, Purpose::Probe)).await;
             let error = match link {
                 Ok(Ok(stream)) => {
-                    let error = probe(stream).await;
+                    let error = self.probe(stream).await;
                     last_answer = (error.kind() != io::ErrorKind::TimedOut).then(Instant::now);
                     error
                 }
@@ -259,60 +275,95 @@ impl Prober {
                 continue;
             }
 
-            if has_just_answered {
-                self.declare(Presence::Down, |presence| presence != Presence::Down, &error).await;
-            } else if Instant::now() >= next_suspicion {
-                self.suspect(&error).await;
+            let is_far = self.context.is_far(&self.context.catalogue.contents(), &self.host);
+            if has_just_answered && !is_far {
+                let runs = |listed: &Arc<Host>| listed.presence != Presence::Down;
+                self.declare(Presence::Down, runs, &error).await;
+            } else if Instant::now() >= next_suspicion && self.suspect(&error).await {
                 next_suspicion = Instant::now() + SUSPICION_INTERVAL;
             }
             sleep(PROBE_INTERVAL).await;
         }
     }
 
-    async fn suspect(&self, error: &io::Error) {
-        self.declare(Presence::Suspected, |presence| presence == Presence::Up, error).await;
+    fn round_trip(&self) -> Duration {
+        self.context.neighbours.round_trip(&self.host)
+    }
+
+    /// Returns false if the catalogue is unavailable, so that the host could not be asked.
+    async fn suspect(&self, error: &io::Error) -> bool {
+        let is_up = |listed: &Arc<Host>| listed.presence == Presence::Up;
+        if !self.declare(Presence::Suspected, is_up, error).await {
+            return false;
+        }
+        let asked = self.context.catalogue.contents().hosts.get(&self.host.name).cloned();
+        let Some(asked) = asked else { return true };
 
         let mut hosts = self.context.catalogue.subscribe_to_hosts();
-        let answered = hosts.wait_for(|hosts| {
-            hosts.get(&self.host.name).is_some_and(|host| host.presence == Presence::Up)
-        });
-        if timeout(self.answer_time.now(), answered).await.is_err() {
-            let is_silent = |presence| matches!(presence, Presence::Suspected | Presence::Leaving);
+        let answered = hosts.wait_for(|hosts| hosts.get(&self.host.name).is_some_and(is_up));
+        let travel = ANSWER_ROUND_TRIPS * self.context.neighbours.longer_detour(&asked);
+        if timeout(self.answer_time.now() + travel, answered).await.is_err() {
+            // Identities are compared, because an equal record may be a later suspicion, written
+            // after an answer that this host has missed.
+            let is_silent = |listed: &Arc<Host>| {
+                Arc::ptr_eq(listed, &asked)
+                    && matches!(listed.presence, Presence::Suspected | Presence::Leaving)
+            };
             self.declare(Presence::Down, is_silent, error).await;
         }
+        true
     }
 
-    /// As [`set_presence`], for the watched process, and with a line in the log.
-    async fn declare(&self, presence: Presence, allows: fn(Presence) -> bool, error: &io::Error) {
-        match set_presence(&self.context, &self.host, presence, allows).await {
-            Ok(false) => {}
-            Ok(true) if presence == Presence::Down => {
+    /// As [`set_presence`], for the watched process, and with a line in the log. Returns false if
+    /// the catalogue has not answered in time.
+    async fn declare(
+        &self,
+        presence: Presence,
+        allows: impl Fn(&Arc<Host>) -> bool + Send + Sync,
+        error: &io::Error,
+    ) -> bool {
+        // If the others have set this host down, it is the one that was cut off.
+        let allows = |contents: &Contents, listed: &Arc<Host>| {
+            let own = contents.hosts.get(self.context.name());
+            own.is_none_or(|own| own.presence != Presence::Down) && allows(listed)
+        };
+
+        let set = set_presence(&self.context, &self.host, presence, allows);
+        match timeout(VERDICT_TIMEOUT, set).await {
+            Ok(Ok(false)) => {}
+            Ok(Ok(true)) if presence == Presence::Down => {
                 tracing::warn!(host = self.host.name, %error, "a host is down");
             }
-            Ok(true) => tracing::warn!(host = self.host.name, %error, "cannot reach a host"),
+            Ok(Ok(true)) => tracing::warn!(host = self.host.name, %error, "cannot reach a host"),
             // The verdict would be out of date when the catalogue is back. The next probe decides.
-            Err(_) => sleep(RETRY_PAUSE).await,
+            Ok(Err(_)) | Err(_) => return false,
         }
+        true
     }
-}
 
-/// Exchanges a byte at each interval, and returns the error that ends that.
-async fn probe(mut stream: Stream) -> io::Error {
-    loop {
-        let exchange = async {
-            stream.write_u8(0).await?;
-            stream.flush().await?;
-            stream.read_u8().await
-        };
-        match timeout(PROBE_TIMEOUT, exchange).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(error)) => return error,
-            Err(late) => return late.into(),
-        }
+    /// Exchanges a byte at each interval, and returns the error that ends that.
+    async fn probe(&self, mut stream: Stream) -> io::Error {
+        let neighbours = &self.context.neighbours;
+        loop {
+            let sent = Instant::now();
+            let exchange = async {
+                stream.write_u8(0).await?;
+                stream.flush().await?;
+                stream.read_u8().await
+            };
+            match timeout(PROBE_TIMEOUT + self.round_trip(), exchange).await {
+                Ok(Ok(_)) => neighbours.note_answer(&self.host, sent.elapsed()),
+                Ok(Err(error)) => return error,
+                Err(late) => {
+                    neighbours.note_silence(&self.host);
+                    return late.into();
+                }
+            }
 
-        // The pause is a read, so that the end of the other process is noticed at once.
-        if let Ok(Err(error)) = timeout(PROBE_INTERVAL, stream.read_u8()).await {
-            return error;
+            // The pause is a read, so that the end of the other process is noticed at once.
+            if let Ok(Err(error)) = timeout(PROBE_INTERVAL, stream.read_u8()).await {
+                return error;
+            }
         }
     }
 }

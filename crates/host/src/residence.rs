@@ -8,8 +8,6 @@
 //! any member does: it hands over the lead in one append, and sends its clients a GOAWAY. So the
 //! pause does not depend on the size of the account.
 
-use std::convert::Infallible;
-use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -18,13 +16,14 @@ use account::{Account, AccountId, AccountKey, Change, Contents, Throughput};
 use engine::Engine;
 use engine::replication::Role;
 use fairness::Share;
-use futures::future::join_all;
 use server::hosted::{Door, StoreName};
 use server::member::{MemberError, Stopped};
+use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
+use crate::copies::{self, LOAD_TIMEOUT};
 use crate::link::{LinkError, Purpose};
 use crate::members::run_beside;
 use crate::residents::{Entry, Orders, ResidentState, Unavailable, Visit, Visitor};
@@ -33,14 +32,14 @@ use crate::{presence, tenant};
 /// The first and the longest pause before a failed start or move is tried again.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
-/// How long a move waits for the other host. That host goes on loading after it, so a large
-/// account merely takes several attempts.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a move waits for the new member to connect, and the pause between two looks.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 const TRANSFER_PAUSE: Duration = Duration::from_millis(5);
-/// The longest time for which a copy may be missing on a host that is up.
-const COPY_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a far copy tries to catch up before it lets clients in all the same.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+const NOBODY_FOUNDS: &str = "its store does not exist yet, and a host with --observer cannot \
+                             create it: start a host without that flag in one of its regions";
 
 /// Waits until the account serves on this host, and loads it if necessary.
 pub(crate) async fn open(context: &Arc<Context>, id: AccountId) -> Result<Visit, Unavailable> {
@@ -113,6 +112,12 @@ enum Departure {
     Restart,
 }
 
+/// The permission to start a member.
+struct Turn<'a> {
+    /// Only a copy that defers needs one.
+    _permit: Option<SemaphorePermit<'a>>,
+}
+
 /// The message of a member that did not start or could not go on.
 struct Failure(String);
 
@@ -181,13 +186,20 @@ impl Residence {
     }
 
     async fn run_member(&self, account: &Account) -> Result<Departure, Failure> {
-        let Some(account) = self.prepare(account).await? else { return Ok(Departure::Unwanted) };
-        let tenant = tenant::of_account(&self.context, &account);
+        let Some(turn) = self.await_turn().await else { return Ok(Departure::Unwanted) };
+        let Some(orders) = self.prepare(account).await? else { return Ok(Departure::Unwanted) };
+        let tenant = tenant::of_account(&self.context, &orders);
+        let account = Arc::clone(&orders.account);
+        if !account.is_founded && self.context.parts.identity.is_observer {
+            return Err(Failure(NOBODY_FOUNDS.to_owned()));
+        }
+
         let member = tokio::select! {
             biased;
             () = self.context.reached(Stage::Closing) => return Ok(Departure::Unwanted),
             member = self.context.parts.members.start(&tenant) => member,
         };
+        drop(turn);
         let member = member.map_err(|error| failure(error, &account))?;
         self.context.counters.loads.fetch_add(1, Relaxed);
 
@@ -197,7 +209,7 @@ impl Residence {
         *self.entry.peer_door.lock() = Some(door.clone());
         let mut ending = None;
         let serve = async {
-            let ended = self.serve(&account, door).await;
+            let ended = self.serve(&orders, door).await;
             // From here on visitors wait, instead of entering a member that is stopping.
             self.entry.state.send_replace(match ended {
                 Ok(Departure::Restart) | Err(_) => ResidentState::Loading,
@@ -216,8 +228,32 @@ impl Residence {
         }
     }
 
-    /// Returns the record with which to start; `None` if the account is no longer active.
-    async fn prepare(&self, account: &Account) -> Result<Option<Arc<Account>>, CatalogueError> {
+    /// Waits until a member may start here without taking the lead from a better placed one. `None`
+    /// if none is wanted any more.
+    async fn await_turn(&self) -> Option<Turn<'_>> {
+        loop {
+            let orders = self.orders()?;
+            if !orders.defers {
+                return Some(Turn { _permit: None });
+            }
+            let is_placed = self.context.is_placed_here(&orders);
+            if !is_placed && self.context.residents.close_if_unused(&self.entry) {
+                return None;
+            }
+
+            let permit = tokio::select! {
+                biased;
+                () = self.orders_changed(&orders) => None,
+                permit = copies::await_first(&self.context, &orders) => permit,
+            };
+            if permit.is_some() {
+                return Some(Turn { _permit: permit });
+            }
+        }
+    }
+
+    /// Returns the orders with which to start; `None` if the account is no longer active.
+    async fn prepare(&self, account: &Account) -> Result<Option<Orders>, CatalogueError> {
         if self.context.parts.is_encrypted && account.key.is_none() {
             self.update_record(|account| {
                 account.key.get_or_insert_with(|| AccountKey::random(true));
@@ -227,7 +263,7 @@ impl Residence {
             // An old view of the catalogue must not be what allows a store to be created.
             self.context.catalogue.fresh().await?;
         }
-        Ok(self.orders().map(|orders| orders.account))
+        Ok(self.orders())
     }
 
     async fn update_record(&self, edit: impl Fn(&mut Account)) -> Result<(), CatalogueError> {
@@ -244,13 +280,21 @@ impl Residence {
     }
 
     /// Lets visitors in, and follows the orders until the member should stop.
-    async fn serve(&self, started: &Account, door: Door) -> Result<Departure, Failure> {
+    async fn serve(&self, started: &Orders, door: Door) -> Result<Departure, Failure> {
+        let Orders { account: started, defers, .. } = started;
+
         // This comes before the first client. Otherwise a journal that is lost with that client's
         // writes could be taken for one that was never founded.
         if !started.is_founded {
             self.update_record(|account| account.is_founded = true).await?;
         }
         let engine = door.services().engine.clone();
+
+        // Another copy serves the clients meanwhile. They must not come here only to wait, or to
+        // read less than they have seen there.
+        if *defers {
+            drop(timeout(CATCH_UP_TIMEOUT, engine.linearizable_view()).await);
+        }
         self.entry.state.send_replace(ResidentState::Serving(door));
         tracing::info!(account = started.name().as_str(), "loaded an account");
 
@@ -265,8 +309,11 @@ impl Residence {
 
             let duty = async {
                 if self.context.is_placed_here(&orders) {
-                    match self.keep_copies(&orders).await {}
+                    match copies::keep(&self.context, &self.entry, &orders).await {}
                 }
+                // A host that was cut off learns that it is down, and gets the account back before
+                // a move would have been of use.
+                self.context.rehabilitated().await;
                 self.hand_over(&orders, &engine).await
             };
             tokio::select! {
@@ -296,35 +343,12 @@ impl Residence {
         !engine.has_leases() && self.context.residents.close_if_unused(&self.entry)
     }
 
-    /// Has the account's other hosts load it and keep it, for as long as it has clients here.
-    async fn keep_copies(&self, orders: &Orders) -> Infallible {
-        if orders.hosts.len() < 2 {
-            return pending().await;
-        }
-        let others = || orders.hosts.iter().filter(|host| host.name != self.context.name());
-        let interval = (self.context.parts.unload_after / 3).min(COPY_INTERVAL);
-
-        // Only clients count. The request of another copy is a visitor too, and the copies would
-        // keep each other loaded for ever.
-        let mut clients = self.entry.clients.subscribe();
-        loop {
-            drop(clients.wait_for(|count| *count > 0).await);
-            let id = self.entry.id;
-            let loads = others().map(|host| async move {
-                let loaded = self.context.link(host, Purpose::Load(id)).await;
-                if let Err(LinkError::Unreachable(_)) = loaded {
-                    presence::alert(&self.context, host).await;
-                }
-            });
-            drop(timeout(LOAD_TIMEOUT, join_all(loads)).await);
-            sleep(interval).await;
-        }
-    }
-
     /// Waits until the account serves on the host where it belongs. It goes on serving here for as
     /// long as that fails.
     async fn hand_over(&self, orders: &Orders, engine: &Engine) -> Departure {
-        let target = &orders.hosts[0];
+        // The clients of this region go to the copy in this region, if one is to remain.
+        let successor = orders.hosts.iter().find(|host| host.region == self.context.region());
+        let target = successor.unwrap_or(&orders.hosts[0]);
         let mut pause = FIRST_PAUSE;
         loop {
             if self.close_if_idle(engine) {

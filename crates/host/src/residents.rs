@@ -13,6 +13,7 @@ use grpc::{ByteStream, Peer};
 use parking_lot::Mutex;
 use server::hosted::Door;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 /// An account on this host, at one moment.
 #[derive(Clone)]
@@ -75,6 +76,9 @@ pub(crate) struct Orders {
     pub(crate) account: Arc<Account>,
     /// The hosts that should run it, which may not include this one.
     pub(crate) hosts: Vec<Arc<Host>>,
+    /// The first of them should lead, and this host should not: it is an observer, or much further
+    /// from the journal.
+    pub(crate) defers: bool,
 }
 
 /// What an account's task shares with the rest of the host.
@@ -91,6 +95,8 @@ pub(crate) struct Entry {
     pub(crate) peer_door: Mutex<Option<Door>>,
     /// The visitors that are connections of clients.
     pub(crate) clients: watch::Sender<usize>,
+    /// By region: when a copy on another host there has last said that it serves and is up to date.
+    caught_up: watch::Sender<BTreeMap<String, Instant>>,
 }
 
 impl Entry {
@@ -103,7 +109,21 @@ impl Entry {
             visitors: watch::Sender::new(0),
             peer_door: Mutex::new(None),
             clients: watch::Sender::new(0),
+            caught_up: watch::Sender::default(),
         }
+    }
+
+    pub(crate) fn note_caught_up(&self, region: &str) {
+        self.caught_up.send_modify(|regions| {
+            regions.insert(region.to_owned(), Instant::now());
+        });
+    }
+
+    /// Completes when a copy in `region` next says that it has caught up.
+    pub(crate) async fn caught_up(&self, region: &str) {
+        let began = Instant::now();
+        let mut regions = self.caught_up.subscribe();
+        drop(regions.wait_for(|regions| regions.get(region).is_some_and(|at| *at > began)).await);
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
@@ -142,6 +162,10 @@ impl Visit {
     #[must_use]
     pub fn door(&self) -> &Door {
         &self.door
+    }
+
+    pub(crate) fn entry(&self) -> Arc<Entry> {
+        Arc::clone(&self.visitor.0)
     }
 
     /// Serves a client's connection; see [`Door::serve_client`].

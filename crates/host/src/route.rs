@@ -6,22 +6,28 @@
 //!
 //! Forwarding copies bytes, and knows nothing of HTTP/2. So the GOAWAY of a member that moves
 //! reaches its clients through any host, and their next connection is routed anew.
+//!
+//! A client belongs with a copy in the region at which it enters. While that copy is loading, one
+//! in another region serves the client, and sends it a GOAWAY when the nearer one has caught up.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::{AccountId, Host, Presence};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use grpc::Peer;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
-use crate::link::{Entrance, LinkError, Purpose, Stream};
+use crate::link::{self, Entrance, LinkError, Purpose, Stream};
 use crate::relay::relay;
 use crate::residence;
-use crate::residents::{Orders, Visit};
+use crate::residents::{Entry, Orders, Visit};
 
 /// How long a connection is held. gRPC's clients give up on one after 20 s, and open another.
 const HOLD_LIMIT: Duration = Duration::from_secs(30);
@@ -31,6 +37,9 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// A dead host is set down sooner than this. One that is still unreachable then is cut off from
 /// this host only, and this one runs a member of its own for the clients that it has.
 const STAND_IN_AFTER: Duration = Duration::from_secs(6);
+/// The time that a region gets to accept a client, besides the round trips, before the next one is
+/// asked as well. A copy that serves takes much less, and one that must be loaded mostly more.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 enum Destination {
     Here(Visit),
@@ -54,9 +63,9 @@ pub(crate) async fn serve_client(
 ) {
     match Box::pin(timeout(HOLD_LIMIT, find(context, id, &peer))).await {
         Ok(Some(Destination::Here(visit))) => {
-            visit.serve_client(client, peer, std::future::pending()).await;
+            visit.serve_client(client, peer, pending()).await;
         }
-        Ok(Some(Destination::There(host, link))) => forward(context, &host, client, link).await,
+        Ok(Some(Destination::There(host, link))) => forward(context, id, &host, client, link).await,
         Ok(None) | Err(_) => {}
     }
 }
@@ -69,15 +78,16 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
     while context.stage() < Stage::Closing {
         hosts.mark_unchanged();
         let orders = context.orders(&context.catalogue.contents(), id)?;
-        let stands_in =
-            last_answer.elapsed() > STAND_IN_AFTER && context.may_stand_in(&orders.account);
+        // A host that defers would take the lead from one that is alive and better placed.
+        let stands_in = last_answer.elapsed() > STAND_IN_AFTER
+            && context.may_stand_in(&orders.account)
+            && !orders.defers;
 
         let attempt = async {
-            if context.is_placed_here(&orders) || stands_in {
-                let visit = residence::open(context, id).await;
-                return visit.map(Destination::Here).map_err(|_| Miss::NotServing);
+            if stands_in {
+                return open_here(context, id).await;
             }
-            ask_hosts(context, &orders, peer).await
+            ask_regions(context, &orders, peer).await
         };
         tokio::select! {
             biased;
@@ -98,9 +108,77 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
     None
 }
 
-async fn ask_hosts(context: &Context, orders: &Orders, peer: &Peer) -> Result<Destination, Miss> {
+async fn open_here(context: &Arc<Context>, id: AccountId) -> Result<Destination, Miss> {
+    residence::open(context, id).await.map(Destination::Here).map_err(|_| Miss::NotServing)
+}
+
+/// Asks the account's regions, the nearest first, and takes the first that accepts. A region that
+/// is slow to answer stays in the race, because all of them may still have to load the account.
+async fn ask_regions(
+    context: &Arc<Context>,
+    orders: &Orders,
+    peer: &Peer,
+) -> Result<Destination, Miss> {
     let mut miss = if orders.hosts.is_empty() { Miss::NotServing } else { Miss::Unreachable };
+    let mut regions = by_nearness(context, orders).into_iter();
+    let mut attempts = FuturesUnordered::new();
+    loop {
+        let mut patience = HEAD_START;
+        if let Some(Region { round_trip, hosts }) = regions.next() {
+            patience += link::ROUND_TRIPS * round_trip;
+            attempts.push(ask_hosts(context, orders, hosts, peer));
+        }
+
+        let has_more = regions.len() > 0;
+        tokio::select! {
+            biased;
+            attempt = attempts.next() => match attempt {
+                Some(Ok(destination)) => return Ok(destination),
+                Some(Err(Miss::NotServing)) => miss = Miss::NotServing,
+                Some(Err(Miss::Unreachable)) => {}
+                None => return Err(miss),
+            },
+            () = sleep(patience), if has_more => {}
+        }
+    }
+}
+
+/// The hosts of an account in one region.
+struct Region {
+    /// Zero for this host's own.
+    round_trip: Duration,
+    /// In the order of the placement.
+    hosts: Vec<Arc<Host>>,
+}
+
+fn by_nearness(context: &Context, orders: &Orders) -> Vec<Region> {
+    let mut regions: Vec<Region> = Vec::new();
     for host in &orders.hosts {
+        if let Some(region) = regions.iter_mut().find(|it| it.hosts[0].region == host.region) {
+            region.hosts.push(Arc::clone(host));
+            continue;
+        }
+        let is_own = host.region == context.region();
+        let round_trip = if is_own { Duration::ZERO } else { context.neighbours.round_trip(host) };
+        regions.push(Region { round_trip, hosts: vec![Arc::clone(host)] });
+    }
+
+    regions.sort_by_key(|region| (region.hosts[0].region != context.region(), region.round_trip));
+    regions
+}
+
+async fn ask_hosts(
+    context: &Arc<Context>,
+    orders: &Orders,
+    hosts: Vec<Arc<Host>>,
+    peer: &Peer,
+) -> Result<Destination, Miss> {
+    if hosts.iter().any(|host| host.name == context.name()) {
+        return open_here(context, orders.account.id).await;
+    }
+
+    let mut miss = Miss::Unreachable;
+    for host in &hosts {
         let process = context.parts.identity.process;
         let entrance = Entrance { name: context.name().to_owned(), process };
         let purpose = Purpose::Client { account: orders.account.id, entrance, client: peer.into() };
@@ -113,7 +191,13 @@ async fn ask_hosts(context: &Context, orders: &Orders, peer: &Peer) -> Result<De
     Err(miss)
 }
 
-async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: Stream) {
+async fn forward(
+    context: &Context,
+    id: AccountId,
+    host: &Host,
+    mut client: Stream,
+    mut link: Stream,
+) {
     let _counted = Counted::new(&context.counters.forwarded);
 
     // A machine that has lost its power closes no connection, and the client would wait for its
@@ -129,6 +213,23 @@ async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: S
         biased;
         _ = relay(&mut client, &mut link) => {}
         () = gone => {}
+        () = region_lost(context, id, host) => {}
+    }
+}
+
+/// Completes when `host` is in another region and falls silent, and a third region or this one has
+/// a copy too. If the database was lost with that region, nobody can set the host down until the
+/// database is back, and the client should be with the other copy by then.
+async fn region_lost(context: &Context, id: AccountId, host: &Host) {
+    if host.region == context.region() {
+        return pending().await;
+    }
+    loop {
+        context.neighbours.silence(host).await;
+        let orders = context.orders(&context.catalogue.contents(), id);
+        if orders.is_some_and(|orders| orders.hosts.iter().any(|it| it.region != host.region)) {
+            return;
+        }
     }
 }
 
@@ -140,10 +241,33 @@ pub(crate) async fn serve_forwarded(
     link: Stream,
     peer: Peer,
 ) {
+    let entry = visit.entry();
+    let go_away = async {
+        tokio::select! {
+            biased;
+            () = entrance_closing(context, &entrance.name) => {}
+            () = entrance_has_copy(context, &entry, &entrance.name) => {}
+        }
+    };
     tokio::select! {
         biased;
-        () = visit.serve_client(link, peer, entrance_closing(context, &entrance.name)) => {}
+        () = visit.serve_client(link, peer, go_away) => {}
         () = entrance_gone(context, entrance) => {}
+    }
+}
+
+/// Completes when the connection has come from another region, and a copy there has caught up.
+///
+/// Only news from after the connection's start counts. The entrance may be unable to reach that
+/// copy, and its clients would then be sent away as fast as they come.
+async fn entrance_has_copy(context: &Context, entry: &Entry, entrance: &str) {
+    let host = context.catalogue.contents().hosts.get(entrance).cloned();
+    match host {
+        // A release that publishes no detour does not route by region either.
+        Some(host) if host.region != context.region() && host.detour_ms.is_some() => {
+            entry.caught_up(&host.region).await;
+        }
+        _ => pending().await,
     }
 }
 

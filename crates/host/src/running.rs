@@ -198,10 +198,12 @@ fn identity(settings: &HostSettings) -> account::Host {
         name: config.flags.name.clone(),
         peer_url: peer_url.unwrap_or_default(),
         client_urls: config.flags.advertise_client_urls.iter().map(Url::to_string).collect(),
-        region: settings.region.clone(),
+        region: config.region.clone(),
         version: VERSION.to_owned(),
         process: rand::random(),
         presence: Presence::Up,
         is_drained: false,
+        is_observer: config.is_observer,
+        detour_ms: None,
     }
 }

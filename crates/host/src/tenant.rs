@@ -9,6 +9,7 @@ use server::hosted::{Founding, Keys, StoreName, Tenant};
 
 use crate::context::Context;
 use crate::link::StoreNetwork;
+use crate::residents::Orders;
 
 /// Nobody reads the catalogue's history, and it has the keys of erased accounts.
 const CATALOGUE_HISTORY: Duration = Duration::from_secs(10 * 60);
@@ -27,10 +28,12 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         // The accounts can rest because this member does not: it finds out that the journal is
         // away, or that this host was taken for dead.
         may_rest: (!context.parts.is_shared).then(|| context.may_rest.subscribe()),
+        defers: false,
     }
 }
 
-pub(crate) fn of_account(context: &Context, account: &Account) -> Tenant {
+pub(crate) fn of_account(context: &Context, orders: &Orders) -> Tenant {
+    let account = &orders.account;
     Tenant {
         store: StoreName::Account(account.id.0),
         label: account.name().to_string(),
@@ -42,6 +45,7 @@ pub(crate) fn of_account(context: &Context, account: &Account) -> Tenant {
         backup_retention: account.document.retention.backup_seconds.map(Duration::from_secs),
         network: network(context, Some(account.id)),
         may_rest: Some(context.may_rest.subscribe()),
+        defers: orders.defers,
     }
 }
 
@@ -71,6 +75,7 @@ fn network(context: &Context, account: Option<AccountId>) -> Arc<StoreNetwork> {
     Arc::new(StoreNetwork {
         network: Arc::clone(&context.parts.network),
         catalogue: Arc::clone(&context.catalogue),
+        neighbours: Arc::clone(&context.neighbours),
         account,
     })
 }

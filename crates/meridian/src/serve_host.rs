@@ -117,7 +117,7 @@ fn log_settings(settings: &HostSettings) {
             name = config.flags.name,
             service = settings.service,
             domain = settings.domain,
-            region = settings.region,
+            region = config.region,
             "data-dir" = %announce::data_dir(config).display(),
             journal = %config.journal,
             archive,

@@ -152,11 +152,12 @@ fn about(name: &Name, error: ApiError) -> ApiError {
     ApiError { account: Some(name.to_string()), ..error }
 }
 
-/// A mistyped region would take a serving account off all hosts.
+/// A mistyped region would take a serving account off all hosts, and with only observers it could
+/// not write.
 fn check_regions(contents: &Contents, document: &Document) -> Result<(), ApiError> {
-    let running = contents.hosts.values().filter(|host| host.is_running());
-    let regions = running.map(|host| &host.region).filter(|region| !region.is_empty());
-    let regions: BTreeSet<&String> = regions.collect();
+    let running = || contents.hosts.values().filter(|host| host.is_running());
+    let regions = running().filter(|host| !host.is_observer).map(|host| &host.region);
+    let regions: BTreeSet<&String> = regions.filter(|region| !region.is_empty()).collect();
     if document.regions.is_empty() || document.regions.iter().any(|it| regions.contains(it)) {
         return Ok(());
     }
@@ -166,6 +167,13 @@ fn check_regions(contents: &Contents, document: &Document) -> Result<(), ApiErro
     } else {
         format!("name one of {:?}", Vec::from_iter(regions))
     };
+    if running().any(|host| document.regions.contains(&host.region)) {
+        return Err(ApiError::conflict(format!(
+            "only observers run in the regions {:?}, so no member could lead the account {}: start \
+             a host there without --observer, or {remedy}",
+            document.regions, document.name
+        )));
+    }
     Err(ApiError::conflict(format!(
         "no host runs in the regions {:?}, so none could serve the account {}: start one with \
          that --region, or {remedy}",

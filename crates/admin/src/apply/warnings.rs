@@ -27,18 +27,27 @@ pub(super) fn of(api: &Api, contents: &Contents, documents: &[Document]) -> Vec<
 fn of_one(api: &Api, contents: &Contents, document: &Document) -> Vec<String> {
     let mut warnings = Vec::new();
 
-    let copies = document.copies;
-    if copies > 1 {
-        let hosts = placement::hosts(contents, &Account::new(document.clone(), 0)).len();
-        if hosts < copies {
-            warnings.push(format!("there are hosts for only {hosts} of {copies} copies"));
+    let copies = placement::copies(document);
+    if copies < document.copies {
+        warnings.push(format!("with so many regions it gets only {copies} copies in each"));
+    }
+
+    let hosts = placement::hosts(contents, &Account::new(document.clone(), 0));
+    if document.regions.is_empty() && copies > 1 && hosts.len() < copies {
+        warnings.push(format!("there are hosts for only {} of {copies} copies", hosts.len()));
+    }
+    for region in &document.regions {
+        match hosts.iter().filter(|host| host.region == *region).count() {
+            0 => warnings.push(format!("no host runs in the region {region:?} and takes accounts")),
+            count if count < copies => warnings.push(format!(
+                "the region {region:?} has hosts for only {count} of {copies} copies"
+            )),
+            _ => {}
         }
     }
 
-    for region in &document.regions {
-        if !contents.hosts.values().any(|host| host.is_running() && host.region == *region) {
-            warnings.push(format!("no host runs in the region {region:?}"));
-        }
+    if hosts.first().is_some_and(|first| placement::nearer_than(contents, first).is_some()) {
+        warnings.push("it would be led far from the journal, which slows every write".into());
     }
 
     if document.retention.backup_seconds.is_some() && api.config.archive.is_none() {

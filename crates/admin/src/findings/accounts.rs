@@ -1,6 +1,8 @@
 //! Rules for an account: its record, its placement, its certificates and its members.
 
-use account::{Account, Contents, Phase};
+use std::sync::Arc;
+
+use account::{Account, Contents, Document, Host, Phase, placement};
 use diagnosis::{Expiry, period};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
@@ -34,34 +36,88 @@ pub(super) fn check_records(contents: &Contents, out: &mut Found) {
     }
 }
 
-/// `copies` is the number of hosts on which the account is placed. `now` is in Unix seconds.
-pub(super) fn check(account: &Account, copies: usize, now: i64, out: &mut Found) {
+/// `now` is in Unix seconds.
+pub(super) fn check(contents: &Contents, account: &Account, now: i64, out: &mut Found) {
     if account.phase == Phase::Active {
         let mut out = out.about(Owner::Account(account.name().as_str()), "");
-        check_placement(account, copies, &mut out);
+        check_placement(contents, account, &mut out);
         check_certificates(account, now, &mut out);
     }
 }
 
-fn check_placement(account: &Account, copies: usize, out: &mut About<'_>) {
+fn check_placement(contents: &Contents, account: &Account, out: &mut About<'_>) {
     let document = &account.document;
-    // Without regions, the findings about the hosts say why there is none.
-    if copies == 0 && !document.regions.is_empty() {
-        let regions = document.regions.join(", ");
+    let hosts = placement::hosts(contents, account);
+    match hosts.first() {
+        Some(first) => {
+            check_first_host(contents, first, out);
+            check_copies(document, &hosts, out);
+        }
+        // The findings about the hosts say why there is none.
+        None if document.regions.is_empty() => {}
+        None => {
+            let regions = document.regions.join(", ");
+            out.add(
+                Critical,
+                Check::NoHost,
+                format!("No host runs in its regions ({regions}), so its clients are not served."),
+                "Start a host with one of them as its --region, or change `regions` in the \
+                 account's document.",
+            );
+        }
+    }
+}
+
+fn check_first_host(contents: &Contents, first: &Host, out: &mut About<'_>) {
+    if first.is_observer {
         out.add(
             Critical,
-            Check::NoHost,
-            format!("No host runs in its regions ({regions}), so its clients are not served."),
-            "Start a host with one of them as its --region, or change `regions` in the account's \
-             document.",
+            Check::NoLeadingHost,
+            "All hosts that may run it are observers, so no member leads and it takes no writes.",
+            "Start a host without --observer in one of its regions, or add the region of such a \
+             host to the account's document.",
         );
-    } else if (1..document.copies).contains(&copies) {
+    } else if let Some(nearer) = placement::nearer_than(contents, first) {
         out.add(
-            Warning,
-            Check::FewCopies,
-            format!("It declares {} copies, but there are hosts for {copies}.", document.copies),
-            "Start or undrain a host that may run it, or lower `copies` in the account's document.",
+            Notice,
+            Check::FarFromJournal,
+            format!(
+                "Its hosts are much further from the journal than host {} is, and every write \
+                 waits for that distance.",
+                nearer.name
+            ),
+            "Add that host's region to `regions` in the account's document, if it may run there.",
         );
+    }
+}
+
+fn check_copies(document: &Document, hosts: &[&Arc<Host>], out: &mut About<'_>) {
+    const FEW_COPIES: &str =
+        "Start or undrain a host that may run it, or lower `copies` in the account's document.";
+
+    let copies = placement::copies(document);
+    if document.regions.is_empty() && hosts.len() < copies {
+        let count = hosts.len();
+        let problem = format!("It declares {copies} copies, but there are hosts for {count}.");
+        out.add(Warning, Check::FewCopies, problem, FEW_COPIES);
+    }
+
+    for region in &document.regions {
+        let count = hosts.iter().filter(|host| host.region == *region).count();
+        if count == 0 {
+            out.add(
+                Warning,
+                Check::EmptyRegion,
+                format!("Its region {region} has no host for it, so it has no copy there."),
+                "Start or undrain a host with that --region, or remove the region from the \
+                 account's document.",
+            );
+        } else if count < copies {
+            let problem = format!(
+                "It declares {copies} copies, but its region {region} has hosts for {count}."
+            );
+            out.add(Warning, Check::FewCopies, problem, FEW_COPIES);
+        }
     }
 }
 

@@ -42,6 +42,9 @@ checks! {
 
     // Accounts.
     NoHost "no-host" "No host runs in the regions of an account."
+    EmptyRegion "empty-region" "One of the regions of an account has no host for it."
+    NoLeadingHost "no-leading-host" "All hosts of an account are observers, so it cannot write."
+    FarFromJournal "far-from-journal" "An account runs only far from the journal."
     FewCopies "few-copies" "An account has fewer copies than it declares."
     AccountFailed "account-failed" "An account has stopped, could not be loaded, or has no store."
     ErasureStuck "erasure-stuck" "The erasure of an account fails, or is slow."

@@ -12,6 +12,7 @@ use super::check::Check;
 use super::hosts::{self, Answers, DATABASE};
 use super::merge::{Found, Owner, merge};
 use super::observation::{Loaded, Observation};
+use crate::regions::{self, Answered, Member};
 use crate::report::{AccountRow, Diagnosis, Finding, HostRow, Use};
 use crate::views::{self, Hosts};
 
@@ -41,6 +42,12 @@ impl Facts {
         self.answers.get(host)?.as_ref().ok()
     }
 
+    fn answered(&self) -> Answered {
+        let distance =
+            |host: &String| Some((host.clone(), self.observation(host)?.journal_distance_seconds));
+        self.answers.keys().filter_map(distance).collect()
+    }
+
     fn members(&self) -> BTreeMap<AccountId, Vec<Placed<'_>>> {
         let mut members: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (host, answer) in &self.answers {
@@ -61,11 +68,12 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     check_erasures(facts, &mut found);
 
     let members = facts.members();
+    let answered = facts.answered();
     let mut rows = Vec::new();
     for account in facts.contents.accounts() {
         let members = members.get(&account.id).map_or(&[][..], Vec::as_slice);
-        let row = account_row(facts, account, members);
-        accounts::check(account, row.hosts.len(), facts.now, &mut found);
+        let row = account_row(facts, &answered, account, members);
+        accounts::check(&facts.contents, account, facts.now, &mut found);
         for Placed { host, member } in members {
             accounts::check_member(account, host, member, &mut found);
         }
@@ -151,7 +159,12 @@ fn rate(rows: &mut [AccountRow], findings: &[Finding]) {
     }
 }
 
-fn account_row(facts: &Facts, account: &Account, members: &[Placed<'_>]) -> AccountRow {
+fn account_row(
+    facts: &Facts,
+    answered: &Answered,
+    account: &Account,
+    members: &[Placed<'_>],
+) -> AccountRow {
     let mut hosts = BTreeSet::new();
     if account.phase == Phase::Active {
         hosts.extend(placement::hosts(&facts.contents, account).iter().map(|it| it.name.clone()));
@@ -165,12 +178,20 @@ fn account_row(facts: &Facts, account: &Account, members: &[Placed<'_>]) -> Acco
         Hosts::Answered
     };
     let states: Vec<_> = members.iter().map(|placed| placed.member.state).collect();
+    let in_regions = members.iter().map(|Placed { host, member }| Member {
+        host,
+        state: member.state,
+        is_leader: member.is_leader,
+        lag_seconds: member.lag_seconds,
+    });
+    let in_regions: Vec<_> = in_regions.collect();
 
     AccountRow {
         name: account.name().to_string(),
         state: views::state(account, answers, &states),
         verdict: Verdict::Healthy,
         hosts: hosts.into_iter().collect(),
+        regions: regions::describe(&facts.contents, account, &in_regions, answered),
         quota_bytes: account.document.quota_bytes,
         usage: members.iter().filter_map(|placed| placed.member.usage).reduce(combine),
     }
@@ -192,12 +213,15 @@ fn combine(one: Use, other: Use) -> Use {
 }
 
 fn host_row(facts: &Facts, host: &Host, accounts: &[AccountRow]) -> HostRow {
-    let members = facts.observation(&host.name).map(|observation| &observation.accounts);
+    let observation = facts.observation(&host.name);
+    let members = observation.map(|observation| &observation.accounts);
     let uses = members.map(|members| members.iter().filter_map(|member| member.usage));
     HostRow {
         name: host.name.clone(),
         state: hosts::state(host, facts.answers.get(&host.name)).to_owned(),
         region: host.region.clone(),
+        is_observer: host.is_observer,
+        journal_distance_seconds: observation.and_then(|it| it.journal_distance_seconds),
         version: host.version.clone(),
         client_urls: host.client_urls.clone(),
         placed: accounts.iter().filter(|account| account.hosts.contains(&host.name)).count(),

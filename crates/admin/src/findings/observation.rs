@@ -16,6 +16,7 @@ use crate::error::ApiError;
 use crate::missing::{self, Missing};
 use crate::model::ResidentState;
 use crate::report::{Backend, Finding, Use};
+use crate::residents::lag_seconds;
 
 /// One host at one moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -28,6 +29,8 @@ pub(crate) struct Observation {
     /// What holds up each of its erasures that has failed or is slow.
     #[serde(default)]
     pub(crate) erasures: BTreeMap<AccountId, String>,
+    #[serde(default)]
+    pub(crate) journal_distance_seconds: Option<f64>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -49,6 +52,11 @@ pub(crate) struct Loaded {
     pub(crate) failure: Option<String>,
     /// Present while it serves.
     pub(crate) usage: Option<Use>,
+    #[serde(default)]
+    pub(crate) is_leader: bool,
+    /// How much later than the leader it has a write.
+    #[serde(default)]
+    pub(crate) lag_seconds: Option<f64>,
     /// For how long its requests have been delayed without a pause.
     pub(crate) throttled_seconds: u64,
     /// In the member's own words.
@@ -74,7 +82,13 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     // A client may have come during the examination, and an account has one member on a host.
     missing.retain(|it| accounts.iter().all(|member| member.id != it.id));
     accounts.extend(missing.into_iter().map(failed));
-    Ok(Observation { is_ready, catalogue, accounts, erasures: api.obstacles.all() })
+    Ok(Observation {
+        is_ready,
+        catalogue,
+        accounts,
+        erasures: api.obstacles.all(),
+        journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
+    })
 }
 
 /// Runs work that grows with the number of accounts where it holds up no connection.
@@ -109,6 +123,8 @@ fn failed(Missing { id, why }: Missing) -> Loaded {
         state: ResidentState::Failed,
         failure: Some(why),
         usage: None,
+        is_leader: false,
+        lag_seconds: None,
         throttled_seconds: 0,
         findings: Vec::new(),
     }
@@ -121,6 +137,8 @@ fn loaded(resident: &Resident) -> Loaded {
         state,
         failure: None,
         usage: None,
+        is_leader: false,
+        lag_seconds: None,
         throttled_seconds: share.throttled_for.as_secs(),
         findings: Vec::new(),
     };
@@ -133,6 +151,7 @@ fn loaded(resident: &Resident) -> Loaded {
         }
     };
 
+    let status = services.engine.status();
     let found = services.glance();
     let summary = found.summary.unwrap_or_default();
     let calls = services.metrics.totals();
@@ -150,6 +169,8 @@ fn loaded(resident: &Resident) -> Loaded {
     };
     Loaded {
         usage: Some(usage),
+        is_leader: status.leader == status.member,
+        lag_seconds: lag_seconds(services),
         findings: findings(found.findings),
         ..without_store(ResidentState::Serving)
     }

@@ -19,14 +19,10 @@ fn service() -> Facts {
     let mut facts = Facts::new("h1", Arc::default(), [].into());
     for name in ["h1", "h2", "h3"] {
         let host = Host {
-            name: name.to_owned(),
-            peer_url: String::new(),
-            client_urls: Vec::new(),
             region: format!("near-{name}"),
             version: "1.0".to_owned(),
-            process: 1,
-            presence: Presence::Up,
-            is_drained: false,
+            detour_ms: Some(0),
+            ..Host::named(name)
         };
         contents(&mut facts).apply(&Change::Host(host));
         let catalogue = Some(CatalogueMember { is_current: true, ..CatalogueMember::default() });
@@ -67,6 +63,8 @@ fn load<'a>(facts: &'a mut Facts, account: &str, host: &str) -> &'a mut Loaded {
         state: ResidentState::Serving,
         failure: None,
         usage: Some(Use { connections: 1, ..Use::default() }),
+        is_leader: true,
+        lag_seconds: None,
         throttled_seconds: 0,
         findings: Vec::new(),
     };
@@ -226,6 +224,22 @@ fn an_account_is_compared_with_its_document() {
     assert_eq!(failed, ["Critical account-failed account shop"]);
     let unreadable = found(|it| contents(it).set("accounts/shop", Some(b"?")));
     assert_eq!(unreadable, ["Critical unreadable-record account shop"]);
+}
+
+#[test]
+fn the_regions_of_an_account_need_hosts_and_one_that_leads_near_the_journal() {
+    let add = |facts: &mut Facts, region: &str| {
+        declare(facts, "shop", |shop| shop.regions.push(region.to_owned()));
+    };
+    assert_eq!(found(|it| add(it, "far")), ["Warning empty-region account shop"]);
+
+    let mut facts = service();
+    host(&mut facts, "h2").detour_ms = Some(70);
+    assert_eq!(headings(&facts, None), ["Notice far-from-journal account shop"]);
+    host(&mut facts, "h2").is_observer = true;
+    assert_eq!(headings(&facts, None), ["Critical no-leading-host account shop"]);
+    add(&mut facts, "near-h1");
+    assert!(headings(&facts, None).is_empty());
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! The series of the accounts that a host has loaded.
 //!
 //! A member's own page has over a thousand series, which no Prometheus would take for each of a
-//! thousand accounts. So an account has only these, and no label but its name and its state.
+//! thousand accounts. So an account has only these, and no label but its name, a state and a
+//! region.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +84,9 @@ const SERIES: [Series; 10] = [
     },
 ];
 
+/// `region` is this host's.
 pub(super) fn expose(
+    region: &str,
     contents: &Contents,
     diagnosis: &Diagnosis,
     members: &[Loaded],
@@ -118,12 +121,40 @@ pub(super) fn expose(
         out.value(name, &[("account", &row.name)], row.quota_bytes);
     }
 
+    expose_region(region, &accounts, out);
+
     for Series { name, kind, help, value } in SERIES {
         out.head(name, kind, help);
         for (row, member) in &accounts {
             if let Some(value) = member.usage.as_ref().and_then(value) {
                 out.value(name, &[("account", &row.name)], value);
             }
+        }
+    }
+}
+
+/// What the accounts do in this host's region. The other regions have their own hosts to scrape.
+fn expose_region(region: &str, accounts: &[(&AccountRow, &Loaded)], out: &mut Exposition) {
+    let name = "meridian_account_region_state";
+    out.head(name, Gauge, "1 for what the account is doing in this host's region.");
+    for (row, _) in accounts {
+        if let Some(own) = row.regions.iter().find(|it| it.name == region) {
+            let state = own.state.as_str();
+            out.value(name, &[("account", &row.name), ("region", region), ("state", state)], 1);
+        }
+    }
+
+    let name = "meridian_account_is_leader";
+    out.head(name, Gauge, "1 if the account's member on this host leads.");
+    for (row, member) in accounts {
+        out.value(name, &[("account", &row.name)], u8::from(member.is_leader));
+    }
+
+    let name = "meridian_account_lag_seconds";
+    out.head(name, Gauge, "How much later than the leader this host's member has a write.");
+    for (row, member) in accounts {
+        if let Some(lag) = member.lag_seconds {
+            out.value(name, &[("account", &row.name)], lag);
         }
     }
 }

@@ -81,7 +81,7 @@ fn text(api: &Api, own: &Observation, started: Started) -> String {
     }
     catalogue(api, &mut out);
     pool(api, &mut out);
-    accounts::expose(&contents, &diagnosis, &own.accounts, &mut out);
+    accounts::expose(&api.config.region, &contents, &diagnosis, &own.accounts, &mut out);
     process::expose(&mut out, started);
     out.finish()
 }
@@ -94,6 +94,15 @@ fn host(api: &Api, own: &Observation, out: &mut Exposition) {
     out.head(name, Gauge, "The name of this host.");
     out.value(name, &[("host", api.host.name())], 1);
     out.single("meridian_host_ready", Gauge, READY_HELP, u8::from(own.is_ready));
+
+    let name = "meridian_host_region_info";
+    out.head(name, Gauge, "The region of this host, and whether it is an observer.");
+    let observer = api.config.is_observer.to_string();
+    out.value(name, &[("region", &api.config.region), ("observer", &observer)], 1);
+    if let Some(distance) = own.journal_distance_seconds {
+        let help = "The round trip from this host to the journal.";
+        out.single("meridian_host_journal_distance_seconds", Gauge, help, distance);
+    }
 
     let help = "The accounts that this host has in memory, or has failed to load.";
     let states = own.accounts.iter().map(|member| member.state.as_str());

@@ -194,7 +194,8 @@ impl Joiner<'_> {
         }
 
         // The claim goes last, because it is granted only to a member that is listed.
-        if is_out_of_reach && self.options.joining.takes_over {
+        let may_claim = !self.options.joining.defers && !self.options.local.place.is_observer;
+        if is_out_of_reach && self.options.joining.takes_over && may_claim {
             commands.push(Command::Claim { epoch: Epoch(self.state.epoch().0 + 1), member });
         }
 

@@ -58,6 +58,9 @@ pub struct Joining {
     /// address or its directory's id count as gone without a call, and as the leader it retires a
     /// follower as soon as that has stopped in order.
     pub takes_over: bool,
+    /// The owner knows that a better placed member runs, so a process that takes over leaves out
+    /// its claim while it joins.
+    pub defers: bool,
 }
 
 /// What a process without a data directory does if the cluster has none of its initial members.

@@ -49,6 +49,10 @@ impl Bucket {
         Self { address, contents }
     }
 
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
     /// The keys that contain `part`.
     pub(crate) fn keys_with(&self, part: &str) -> Vec<String> {
         self.contents.lock().objects.keys().filter(|key| key.contains(part)).cloned().collect()

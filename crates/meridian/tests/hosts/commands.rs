@@ -23,13 +23,13 @@ fn meridian(host: &Host, line: &str) -> Result<String, String> {
 }
 
 #[track_caller]
-fn says(host: &Host, line: &str, words: &str) {
+pub(super) fn says(host: &Host, line: &str, words: &str) {
     let output = meridian(host, line).unwrap();
     assert!(output.contains(words), "{line}: {output}");
 }
 
 #[track_caller]
-fn refuses(host: &Host, line: &str, words: &str) {
+pub(super) fn refuses(host: &Host, line: &str, words: &str) {
     let error = meridian(host, line).unwrap_err();
     assert!(error.contains(words), "{line}: {error}");
 }

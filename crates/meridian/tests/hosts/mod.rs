@@ -11,4 +11,5 @@ mod life;
 mod links;
 mod members;
 mod mistakes;
+mod regions;
 pub(crate) mod support;

@@ -54,6 +54,7 @@ fn account(id: u64, founding: Founding) -> Tenant {
         backup_retention: None,
         network: Arc::new(NoOtherHost),
         may_rest: Some(watch::channel(true).1),
+        defers: false,
     }
 }
 

@@ -32,6 +32,10 @@ pub(super) fn lost(tenant: &Tenant, config: &Config) -> String {
     };
     let name = &tenant.label;
     match tenant.store {
+        StoreName::Catalogue if config.is_observer => format!(
+            "there is no service to observe: {place}. Check that {check}. A host with --observer \
+             cannot create a service, so start a host without that flag first"
+        ),
         StoreName::Catalogue => format!(
             "the service's catalogue is missing: {place}. Check that {check}. If the catalogue is \
              lost, follow {RUNBOOK}, which brings it back from the archive with {}. A new service \

@@ -229,6 +229,7 @@ impl Site {
                 StoreName::Catalogue => Reserve::new(Arc::new(RealDisk), &config.data_dir),
                 StoreName::Account(_) => self.0.reserve.share(),
             },
+            defers: tenant.defers,
             may_found,
             lost: remedy::lost(tenant, config),
             way_back: remedy::way_back(tenant, config),
@@ -250,7 +251,8 @@ impl Site {
     }
 
     fn may_found(&self, tenant: &Tenant) -> bool {
-        if tenant.founding == Founding::Refused {
+        // The founder of a store is its first leader.
+        if tenant.founding == Founding::Refused || self.0.template.is_observer {
             return false;
         }
         if tenant.store != StoreName::Catalogue {

@@ -78,6 +78,8 @@ pub struct Tenant {
     pub network: Arc<dyn peers::Network>,
     /// True while the member may rest; `None` if it never may.
     pub may_rest: Option<watch::Receiver<bool>>,
+    /// A better placed member runs on another host, so this one does not claim while it joins.
+    pub defers: bool,
 }
 
 impl Tenant {

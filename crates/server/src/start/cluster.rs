@@ -50,6 +50,7 @@ pub(super) fn options(
         keeps_peer_urls: !config.membership.names_peer_urls || store.has_same_peer_urls(config),
         retire_after: config.membership.retire_after,
         takes_over: false,
+        defers: false,
     };
     if let Some(hosting) = hosting {
         hosting.adjust_joining(&mut joining);

@@ -37,6 +37,8 @@ pub(crate) struct Hosting {
     pub(crate) auto_compaction: AutoCompaction,
     pub(crate) may_rest: Option<watch::Receiver<bool>>,
     pub(crate) reserve: Reserve,
+    /// See [`Joining::defers`].
+    pub(crate) defers: bool,
     /// Whether an empty journal may become a new store.
     pub(crate) may_found: bool,
     /// The error for an empty journal that should hold the store.
@@ -63,6 +65,7 @@ impl Hosting {
         // process has its address or its folder, and so refuses a second host with them.
         if self.is_account {
             joining.takes_over = true;
+            joining.defers = self.defers;
             joining.retire_after = Some(RETIRE_AFTER);
         }
     }

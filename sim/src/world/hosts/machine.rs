@@ -159,6 +159,8 @@ impl Machine {
             process: rng.number(),
             presence: Presence::Up,
             is_drained: false,
+            is_observer: false,
+            detour_ms: None,
         };
         let host = runtime.enter(|| {
             Host::new(Parts {

@@ -92,7 +92,12 @@ impl Site {
             cluster.peers = Arc::new(PeerClient::new(cluster_id, dialer, Handle::current()));
             if store != StoreName::Catalogue {
                 let retire_after = Some(RETIRE_AFTER);
-                cluster.joining = Joining { takes_over: true, retire_after, ..Joining::default() };
+                cluster.joining = Joining {
+                    takes_over: true,
+                    defers: tenant.defers,
+                    retire_after,
+                    ..Joining::default()
+                };
             }
         }
 

@@ -40,11 +40,11 @@ pub(super) struct Create {
     #[arg(long, value_name = "RATE")]
     ceiling: Option<String>,
 
-    /// Hosts that keep it in memory [default: 1]
+    /// Copies in memory, per region [default: 1]
     #[arg(long, value_name = "COUNT")]
     copies: Option<String>,
 
-    /// Where it may run, the preferred one first
+    /// The regions in which it runs
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     regions: Vec<String>,
 

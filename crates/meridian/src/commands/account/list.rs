@@ -1,8 +1,9 @@
 //! `meridian account list`: a line for each account.
 
 use admin::Request;
-use admin::model::{AccountList, AccountState, AccountView};
+use admin::model::{AccountList, AccountState, AccountView, RegionState, RegionView};
 use basics::human_size;
+use diagnosis::latency;
 use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
@@ -15,11 +16,13 @@ Examples:
   meridian account list -w json | jq -r '.accounts[].name'";
 
 const HEADINGS: [&str; 7] = ["NAME", "STATE", "SIZE", "QUOTA", "KEYS", "CLIENTS", "HOSTS"];
+const REGION_HEADINGS: [&str; 6] = ["ACCOUNT", "REGION", "STATE", "LEADER", "DISTANCE", "LAG"];
 
 /// List the accounts, with their state and use
 ///
 /// No account is loaded for it, so the size and the keys of an unloaded one are not known. CLIENTS
-/// counts connections.
+/// counts connections. A second table has the regions that accounts declare, with their round trips
+/// to the journal.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}
@@ -39,6 +42,7 @@ impl Task for List {
         rows.extend(list.accounts.iter().map(row));
         let mut sheet = Sheet::new(Medium::of_stdout());
         sheet.table(&rows);
+        regions(&list.accounts, &mut sheet);
         console.result(&sheet.finish(), &json!(list));
         Ok(())
     }
@@ -72,4 +76,40 @@ fn state(account: &AccountView) -> Cell {
         _ => PLAIN,
     };
     Cell::new(account.state.as_str(), style)
+}
+
+fn regions(accounts: &[AccountView], sheet: &mut Sheet) {
+    let mut rows = vec![REGION_HEADINGS.map(|heading| Cell::new(heading, HEADING))];
+    for account in accounts.iter().filter(|account| !account.document.regions.is_empty()) {
+        rows.extend(account.regions.iter().map(|region| region_row(&account.name, region)));
+    }
+    if rows.len() > 1 {
+        sheet.gap();
+        sheet.table(&rows);
+    }
+}
+
+fn region_row(account: &str, region: &RegionView) -> [Cell; 6] {
+    let time = |seconds: Option<f64>| Cell::new(&seconds.map_or("-".into(), latency), PLAIN);
+    let style = match region.state {
+        RegionState::Serving => GOOD,
+        RegionState::Failed => BAD,
+        RegionState::NoHost | RegionState::Unknown => DOUBTFUL,
+        RegionState::Copying | RegionState::Draining | RegionState::Unloaded => PLAIN,
+    };
+    [
+        Cell::new(account, PLAIN),
+        Cell::new(&region.name, PLAIN),
+        Cell::new(region_state(region.state), style),
+        Cell::new(if region.has_leader { "yes" } else { "-" }, PLAIN),
+        time(region.journal_distance_seconds),
+        time(region.lag_seconds),
+    ]
+}
+
+pub(super) const fn region_state(state: RegionState) -> &'static str {
+    match state {
+        RegionState::NoHost => "no host",
+        state => state.as_str(),
+    }
 }

@@ -1,11 +1,15 @@
 //! `meridian account show`: the state, use and settings of one account.
 
 use account::Name;
-use admin::model::{AccountState, AccountView, ResidentReport, ResidentState, StoreReport};
+use admin::model::{
+    AccountState, AccountView, RegionView, ResidentReport, ResidentState, StoreReport,
+};
 use admin::{Request, document};
 use basics::human_size;
+use diagnosis::latency;
 use serde_json::json;
 
+use super::list::region_state;
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
@@ -91,6 +95,7 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
         lines.push(("throttling", throttling(account)));
     }
 
+    lines.extend(account.regions.iter().map(|region| ("region", describe_region(region))));
     for (host, member) in &account.members {
         lines.push(("host", format!("{host}: {}", describe_member(member))));
     }
@@ -101,6 +106,22 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
         }
     }
     lines
+}
+
+fn describe_region(region: &RegionView) -> String {
+    let mut facts = vec![region_state(region.state).to_owned()];
+    if region.has_leader {
+        facts.push("leads".to_owned());
+    }
+    if let Some(distance) = region.journal_distance_seconds {
+        facts.push(format!("{} from the journal", latency(distance)));
+    }
+    if let Some(lag) = region.lag_seconds
+        && !region.has_leader
+    {
+        facts.push(format!("lag {}", latency(lag)));
+    }
+    format!("{}: {}", region.name, facts.join(", "))
 }
 
 fn describe_member(member: &ResidentReport) -> String {
@@ -175,6 +196,7 @@ mod tests {
             let failure = Some("away".to_owned());
             backup(&StoreReport {
                 is_leader: true,
+                lag_seconds: None,
                 revision: 9,
                 keys: 1,
                 size_bytes: 1,

@@ -3,6 +3,7 @@
 use account::Presence;
 use admin::Request;
 use admin::model::{HostList, HostView};
+use diagnosis::latency;
 use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
@@ -14,12 +15,13 @@ Examples:
   meridian host list
   meridian host list -w json | jq -r '.hosts[].name'";
 
-const HEADINGS: [&str; 7] = ["NAME", "STATE", "REGION", "PLACED", "LOADED", "CLIENTS", "VERSION"];
+const HEADINGS: [&str; 8] =
+    ["NAME", "STATE", "REGION", "DISTANCE", "PLACED", "LOADED", "CLIENTS", "VERSION"];
 
 /// List the hosts, with their state and load
 ///
-/// PLACED is the number of accounts that a host is meant to run, LOADED the number that it has in
-/// memory, and CLIENTS the number of their connections.
+/// DISTANCE is a host's round trip to the journal. PLACED is the number of accounts that it is
+/// meant to run, LOADED the number that it has in memory, and CLIENTS that of their connections.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}
@@ -39,13 +41,14 @@ impl Task for List {
     }
 }
 
-fn row(host: &HostView) -> [Cell; 7] {
+fn row(host: &HostView) -> [Cell; 8] {
     let plain = |text: &str| Cell::new(if text.is_empty() { "-" } else { text }, PLAIN);
     let if_known = |count: Option<u64>| plain(&count.map(|it| it.to_string()).unwrap_or_default());
     [
         plain(&host.name),
         state(host),
         plain(&host.region),
+        plain(&host.journal_distance_seconds.map(latency).unwrap_or_default()),
         plain(&host.placed.to_string()),
         if_known(host.loaded),
         if_known(host.connections),
@@ -61,8 +64,9 @@ fn state(host: &HostView) -> Cell {
         Presence::Leaving => ("leaving", PLAIN),
         Presence::Down => ("down", BAD),
     };
-    if host.is_drained {
-        return Cell::new(&format!("{word},drained"), PLAIN);
-    }
-    Cell::new(word, style)
+
+    let mut words = vec![word];
+    words.extend(host.is_observer.then_some("observer"));
+    words.extend(host.is_drained.then_some("drained"));
+    Cell::new(&words.join(","), if host.is_drained { PLAIN } else { style })
 }

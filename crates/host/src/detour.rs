@@ -1,0 +1,183 @@
+//! Publishes how much further this host is from the journal than the nearest one.
+//!
+//! The placement follows this figure, so every change of it may move accounts. It therefore is a
+//! difference between hosts, which a database that becomes slow for all leaves as it is. And it
+//! rises only after a while, because a busy moment makes a host seem far, but never near.
+//!
+//! The measurements are those of the catalogue's members, which report them to each other.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use account::{Presence, placement};
+use tokio::time::{Instant, sleep};
+
+use crate::context::{Context, Stage};
+use crate::presence;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a host must have been further away before it says so.
+const RISE_AFTER: Duration = Duration::from_secs(10);
+/// The least change that is published. It must also be a third of the greater figure.
+const LEAST_CHANGE_MS: u32 = 10;
+/// How long a host that starts waits for the measurements, and the pause between two looks.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// Finds the detour with which this host registers. A far host that registered without one would be
+/// given accounts, only to give them back.
+pub(crate) async fn measure_first(context: &Context) {
+    let deadline = Instant::now() + FIRST_TIMEOUT;
+    while context.neighbours.own_detour_ms().is_none() {
+        let distances = Distances::of(context);
+        let own = distances.own;
+        let is_near = own.is_some_and(|own| own < placement::FAR_MS);
+
+        if is_near || distances.others.is_empty() {
+            context.neighbours.set_own_detour_ms(0);
+        } else if let Some(detour) = distances.detour() {
+            context.neighbours.set_own_detour_ms(detour);
+        } else if distances.leads {
+            // The others have failed or are starting, and have no figures to wait for.
+            context.neighbours.set_own_detour_ms(0);
+        } else if Instant::now() >= deadline {
+            context.neighbours.set_own_detour_ms(own.unwrap_or(0));
+        } else {
+            sleep(FIRST_PAUSE).await;
+        }
+    }
+}
+
+/// Keeps the detour in this host's record true.
+pub(crate) async fn keep_published(context: &Context) -> Infallible {
+    let mut damper = Damper::new(context.neighbours.own_detour_ms().unwrap_or(0));
+    loop {
+        sleep(INTERVAL).await;
+        let detour_ms = damper.follow(Distances::of(context).detour(), Instant::now());
+        context.neighbours.set_own_detour_ms(detour_ms);
+
+        // The record is compared and not the last figure, because a write may have failed, and a
+        // host of an older release drops the field when it changes the record.
+        let listed = context.catalogue.contents().hosts.get(context.name()).cloned();
+        let is_outdated = listed.is_some_and(|listed| listed.detour_ms != Some(detour_ms));
+        if is_outdated
+            && context.stage() == Stage::Serving
+            && presence::publish(context, Presence::Up).await.is_ok()
+        {
+            tracing::info!("detour-ms" = detour_ms, "published this host's distance");
+        }
+    }
+}
+
+/// The round trips of the running hosts to the journal, in milliseconds, as far as they are known.
+#[derive(Default)]
+struct Distances {
+    own: Option<u32>,
+    others: Vec<Option<u32>>,
+    /// This host's member leads the catalogue.
+    leads: bool,
+}
+
+impl Distances {
+    fn of(context: &Context) -> Self {
+        let Some(door) = context.catalogue.door() else { return Self::default() };
+        let engine = &door.services().engine;
+        let status = engine.status();
+
+        let mut by_name = BTreeMap::new();
+        for standing in engine.cluster().overview() {
+            let member = status.cluster.members().get(&standing.member);
+            if let (Some(member), Some(distance)) = (member, standing.journal_distance) {
+                let distance = u32::try_from(distance.as_millis()).unwrap_or(u32::MAX);
+                by_name.insert(member.name.as_str(), distance);
+            }
+        }
+
+        let contents = context.catalogue.contents();
+        let others = contents.hosts.values();
+        let others = others.filter(|host| host.is_running() && host.name != context.name());
+        Self {
+            own: by_name.get(context.name()).copied(),
+            others: others.map(|host| by_name.get(host.name.as_str()).copied()).collect(),
+            leads: status.leader == status.member,
+        }
+    }
+
+    /// `None` unless all distances are known. A far host that has lost touch with the near ones
+    /// would otherwise take itself for the nearest.
+    fn detour(&self) -> Option<u32> {
+        let own = self.own?;
+        let nearest =
+            self.others.iter().try_fold(own, |least, other| Some(least.min((*other)?)))?;
+
+        // The round trips to a slow backend, such as a bucket, also vary more.
+        let detour = own - nearest;
+        Some(if detour < nearest / 2 { 0 } else { detour })
+    }
+}
+
+/// Turns measurements into a figure that seldom changes.
+struct Damper {
+    published: u32,
+    /// Since when every measurement has been clearly higher.
+    higher_since: Option<Instant>,
+}
+
+impl Damper {
+    const fn new(published: u32) -> Self {
+        Self { published, higher_since: None }
+    }
+
+    /// Returns the figure to publish.
+    fn follow(&mut self, measured: Option<u32>, now: Instant) -> u32 {
+        let measured = measured.unwrap_or(self.published);
+        let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
+
+        if measured.abs_diff(self.published) < least_change {
+            self.higher_since = None;
+        } else if measured < self.published
+            || now >= *self.higher_since.get_or_insert(now) + RISE_AFTER
+        {
+            *self = Self::new(measured);
+        }
+        self.published
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn detour(own: u32, others: &[Option<u32>]) -> Option<u32> {
+        Distances { own: Some(own), others: others.to_vec(), leads: false }.detour()
+    }
+
+    #[test]
+    fn a_detour_is_what_the_nearest_host_saves() {
+        assert_eq!(detour(71, &[Some(1), Some(200)]), Some(70));
+        assert_eq!(detour(1, &[Some(71)]), Some(0));
+        assert_eq!(detour(130, &[Some(100)]), Some(0));
+        assert_eq!(detour(71, &[Some(71), None]), None);
+    }
+
+    /// The figure after a measurement each second.
+    fn after(published: u32, measurements: &[u32]) -> u32 {
+        let mut damper = Damper::new(published);
+        let mut now = Instant::now();
+        for measured in measurements {
+            now += INTERVAL;
+            damper.follow(Some(*measured), now);
+        }
+        damper.published
+    }
+
+    #[test]
+    fn the_figure_falls_at_once_rises_late_and_ignores_noise() {
+        assert_eq!(after(70, &[0]), 0);
+        assert_eq!(after(0, &[70; 10]), 0);
+        assert_eq!(after(0, &[70; 11]), 70);
+        assert_eq!(after(0, &[70, 70, 70, 70, 70, 70, 1].repeat(9)), 0);
+        assert_eq!(after(70, &[50, 90].repeat(30)), 70);
+    }
+}

@@ -1,0 +1,140 @@
+//! What this host has found out about the others by itself, and is not in the catalogue.
+//!
+//! Time-outs between hosts are a fixed time, for a machine that is busy, and as many round trips as
+//! the exchange takes. The round trips come from here.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use account::Host;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The round trip is the least of this many probes, because load only ever adds to one.
+const SAMPLES: usize = 4;
+/// No two places on earth are further apart. Anything longer is load, and must not stretch the
+/// time in which a failure is noticed.
+const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
+
+/// The other hosts by name.
+#[derive(Default)]
+pub(crate) struct Neighbours {
+    /// Notifies only when a host falls silent.
+    hosts: watch::Sender<BTreeMap<String, Neighbour>>,
+    /// See [`Host::detour_ms`]. `None` until this host has first measured it.
+    own_detour_ms: Mutex<Option<u32>>,
+}
+
+#[derive(Default)]
+struct Neighbour {
+    round_trips: VecDeque<Duration>,
+    fell_silent: Option<Instant>,
+    last_alert: Option<Alert>,
+}
+
+/// A suspicion that this host has written to wake the members of another.
+#[derive(Clone, Copy)]
+struct Alert {
+    process: u64,
+    at: Instant,
+}
+
+impl Neighbours {
+    /// The round trip to `host`. Until a probe has measured it, it is that by way of the journal.
+    pub(crate) fn round_trip(&self, host: &Host) -> Duration {
+        let hosts = self.hosts.borrow();
+        let measured = hosts.get(&host.name).and_then(|it| it.round_trips.iter().min().copied());
+        measured
+            .unwrap_or_else(|| self.own_detour() + detour(host.detour_ms))
+            .min(LONGEST_ROUND_TRIP)
+    }
+
+    /// The longer of the detours of this host and of `host`.
+    pub(crate) fn longer_detour(&self, host: &Host) -> Duration {
+        self.own_detour().max(detour(host.detour_ms))
+    }
+
+    pub(crate) fn own_detour(&self) -> Duration {
+        detour(self.own_detour_ms())
+    }
+
+    pub(crate) fn own_detour_ms(&self) -> Option<u32> {
+        *self.own_detour_ms.lock()
+    }
+
+    pub(crate) fn set_own_detour_ms(&self, detour_ms: u32) {
+        *self.own_detour_ms.lock() = Some(detour_ms);
+    }
+
+    pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration) {
+        self.edit_quietly(host, |neighbour| {
+            neighbour.round_trips.push_front(round_trip);
+            neighbour.round_trips.truncate(SAMPLES);
+        });
+    }
+
+    /// A host that has answered its probes has stopped doing so.
+    pub(crate) fn note_silence(&self, host: &Host) {
+        self.hosts.send_modify(|hosts| {
+            hosts.entry(host.name.clone()).or_default().fell_silent = Some(Instant::now());
+        });
+    }
+
+    /// Completes when `host` next falls silent.
+    pub(crate) async fn silence(&self, host: &Host) {
+        let began = Instant::now();
+        let has_fallen_silent = |hosts: &BTreeMap<String, Neighbour>| {
+            hosts.get(&host.name).and_then(|it| it.fell_silent).is_some_and(|at| at > began)
+        };
+        drop(self.hosts.subscribe().wait_for(has_fallen_silent).await);
+    }
+
+    pub(crate) fn note_alert(&self, host: &Host) {
+        let alert = Alert { process: host.process, at: Instant::now() };
+        self.edit_quietly(host, |neighbour| neighbour.last_alert = Some(alert));
+    }
+
+    /// True if this very process of `host` was alerted within `time`.
+    pub(crate) fn was_alerted_within(&self, host: &Host, time: Duration) -> bool {
+        let alert = self.hosts.borrow().get(&host.name).and_then(|it| it.last_alert);
+        alert.is_some_and(|alert| alert.process == host.process && alert.at.elapsed() < time)
+    }
+
+    /// Forgets the hosts for which `is_listed` is false.
+    pub(crate) fn retain(&self, is_listed: impl Fn(&str) -> bool) {
+        self.hosts.send_if_modified(|hosts| {
+            hosts.retain(|name, _| is_listed(name));
+            false
+        });
+    }
+
+    fn edit_quietly(&self, host: &Host, edit: impl FnOnce(&mut Neighbour)) {
+        self.hosts.send_if_modified(|hosts| {
+            edit(hosts.entry(host.name.clone()).or_default());
+            false
+        });
+    }
+}
+
+fn detour(detour_ms: Option<u32>) -> Duration {
+    Duration::from_millis(detour_ms.unwrap_or(0).into()).min(LONGEST_ROUND_TRIP)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_trip_is_estimated_until_it_is_measured_and_one_slow_probe_does_not_count() {
+        let neighbours = Neighbours::default();
+        let host = Host { detour_ms: Some(200), ..Host::named("far") };
+        neighbours.set_own_detour_ms(70);
+        assert_eq!(neighbours.round_trip(&host).as_millis(), 270);
+
+        for probe in [150, 900] {
+            neighbours.note_answer(&host, Duration::from_millis(probe));
+        }
+        assert_eq!(neighbours.round_trip(&host).as_millis(), 150);
+    }
+}
