@@ -107,7 +107,7 @@ func (r *run) each(do func(*tenant)) {
 	must.Do(errors.Join(failures...))
 }
 
-// begin gives the third host a region of its own, which the first account prefers. So that host is sure to be given an account,
+// begin gives the third host a region of its own, in which the first account also runs. So that host is sure to be given an account,
 // however the ids fall.
 func (r *run) begin(count int) {
 	must.Get(r.service.Add("--region=old"))

@@ -49,7 +49,13 @@ type Status struct {
 	Name, ID  string
 	Placement []string
 	// Members are by the names of their hosts.
-	Members map[string]struct{ State string }
+	Members map[string]Member
+}
+
+// Member is that of an account on one host.
+type Member struct {
+	State       string
+	Connections int
 }
 
 // Hosts are those that have a member of the account, in any state.

@@ -55,9 +55,15 @@ func (d *Database) Stop() {
 	_, _ = d.script(context.Background(), "stop")
 }
 
+// Address is its host:port.
+func (d *Database) Address() string { return "127.0.0.1:" + d.port }
+
 // Journal is the --journal of a host.
-func (d *Database) Journal(host string) string {
-	return fmt.Sprintf("postgres://%s@127.0.0.1:%s/meridian?sslmode=disable", host, d.port)
+func (d *Database) Journal(host string) string { return JournalAt(d.Address(), host) }
+
+// JournalAt is the --journal of a host that reaches the database at another address.
+func JournalAt(address, host string) string {
+	return fmt.Sprintf("postgres://%s@%s/meridian?sslmode=disable", host, address)
 }
 
 // MostConnections is the number of connections of the host that has the most now.

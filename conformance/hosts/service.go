@@ -21,6 +21,8 @@ type Options struct {
 	Binary string
 	// Journal gives a host's --journal. If it is nil, the service is one host with files.
 	Journal func(host string) string
+	// Advertise gives the host:port at which other hosts reach a host's peer listener. If it is nil, they connect directly.
+	Advertise func(host, listener string) string
 	// Dir is where the service's directory is made; process.TempDir if empty.
 	Dir string
 	// Args are added to every host's.
@@ -89,7 +91,11 @@ func (s *Service) Add(args ...string) (*Host, error) {
 	flags := []string{"host", "--name=" + name, "--data-dir=" + filepath.Join(s.Dir, name),
 		"--listen-client-urls=https://" + h.Endpoint, "--listen-admin-urls=" + string(h.Admin)}
 	if s.options.Journal != nil {
-		flags = append(flags, "--journal="+s.options.Journal(name), fmt.Sprintf("--listen-peer-urls=https://127.0.0.1:%d", ports[2]))
+		peer := fmt.Sprintf("127.0.0.1:%d", ports[2])
+		flags = append(flags, "--journal="+s.options.Journal(name), "--listen-peer-urls=https://"+peer)
+		if s.options.Advertise != nil {
+			flags = append(flags, "--initial-advertise-peer-urls=https://"+s.options.Advertise(name, peer))
+		}
 	}
 	h.spec = process.Spec{Name: "host " + name, Binary: s.options.Binary, Args: slices.Concat(flags, s.options.Args, args),
 		Log: filepath.Join(s.Dir, name+".log")}

@@ -24,7 +24,7 @@ func (b *bench) idle() {
 	var connections int
 	b.scope(func() {
 		database := b.startDatabase()
-		service := b.startService(database.Journal, threeHosts...)
+		service := b.startService(database.Journal, 3)
 		before := ofHosts(service).mebibytes()
 		for _, client := range b.connect(b.createAccounts(service, b.open), toOne(service.Endpoints()...)) {
 			b.watch(client)
@@ -61,7 +61,7 @@ func (b *bench) commits() {
 	var connections int
 	b.scope(func() {
 		database := b.startDatabase()
-		service := b.startService(database.Journal, threeHosts...)
+		service := b.startService(database.Journal, 3)
 		clients := b.connect(b.createAccounts(service, b.busy), toOne(service.Endpoints()...))
 
 		appends, commits = -b.slots(clients), -must.Get(database.Commits(b.ctx))
@@ -104,7 +104,7 @@ func (b *bench) writeFlatOut(clients []*clientv3.Client) float64 {
 func (b *bench) create() {
 	var meridian, etcd []time.Duration
 	b.scope(func() {
-		service := b.startService(b.startDatabase().Journal, threeHosts...)
+		service := b.startService(b.startDatabase().Journal, 3)
 		for number := range b.creations {
 			began := time.Now()
 			config := must.Get(service.Admin().Create(b.ctx, hosts.Document{Name: accountName(number)}))

@@ -72,7 +72,7 @@ func (b *bench) cost() {
 
 func (b *bench) costOn(name string) {
 	backend := b.startBackend(name)
-	service := b.startService(backend.journal, oneHost...)
+	service := b.startService(backend.journal, 1)
 	host := service.Hosts[0].Process
 	meters := append([]meter{{"CPU", "ms/s", func() float64 { return milliseconds(host.Usage().CPU) }}}, backend.meters...)
 	lasts := b.lasts / 2

@@ -94,9 +94,9 @@ func (b *bench) measureMoves(client *clientv3.Client, move func(number int), aft
 func (b *bench) move() {
 	var meridian, etcd moved
 	b.scope(func() {
-		service := b.startService(b.startDatabase().Journal, threeHosts...)
-		client := b.connect(b.createAccounts(service, 1, "a", "b"), toAll(service.Endpoints()...))[0]
-		home := service.Hosts[0]
+		service := b.startService(b.startDatabase().Journal, 3)
+		client := b.connect(b.createAccounts(service, 1), toAll(service.Endpoints()...))[0]
+		home := service.Named(must.Get(service.Admin().Show(b.ctx, accountName(0))).Placement[0])
 		meridian = b.measureMoves(client, func(number int) {
 			if number%2 == 0 {
 				must.Do(service.Drain(b.ctx, home))
@@ -134,8 +134,12 @@ func (b *bench) awaitSettled(service *hosts.Service) {
 func (b *bench) kill() {
 	var meridian, etcd []time.Duration
 	b.scope(func() {
-		service := b.startService(b.startDatabase().Journal, threeHosts...)
-		clients := b.connect(b.createAccounts(service, b.killed, "a", "b"), toAll(service.Endpoints()...))
+		service := b.startService(b.startDatabase().Journal, 3)
+		// Drained hosts take accounts only when no other is left.
+		for _, other := range service.Hosts[1:] {
+			must.Do(service.Drain(b.ctx, other))
+		}
+		clients := b.connect(b.createAccounts(service, b.killed), toAll(service.Endpoints()...))
 		meridian = b.measureRecovery(clients, service.Hosts[0].Process)
 	})
 	b.scope(func() {

@@ -41,7 +41,7 @@ func (b *bench) fair() {
 	var alone floodResult
 	var delay float64
 	b.scope(func() {
-		service := b.startService(b.startDatabase().Journal, oneHost...)
+		service := b.startService(b.startDatabase().Journal, 1)
 		configs := b.createAccounts(service, 1+neighbours)
 		endpoint := service.Hosts[0].Endpoint
 		order := floodOrder{Endpoint: endpoint, Credentials: b.saveCredentials(service, accountName(0)), Lasts: b.lasts / 2}

@@ -30,7 +30,7 @@ func (b *bench) kubernetes() {
 	var memory, databaseMemory, etcdMemory, cpu, etcdCPU float64
 	b.scope(func() {
 		database := b.startDatabase()
-		service := b.startService(database.Journal, threeHosts...)
+		service := b.startService(database.Journal, 3)
 		var stores []store
 		for number := range b.planes {
 			must.Do(service.Admin().Apply(b.ctx, hosts.Document{Name: accountName(number)}))

@@ -26,8 +26,10 @@ type bench struct {
 	// lasts is the length of one measurement.
 	lasts time.Duration
 	// The sizes of the parts.
-	moves, killed, open, busy, creations, planes int
-	backends                                     []string
+	moves, killed, changes, open, busy, creations, planes int
+	backends                                              []string
+	// roundTrip is that between the regions.
+	roundTrip time.Duration
 
 	cleanups []func()
 	rows     []row
@@ -42,6 +44,7 @@ type part struct {
 var parts = []part{
 	{"move", (*bench).move},
 	{"kill", (*bench).kill},
+	{"regions", (*bench).regions},
 	{"idle", (*bench).idle},
 	{"commits", (*bench).commits},
 	{"create", (*bench).create},
@@ -66,11 +69,14 @@ func Main(ctx context.Context) error {
 	flag.DurationVar(&b.lasts, "lasts", 10*time.Second, "the length of one measurement")
 	flag.IntVar(&b.moves, "moves", 10, "move: how often the account moves")
 	flag.IntVar(&b.killed, "killed", 300, "kill: the accounts of the host that dies")
+	flag.IntVar(&b.changes, "changes", 5, "regions: how often the far region is added and removed")
+	flag.DurationVar(&b.roundTrip, "round-trip", 70*time.Millisecond, "regions: the distance of the far region")
 	flag.IntVar(&b.open, "open", 1000, "idle: the open accounts")
 	flag.IntVar(&b.busy, "busy", 100, "commits, cost: the accounts")
 	flag.IntVar(&b.creations, "creations", 11, "create: how many accounts and etcds")
 	flag.IntVar(&b.planes, "planes", 6, "kubernetes: the API servers")
-	b.binary = options.Parse(map[string]string{"parts": "move,kill,idle,commits,create,fair,cost", "backends": "file,postgres,cosmos",
+	b.binary = options.Parse(map[string]string{"parts": "move,kill,regions,idle,commits,create,fair,cost",
+		"backends": "file,postgres,cosmos", "changes": "1",
 		"lasts": "2s", "moves": "2", "killed": "20", "open": "30", "busy": "10", "creations": "3", "planes": "1"}).Meridian
 	b.backends = strings.Split(*backends, ",")
 

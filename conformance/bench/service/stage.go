@@ -40,21 +40,12 @@ func (b *bench) startDatabase() *hosts.Database {
 	return database
 }
 
-// startService starts a host in each of the regions.
-func (b *bench) startService(journal func(string) string, regions ...string) *hosts.Service {
-	service := must.Get(hosts.New(hosts.Options{Binary: b.binary, Journal: journal, Dir: os.TempDir()}))
+// startService starts so many hosts.
+func (b *bench) startService(journal func(string) string, count int) *hosts.Service {
+	service := must.Get(hosts.Start(b.ctx, hosts.Options{Binary: b.binary, Journal: journal, Dir: os.TempDir()}, count))
 	b.atEnd(service.Remove)
-	for _, region := range regions {
-		must.Get(service.Add("--region=" + region))
-	}
-	must.Do(service.StartAll(b.ctx))
 	return service
 }
-
-var (
-	oneHost    = []string{"a"}
-	threeHosts = []string{"a", "b", "b"}
-)
 
 func (b *bench) startEtcds() *cluster.Cluster {
 	etcds := must.Get(cluster.Start(cluster.Options{Binary: options.Tool("etcd"), Dir: b.tempDir()}))
@@ -68,11 +59,11 @@ func (b *bench) newEtcd() *cluster.Server {
 	return etcd
 }
 
-// createAccounts returns the credentials of new accounts, which prefer the regions in their order.
-func (b *bench) createAccounts(service *hosts.Service, count int, regions ...string) []*tls.Config {
+// createAccounts returns the credentials of new accounts.
+func (b *bench) createAccounts(service *hosts.Service, count int) []*tls.Config {
 	configs := make([]*tls.Config, count)
 	inParallel(count, 8, func(i int) {
-		configs[i] = must.Get(service.Admin().Create(b.ctx, hosts.Document{Name: accountName(i), Regions: regions}))
+		configs[i] = must.Get(service.Admin().Create(b.ctx, hosts.Document{Name: accountName(i)}))
 	})
 	return configs
 }
