@@ -118,7 +118,7 @@ const settling = 4 * time.Second
 // startThree starts two members at home, of which the first leads, and a far one with arguments of its own.
 func (t *trial) startThree(farArgs ...string) (leader, distant *cluster.Member) {
 	if t.column.system == meridian {
-		t.startPostgres(server{"first", home}, server{"second", home})
+		t.startPostgres(server{"pg1", home}, server{"pg2", home})
 	}
 	leader = t.add(home)
 	t.add(home)

@@ -15,7 +15,7 @@ import (
 
 var (
 	threeRegions       = []string{home, "east", "west"}
-	serverInEachRegion = []server{{"first", home}, {"second", "east"}, {"third", "west"}}
+	serverInEachRegion = []server{{"pg1", home}, {"pg2", "east"}, {"pg3", "west"}}
 )
 
 // writeGoal is how soon after the database's first commit the members should write again.
