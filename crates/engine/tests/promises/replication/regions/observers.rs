@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use state::MemberId;
+use state::{Epoch, MemberId};
 use tokio::time::sleep;
 
 use super::atlas::LOCAL_HOP;
@@ -38,6 +38,7 @@ async fn an_observer_does_not_lead_even_as_the_nearest_or_the_last_member() {
 async fn an_observer_that_starts_first_leaves_the_lead_to_another() {
     let regions = Regions::settled(ROUND_TRIPS[0], &[HOME_OBSERVER, FAR]).await;
     assert_eq!(regions.leaders(), [2]);
+    assert_eq!(regions.epoch(), Epoch(1));
     regions.time_put(1).await;
 }
 
