@@ -16,9 +16,9 @@ const WINDOW: usize = 10;
 #[derive(Debug)]
 pub struct Stats {
     pub(crate) client: Arc<remote::Stats>,
-    requests: [AtomicU64; 6],
+    requests: [AtomicU64; Purpose::ALL.len()],
     /// Thousandths of request units.
-    charges: [AtomicU64; 6],
+    charges: [AtomicU64; Purpose::ALL.len()],
     throttled: AtomicU64,
     throttled_nanos: AtomicU64,
     recent: Mutex<Recent>,

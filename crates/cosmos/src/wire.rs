@@ -2,11 +2,13 @@
 //!
 //! A change of the key file, the regions or the write region creates a new SDK client for the
 //! following requests. While the account's settings are unsafe, all requests fail.
+//! `failover.rs` finds a new write region while the old one is silent.
 
 mod account;
 mod answer;
 mod control;
 mod credentials;
+mod failover;
 mod sdk_client;
 
 use std::num::NonZeroU32;
@@ -25,10 +27,11 @@ use azure_data_cosmos::{CosmosError, CosmosRuntime, Query};
 pub use control::Indexing;
 pub(crate) use control::{Control, Found};
 use credentials::Credentials;
+use failover::Suspicion;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::StreamExt;
-use journal::remote;
 use journal::remote::items::{Item, Items, Name, Purpose, Range};
+use journal::remote::{self, SharedPing};
 use parking_lot::RwLock;
 use sdk_client::{SdkClient, Shared};
 use serde_json::value::RawValue;
@@ -73,6 +76,8 @@ pub(crate) struct ServiceContainer {
     state: RwLock<State>,
     /// Signalled after a failure that a changed account or key may explain.
     reload_now: Arc<Notify>,
+    suspicion: Arc<Suspicion>,
+    ping: SharedPing,
 }
 
 struct State {
@@ -102,8 +107,11 @@ impl ServiceContainer {
         let runtime = sdk_client::runtime(&address).await?;
         let sdk_client =
             SdkClient::open(&address, &runtime, &credentials, &account, deadline).await?;
-        control::check(&sdk_client.container, &address).await?;
-        let throughput = control::throughput(&sdk_client, &credentials).await;
+        let (checked, throughput) = futures::join!(
+            control::check(&sdk_client.container, &address),
+            control::throughput(&sdk_client, &credentials)
+        );
+        checked?;
         let sdk_client = Arc::new(sdk_client);
 
         let state = State {
@@ -118,16 +126,31 @@ impl ServiceContainer {
         let state = RwLock::new(state);
         let reload_now = Arc::new(Notify::new());
         let pace = Pace::new(Arc::clone(&stats));
-        Ok(Self { address, deadline, pace, stats, accounts, state, reload_now })
+        let suspicion = Arc::default();
+        let ping = SharedPing::default();
+        Ok(Self { address, deadline, pace, stats, accounts, state, reload_now, suspicion, ping })
     }
 
-    /// Reloads the account and the key periodically until `self` is dropped.
+    /// Reloads the account and the key periodically, and looks out for a failover, until `self` is
+    /// dropped.
     pub(crate) fn reload_periodically(
         self: &Arc<Self>,
     ) -> impl Future<Output = ()> + Send + 'static {
         let wire = Arc::downgrade(self);
         let reload_now = Arc::clone(&self.reload_now);
-        async move {
+        let suspicion = Arc::clone(&self.suspicion);
+        let checked = Arc::downgrade(self);
+        let check = move || {
+            let wire = checked.upgrade();
+            async move {
+                let Some(wire) = wire else { return };
+                if let Err(why) = wire.follow_write_region().await {
+                    tracing::debug!(error = %why, "cannot look for a new write region");
+                }
+            }
+        };
+
+        let reloads = async move {
             let mut accounts = interval(ACCOUNT_RELOAD_INTERVAL);
             let mut keys = interval(KEY_RELOAD_INTERVAL);
             accounts.reset();
@@ -147,15 +170,73 @@ impl ServiceContainer {
                 }
                 reloaded = Instant::now();
             }
+        };
+        async move {
+            tokio::select! {
+                () = reloads => {}
+                () = suspicion.look_out(check) => {}
+            }
         }
+    }
+
+    /// Reads the account, and turns to its write region if that is a new one.
+    async fn follow_write_region(&self) -> Result<(), Failure> {
+        let (credentials, before, changes) = {
+            let state = self.state.read();
+            (state.credentials.clone(), state.account.write_region.clone(), state.changes)
+        };
+        let account = self.accounts.read(&credentials, &self.stats).await?;
+        if account.write_region == before {
+            return Ok(());
+        }
+
+        // Checks overlap, and one new client is enough.
+        let Some(_alone) = self.suspicion.begin_switch() else { return Ok(()) };
+        if self.state.read().changes != changes {
+            return Ok(());
+        }
+
+        // The old runtime has cached the account with its former write region.
+        let runtime = sdk_client::runtime(&self.address).await?;
+        let opened =
+            SdkClient::open(&self.address, &runtime, &credentials, &account, self.deadline);
+        let sdk_client = Arc::new(opened.await?);
+
+        let mut state = self.state.write();
+        if state.changes == changes {
+            let now = &account.write_region;
+            tracing::warn!(before, now, "the account has a new write region");
+            state.credentials = credentials;
+            state.account = account;
+            state.runtime = runtime;
+            state.sdk_client = sdk_client;
+            state.changes += 1;
+            self.suspicion.write_region_changed();
+        }
+        Ok(())
+    }
+
+    /// Awaits a request, and converts its error to the shared client's classification. If the write
+    /// region changes meanwhile, the outcome is unknown.
+    fn known<'a, T: 'a>(
+        &'a self,
+        answer: impl Future<Output = Result<T, Failure>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, remote::Failure>> {
+        async move {
+            if self.state.read().account.regions.len() == 1 {
+                return Ok(answer.await?);
+            }
+            Ok(self.suspicion.unless_failed_over(answer).await?)
+        }
+        .boxed()
     }
 
     /// Reads the key and the account again, and replaces the SDK client if either has changed.
     async fn reload(&self, what: Reload) -> Result<(), Failure> {
         let credentials = Credentials::open(&self.address)?;
-        let (same, before) = {
+        let (same, before, changes) = {
             let state = self.state.read();
-            (state.credentials.is_same(&credentials), state.account.clone())
+            (state.credentials.is_same(&credentials), state.account.clone(), state.changes)
         };
         if same && what == Reload::Key {
             return Ok(());
@@ -173,7 +254,8 @@ impl ServiceContainer {
             }
         };
 
-        let runtime = if same {
+        let has_moved = account.write_region != before.write_region;
+        let runtime = if same && !has_moved {
             self.state.read().runtime.clone()
         } else {
             sdk_client::runtime(&self.address).await?
@@ -195,10 +277,17 @@ impl ServiceContainer {
         };
         let throughput = control::throughput(&sdk_client, &credentials).await;
 
+        // What was read here may be older than a change that was noted meanwhile.
         let mut state = self.state.write();
-        let changes = state.changes + u64::from(account != before);
+        if state.changes != changes {
+            return Ok(());
+        }
+        let changes = changes + u64::from(account != before);
         *state =
             State { credentials, account, runtime, sdk_client, throughput, changes, closed: None };
+        if has_moved {
+            self.suspicion.write_region_changed();
+        }
         Ok(())
     }
 
@@ -364,9 +453,7 @@ impl ServiceContainer {
 
         let Some(diagnostics) = error.diagnostics() else { return Ok(true) };
         self.record_charges(purpose, &diagnostics);
-        let requests = diagnostics.requests();
-        let region = requests.iter().rev().find_map(|request| request.region());
-        if region.is_none_or(|region| *region == Region::new(here)) {
+        if is_answered_by(&diagnostics, here) {
             return Ok(true);
         }
 
@@ -374,18 +461,41 @@ impl ServiceContainer {
         self.reload(Reload::Account).await?;
         Ok(false)
     }
+
+    /// Times the deletion of an item that does not exist. A read could be answered by any region,
+    /// and would not show that the write region has moved.
+    async fn measure(&self, unused: Name) -> Result<Duration, Failure> {
+        let sdk_client = self.sdk_client()?;
+        let here = self.state.read().account.write_region.clone();
+        let options = writing(&sdk_client.writing, None);
+        let sent = Instant::now();
+        let answer =
+            sdk_client.container.delete_item(unused.partition, &unused.id, Some(options)).await;
+        let took = sent.elapsed();
+
+        let diagnostics = answer.as_ref().err().and_then(CosmosError::diagnostics);
+        let absent = |error: &CosmosError| answer::is_absent(error).then_some(());
+        self.convert(Purpose::Ping, answer, |_| Ok(()), absent)?;
+        if diagnostics.is_none_or(|diagnostics| is_answered_by(&diagnostics, here)) {
+            return Ok(took);
+        }
+
+        // The time includes the detour by way of the former write region.
+        self.reload_now.notify_one();
+        Err(Failure::new(FailureKind::Ambiguous, "the account's write region has changed"))
+    }
 }
 
-/// Converts the error to the shared client's classification.
-fn known<'a, T: 'a>(
-    answer: impl Future<Output = Result<T, Failure>> + Send + 'a,
-) -> BoxFuture<'a, Result<T, remote::Failure>> {
-    async move { Ok(answer.await?) }.boxed()
+/// False if the last request of an operation is known to have gone to another region.
+fn is_answered_by(diagnostics: &DiagnosticsContext, region: String) -> bool {
+    let requests = diagnostics.requests();
+    let answered = requests.iter().rev().find_map(|request| request.region());
+    answered.is_none_or(|answered| *answered == Region::new(region))
 }
 
 impl Items for ServiceContainer {
     fn create(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, remote::Failure>> {
-        known(Self::create(self, purpose, item))
+        self.known(Self::create(self, purpose, item))
     }
 
     fn get(
@@ -393,7 +503,7 @@ impl Items for ServiceContainer {
         purpose: Purpose,
         name: Name,
     ) -> BoxFuture<'_, Result<Option<Item>, remote::Failure>> {
-        known(Self::get(self, purpose, name))
+        self.known(Self::get(self, purpose, name))
     }
 
     fn range(
@@ -401,7 +511,7 @@ impl Items for ServiceContainer {
         purpose: Purpose,
         range: Range,
     ) -> BoxFuture<'_, Result<Vec<Item>, remote::Failure>> {
-        known(Self::range(self, purpose, range))
+        self.known(Self::range(self, purpose, range))
     }
 
     fn replace(
@@ -409,11 +519,15 @@ impl Items for ServiceContainer {
         purpose: Purpose,
         item: Item,
     ) -> BoxFuture<'_, Result<bool, remote::Failure>> {
-        known(Self::replace(self, purpose, item))
+        self.known(Self::replace(self, purpose, item))
     }
 
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), remote::Failure>> {
-        known(Self::delete(self, purpose, name))
+        self.known(Self::delete(self, purpose, name))
+    }
+
+    fn ping(&self, unused: Name) -> BoxFuture<'_, Result<Duration, remote::Failure>> {
+        self.known(self.ping.get(self.region(), self.measure(unused)))
     }
 
     fn background_turn(&self) -> BoxFuture<'_, ()> {
@@ -425,7 +539,7 @@ impl Items for ServiceContainer {
     }
 
     fn refresh(&self) -> BoxFuture<'_, Result<(), remote::Failure>> {
-        known(self.reload(Reload::Account))
+        self.known(self.reload(Reload::Account))
     }
 
     fn region(&self) -> u64 {
@@ -436,7 +550,7 @@ impl Items for ServiceContainer {
         &self,
         untouched: Item,
     ) -> BoxFuture<'_, Result<bool, remote::Failure>> {
-        known(Self::reads_where_it_writes(self, untouched))
+        self.known(Self::reads_where_it_writes(self, untouched))
     }
 }
 

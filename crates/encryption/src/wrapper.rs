@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -229,6 +230,10 @@ impl Journal for EncryptedJournal {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         self.inner.tail()
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        self.inner.ping()
     }
 
     /// Keeps the anchors of the entries that stay, whichever member has appended them.

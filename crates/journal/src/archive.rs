@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, StreamExt};
 use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
@@ -74,12 +74,16 @@ impl Archive {
         };
         let is_replacement = held.iter().any(|object| object.name == REPLACED);
 
+        let mut listed = self.list.list().await?;
+        listed.retain(|object| !is_pending(object));
+        let found = try_join_all(listed.iter().map(|object| self.pointer(object))).await?;
+
         let mut pointers = Vec::new();
-        for listed in self.list.list().await?.into_iter().filter(|object| !is_pending(object)) {
-            let Some(pointer) = self.pointer(&listed).await? else { continue };
+        for (listed, pointer) in listed.iter().zip(found) {
+            let Some(pointer) = pointer else { continue };
             let there = held.iter().any(|object| object.name == pointer.name);
             // The object may have been written or deleted since the listing.
-            if !there && !is_replacement && self.missing(&listed, &pointer).await? {
+            if !there && !is_replacement && self.missing(listed, &pointer).await? {
                 return Err(self.not_found(&listed.name));
             }
             pointers.push(pointer);
@@ -97,7 +101,7 @@ impl Archive {
     }
 
     async fn pointer(&self, listed: &Object) -> Result<Option<Pointer>, JournalError> {
-        // Every start lists the objects several times, and reading one takes two round trips.
+        // Reading an object takes two round trips.
         if listed.size > MAX_POINTER || is_inline(&listed.name) {
             return Ok(None);
         }
@@ -229,6 +233,16 @@ impl Objects for Archive {
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
         self.listed().boxed()
+    }
+
+    /// Reads no pointer.
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, JournalError>> {
+        async move {
+            let mut names = self.list.names().await?;
+            names.retain(|name| !name.ends_with(PENDING));
+            Ok(names)
+        }
+        .boxed()
     }
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {

@@ -7,6 +7,7 @@
 use std::collections::{HashSet, VecDeque};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
@@ -283,6 +284,10 @@ impl<J: Journal> Journal for Faulty<J> {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         self.with_faults(async move { self.inner.tail().await }).boxed()
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        self.with_faults(async move { self.inner.ping().await }).boxed()
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {

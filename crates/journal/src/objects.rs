@@ -40,6 +40,12 @@ pub trait Objects: Send + Sync + 'static {
     /// All objects, by name. May lag a moment behind another member's `put` or `delete`.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>>;
 
+    /// The names of [`list`](Objects::list), which may cost less than their sizes.
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, JournalError>> {
+        let listed = self.list();
+        async { Ok(listed.await?.into_iter().map(|object| object.name).collect()) }.boxed()
+    }
+
     /// Deletes an object. Succeeds if it does not exist.
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>>;
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{join, try_join};
 use journal::remote::items::{
     Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose,
 };
@@ -94,9 +95,17 @@ impl BucketJournal {
         let layout = Layout::new(LOG).map_err(Failure::into_journal)?;
         let retrying = BucketItems(bucket.with_retries());
         wait_for_store(&bucket, &key(&layout.beginning())).await.map_err(Error::at_open)?;
-        check_owner(&retrying, &layout, &options.cluster).await.map_err(Failure::into_journal)?;
-        probe::check(&bucket).await.map_err(Error::at_open)?;
-        Self::open_probed(bucket, options, failure).await
+        let exists = check_owner(&retrying, &layout, &options.cluster).await;
+        if !exists.map_err(Failure::into_journal)? {
+            probe::check(&bucket).await.map_err(Error::at_open)?;
+            return Self::open_probed(bucket, options, failure).await;
+        }
+
+        // Opening a journal that exists only reads, so it need not wait for the probe.
+        let opening = Self::open_probed(bucket.clone(), options, failure);
+        let (probed, opened) = join(probe::check(&bucket), opening).await;
+        probed.map_err(Error::at_open)?;
+        opened
     }
 
     /// Opens the journal in a store that has passed [`probe::check`].
@@ -153,17 +162,20 @@ pub(crate) async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Err
     }
 }
 
-/// Refuses the journal of another cluster before the probe writes beside it.
-async fn check_owner(items: &BucketItems, layout: &Layout, cluster: &str) -> Result<(), Failure> {
-    let Some(item) = items.get(Purpose::Tail, layout.beginning()).await? else { return Ok(()) };
-    Beginning::read(&item, cluster).map(drop)
+/// Refuses the journal of another cluster before the probe writes beside it. Returns false if
+/// there is no journal.
+async fn check_owner(items: &BucketItems, layout: &Layout, cluster: &str) -> Result<bool, Failure> {
+    let Some(item) = items.get(Purpose::Tail, layout.beginning()).await? else { return Ok(false) };
+    Beginning::read(&item, cluster).map(|_| true)
 }
 
 /// Refuses a journal with entries after its first free slot. A lifecycle rule or an incomplete copy
 /// leaves such a gap, and a new member would take it for the end of the journal.
 async fn check_no_gap(items: &BucketItems, layout: &Layout, tail: u64) -> Result<(), Failure> {
-    for segment in [tail, tail + Layout::SEGMENT_SLOTS] {
-        let last = items.names(&layout.slot(segment).partition).await?.pop();
+    let this = layout.slot(tail).partition;
+    let next = layout.slot(tail + Layout::SEGMENT_SLOTS).partition;
+    let (mut this, mut next) = try_join(items.names(&this), items.names(&next)).await?;
+    for last in [this.pop(), next.pop()] {
         // Other members may have appended since the tail was read.
         if let Some((last, _)) = last.filter(|(last, _)| *last > tail)
             && items.header(Purpose::Tail, layout.slot(tail)).await?.is_none()

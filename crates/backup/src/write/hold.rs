@@ -1,6 +1,7 @@
 //! Keeps the journal from being trimmed past the archive.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -78,6 +79,10 @@ impl Journal for HeldJournal {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         self.inner.tail()
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        self.inner.ping()
     }
 
     fn start_segment(&self) {

@@ -243,10 +243,10 @@ impl Appender {
     fn patience(&self) -> Duration {
         let timeout = self.timeout.get();
         if timeout <= SOON || !self.log.backend.detects_stalls() {
-            return timeout;
+            return self.log.patience(timeout);
         }
         let bytes = self.sent.front().map_or(0, |sent| sent.append.entry.bytes.len());
-        timeout + Duration::from_secs(bytes as u64 / SLOW_LINK)
+        self.log.patience(timeout) + Duration::from_secs(bytes as u64 / SLOW_LINK)
     }
 
     async fn next(&mut self, requests: &mut mpsc::Receiver<Pending>, open: bool) -> Event {

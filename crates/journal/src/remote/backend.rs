@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, pending, ready};
 
 use super::failure::Failure;
 use super::known::EntryId;
@@ -35,6 +35,17 @@ pub trait Backend: Send + Sync + 'static {
 
     /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
+
+    /// The last known round trip to the database, if [`Limits`] do not allow for distance already.
+    fn distance(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Completes when the backend learns that another server has taken over the writes. An attempt
+    /// to connect that began before, and the pause after a failed one, are then cut short.
+    fn failover(&self) -> BoxFuture<'_, ()> {
+        pending().boxed()
+    }
 
     /// True if the backend itself ends a request that makes no progress. Chunks then have no time
     /// limit and large entries a longer one, so that they arrive over a slow link.
@@ -76,6 +87,8 @@ pub struct Limits {
     pub chunk: usize,
     /// Concurrent chunk uploads per object.
     pub uploads: usize,
+    /// The most chunks of an object that are read ahead.
+    pub downloads: usize,
     /// Appends in flight. More than one only if the session creates slots in request order.
     pub appends: usize,
     /// The initial timeout of an append.
@@ -284,7 +297,14 @@ pub trait Session: Send + Sync + 'static {
     fn append(&self, entry: Stored, expected: Expected) -> Response<Created>;
 
     /// Reads entries and the state of the log. The caller applies a timeout.
+    ///
+    /// After [`Failure::Busy`] without a pause, the caller sends the batch once more, over a new
+    /// session if this one has closed. That is for a failover which the backend has found.
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult>;
+
+    /// Times one round trip to where appends are decided. The session has no batch in flight, and a
+    /// batch that follows this call must not add to the time. The caller applies a timeout.
+    fn ping(&self) -> Response<Duration>;
 
     /// Durably records that the log begins at `first`, and deletes nothing. Does nothing if the log
     /// ends before that slot, as it may after a loss.

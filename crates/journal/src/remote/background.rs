@@ -79,6 +79,7 @@ impl Background {
     ) -> Result<T, Failure> {
         self.log.known.check()?;
         let session = self.connection.session().await?;
+        let within = self.log.patience(within);
         if let Ok(answer) = timeout(within, send(&*session)).await {
             return answer;
         }

@@ -218,6 +218,10 @@ impl<R: Remote> Journal for R {
         self.client().reads.state().map(|state| Ok(state?.tail)).boxed()
     }
 
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        self.client().reads.ping().boxed()
+    }
+
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         let client = self.client();
         let state = client.reads.state();

@@ -53,12 +53,30 @@ impl Connection {
         Ok(session)
     }
 
+    /// The session, if one is open.
+    pub(super) async fn current(&self) -> Option<Arc<dyn Session>> {
+        self.state.lock().await.session.clone().filter(|session| session.is_open())
+    }
+
     /// Opens a new session that is not shared.
     pub(super) async fn connect(&self) -> Result<Arc<dyn Session>, Failure> {
         self.open(&mut *self.state.lock().await).await
     }
 
+    /// Makes one attempt, and a further one for each failover that interrupts it.
     async fn open(&self, state: &mut State) -> Result<Arc<dyn Session>, Failure> {
+        loop {
+            let failover = self.log.backend.failover();
+            tokio::select! {
+                biased;
+                opened = self.attempt(state) => return opened,
+                () = failover => {}
+            }
+            state.backoff.reset();
+        }
+    }
+
+    async fn attempt(&self, state: &mut State) -> Result<Arc<dyn Session>, Failure> {
         match self.log.backend.connect(self.role).await {
             Ok(session) => {
                 if self.opened.swap(true, Ordering::Relaxed) {

@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 
 use super::backend::{Backend, BatchResult, KnownSlot, Limits, ReadBatch, State};
 use super::known::{EntryId, Known, LastTwo, Observed};
+use super::retry::allow_for;
 use super::stats::Stats;
 use crate::{JournalError, Nonce, Slot, Successor};
 
@@ -59,6 +60,11 @@ impl Log {
             unchecked: Mutex::new(false),
             extent: Mutex::new(Extent { tail: Slot(1), successor: None }),
         }
+    }
+
+    /// `timeout`, or more if the database is too far away for that.
+    pub(super) fn patience(&self, timeout: Duration) -> Duration {
+        allow_for(self.backend.distance(), timeout, self.deadline)
     }
 
     /// The first free slot, as it was seen last.

@@ -36,6 +36,7 @@ mod objects;
 mod outage;
 mod reading;
 mod retry;
+mod shared_ping;
 mod stats;
 
 pub use backend::{
@@ -48,6 +49,7 @@ pub use failure::Failure;
 pub use known::{EntryId, Known, LastTwo, Observed};
 pub use outage::Outage;
 pub use retry::{AdaptiveTimeout, Retry, SOON, TimeoutRange};
+pub use shared_ping::SharedPing;
 pub use stats::Stats;
 
 /// The maximum size of a body. Chunks would allow more, but a body is sent and read as a whole.

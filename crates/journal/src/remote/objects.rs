@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, FuturesUnordered, StreamExt};
+use futures::stream::{self, FuturesOrdered, FuturesUnordered, StreamExt};
 use futures::{FutureExt, TryFutureExt};
 use rand::Rng;
 use tokio::sync::mpsc;
@@ -33,8 +33,12 @@ use super::background::Background;
 use super::failure::{Failure, unavailable};
 use crate::{JournalError, Nonce, Object, Pieces};
 
-/// Chunks that are read ahead.
+/// Chunks that are read ahead at first, and that each prompt chunk adds to them.
 const READ_AHEAD: usize = 3;
+
+/// A chunk that takes longer has waited for bandwidth. More requests would only lengthen that wait,
+/// until they time out.
+const PROMPT: Duration = Duration::from_secs(1);
 
 /// An upload that was not touched for this many seconds is abandoned.
 const ABANDONED_AFTER: u64 = 24 * 3600;
@@ -288,6 +292,9 @@ pub(super) async fn get(
 }
 
 /// Streams the chunks with backpressure, followed by an error if the size or checksum is wrong.
+///
+/// A fixed number of requests in flight would make a far member wait for round trips instead of
+/// bytes. So their number grows, as TCP's window does, while the chunks come promptly.
 async fn stream(
     background: &Background,
     name: &str,
@@ -298,14 +305,27 @@ async fn stream(
     let chunk = |number| async move {
         background.log.backend.background_turn().await;
         let owner = Owner::Upload(object.upload);
+        let asked = Instant::now();
         let bytes = background.transfer(move |session| session.chunk(owner, number)).await;
         let deleted = || unavailable(format!("object {name:?} was deleted while it was read"));
-        bytes.map_err(Failure::into_journal)?.ok_or_else(deleted)
+        let bytes = bytes.map_err(Failure::into_journal);
+        (bytes.and_then(|bytes| bytes.ok_or_else(deleted)), asked.elapsed())
     };
 
     let mut read = Uploaded { size: 0, chunks, checksum: 0 };
-    let mut chunks = stream::iter((0..chunks).map(chunk)).buffered(READ_AHEAD);
-    while let Some(chunk) = chunks.next().await {
+    let mut numbers = 0..chunks;
+    let mut window = READ_AHEAD;
+    let mut requests = FuturesOrdered::new();
+    loop {
+        while requests.len() < window
+            && let Some(number) = numbers.next()
+        {
+            requests.push_back(chunk(number));
+        }
+        let Some((chunk, took)) = requests.next().await else { break };
+        window = if took < PROMPT { window + READ_AHEAD } else { window - 1 };
+        window = window.min(background.log.limits.downloads).max(READ_AHEAD);
+
         if let Ok(bytes) = &chunk {
             read.size += bytes.len() as u64;
             read.checksum = crc32c::crc32c_append(read.checksum, bytes);

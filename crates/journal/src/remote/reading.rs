@@ -5,8 +5,12 @@
 //! Requests that wait at the same time share one round trip, a [`ReadBatch`]. A request never joins
 //! a batch that has been sent: that one may have read the tail before an append which was
 //! acknowledged before the request was made, and the tail would not be linearizable.
+//!
+//! Pings are sent from here too, between two batches. They thus need no connection of their own,
+//! and never wait behind a read on the wire.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -39,7 +43,13 @@ type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
 enum Request {
     State(Reply<State>),
     Slot(Slot, Reply<SlotRead>),
-    Read { from: Slot, limit: usize, reply: Reply<Vec<Record>> },
+    Read {
+        from: Slot,
+        limit: usize,
+        reply: Reply<Vec<Record>>,
+    },
+    /// Answered with `None` if no session is open.
+    Ping(Reply<Option<Duration>>),
 }
 
 impl Request {
@@ -49,6 +59,7 @@ impl Request {
             Self::State(reply) => drop(reply.send(Err(why))),
             Self::Slot(_, reply) => drop(reply.send(Err(why))),
             Self::Read { reply, .. } => drop(reply.send(Err(why))),
+            Self::Ping(reply) => drop(reply.send(Err(why))),
         }
     }
 }
@@ -115,6 +126,16 @@ impl Reads {
         task.map(|read| read.unwrap_or_else(|_| Err(stopped()))).boxed()
     }
 
+    /// The time of one round trip. A ping opens no session by itself: a read does, which also
+    /// reports the failure to open one as an outage.
+    pub(super) async fn ping(&self) -> Result<Duration, JournalError> {
+        if let Some(took) = self.request(Request::Ping).await? {
+            return Ok(took);
+        }
+        self.state().await?;
+        self.request(Request::Ping).await?.ok_or_else(|| unavailable("the connection was closed"))
+    }
+
     /// Compares the newest entries that the member relies on with those in the database, whatever
     /// the backend promises.
     pub(super) async fn compare(&self) -> Result<(), JournalError> {
@@ -146,6 +167,11 @@ impl Reader {
     async fn run(self: Arc<Self>, mut requests: mpsc::Receiver<Request>) {
         let mut waiting = Vec::new();
         while !waiting.is_empty() || requests.recv_many(&mut waiting, MAX_WAITING).await > 0 {
+            self.send_pings(&mut waiting).await;
+            if waiting.is_empty() {
+                continue;
+            }
+
             let began = Instant::now();
             let (batch, next) = next_batch(&mut waiting);
             match self.read_batch(batch, Comparison::IfNeeded).await {
@@ -158,6 +184,35 @@ impl Reader {
         }
     }
 
+    /// Takes the pings out of `waiting`, and sends one for all of them. Does not wait for its
+    /// answer, so the next batch is not delayed.
+    async fn send_pings(&self, waiting: &mut Vec<Request>) {
+        let mut replies = Vec::new();
+        for request in waiting.extract_if(.., |request| matches!(request, Request::Ping(_))) {
+            if let Request::Ping(reply) = request {
+                replies.push(reply);
+            }
+        }
+        if replies.is_empty() {
+            return;
+        }
+
+        let ping = self.connection.current().await.map(|session| session.ping());
+        let within = self.log.deadline;
+        self.log.runtime.spawn(async move {
+            let answer = match ping {
+                None => Ok(None),
+                Some(ping) => match timeout(within, ping).await {
+                    Ok(answer) => answer.map(Some).map_err(Failure::into_journal),
+                    Err(_) => Err(unavailable(format!("no answer to a ping within {within:?}"))),
+                },
+            };
+            for reply in replies {
+                drop(reply.send(answer.clone()));
+            }
+        });
+    }
+
     /// Hands the parts of a checked result to the requests, in the order in which [`next_batch`]
     /// has put them into the batch.
     fn answer(self: &Arc<Self>, requests: Vec<Request>, result: BatchResult) {
@@ -167,6 +222,7 @@ impl Reader {
         for request in requests {
             match request {
                 Request::State(reply) => drop(reply.send(Ok(state.clone()))),
+                Request::Ping(reply) => drop(reply.send(Ok(None))),
                 Request::Slot(_, reply) => {
                     let predecessor = slots.next().flatten().map(|occupant| occupant.nonce);
                     let occupant = slots.next().flatten();
@@ -211,6 +267,7 @@ impl Reader {
     ) -> Result<BatchResult, JournalError> {
         let attempts = &self.log.stats.attempts;
         let mut was_contradicted = false;
+        let mut was_redirected = false;
         let result = loop {
             // Rules out that a client which has seen a loss ever serves again.
             self.log.known.check()?;
@@ -223,7 +280,14 @@ impl Reader {
             // The entries are taken before the request is sent, so each was durable before the
             // database looks. If one is missing, it is lost, and not merely too new.
             batch.known = self.log.to_compare(comparison);
-            let result = self.send(&session, &batch).await.map_err(|failure| {
+            let result = self.send(&session, &batch).await;
+
+            // The backend has found a new primary. The callers would ask it only after a pause.
+            if !was_redirected && matches!(result, Err(Failure::Busy(Duration::ZERO, _))) {
+                was_redirected = true;
+                continue;
+            }
+            let result = result.map_err(|failure| {
                 tracing::warn!(error = %failure, "reading the journal failed");
                 attempts.read_failed(failure.to_string());
                 // A backend says this if the whole log is gone, after looking twice itself.
@@ -358,6 +422,7 @@ fn next_batch(waiting: &mut Vec<Request>) -> (ReadBatch, Vec<Request>) {
     for request in waiting.iter() {
         match request {
             Request::State(_) => batch.tail = true,
+            Request::Ping(_) => {}
             _ if batch.reads.len() + batch.slots.len() / 2 >= MAX_BATCH => break,
             Request::Slot(slot, _) => {
                 // Two slots for each request: the predecessor, then the slot itself.

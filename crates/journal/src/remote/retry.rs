@@ -13,6 +13,15 @@ pub const SOON: Duration = Duration::from_millis(1500);
 /// The pauses between the attempts of [`Retry::run`].
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
+/// No timeout is shorter than this many round trips. A request may need a new connection, and its
+/// bytes a few more round trips until TCP has opened its window.
+const MIN_ROUND_TRIPS: u32 = 8;
+
+/// Lengthens a timeout that is too short for a database at this `distance`, up to `deadline`.
+pub(super) fn allow_for(distance: Duration, timeout: Duration, deadline: Duration) -> Duration {
+    timeout.max((distance * MIN_ROUND_TRIPS).min(deadline))
+}
+
 /// The bounds of a timeout that adapts to the database's latency.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeoutRange {

@@ -6,20 +6,28 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, join, join_all};
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::extent::{Extent, Moment};
 use super::layout::{Beginning, ItemKind, Layout, TaggedBeginning, damaged, segment_end};
 use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
+use crate::remote::retry::allow_for;
 use crate::remote::{EntryId, Failure, KnownSlot, Retry, Role, SOON};
 use crate::{JournalError, Nonce, Successor};
 
 /// The most attempts to find the tail while the write region changes.
 const REGIONS: usize = 3;
+
+/// The slots that the first search for the tail reads at once.
+const PROBES: u64 = 8;
+
+/// Below this distance, that search saves requests instead of round trips.
+const FAR: Duration = Duration::from_millis(10);
 
 /// The state of a slot.
 pub(super) enum SlotState {
@@ -49,6 +57,10 @@ pub(super) struct ItemLog {
     /// Reads in a row that found the next slot taken.
     pub(super) found: AtomicU32,
     extent: Mutex<Extent>,
+    /// The last ping, or any quicker read since; `None` before the first response.
+    distance: Mutex<Option<Duration>>,
+    /// Set by the first search for the tail.
+    has_searched: AtomicBool,
     /// For each [`Role`], whether it has had a session.
     connected: [AtomicBool; 3],
 }
@@ -58,6 +70,8 @@ impl ItemLog {
         let log = Self {
             layout: Layout::new(&options.log)?,
             extent: Mutex::new(Extent::new(1, Moment::now())),
+            distance: Mutex::default(),
+            has_searched: AtomicBool::new(false),
             trims: Mutex::default(),
             has_trimmed_slots: AtomicBool::new(false),
             found: AtomicU32::new(0),
@@ -243,7 +257,7 @@ impl ItemLog {
         }
 
         // All slots before `low` are taken. `high` is the lowest slot that was found free.
-        let mut low = from;
+        let mut low = self.approach_tail(from).await?;
         let mut high = None;
         let mut probe = low;
         let mut step = 1;
@@ -271,6 +285,45 @@ impl ItemLog {
                 }
             };
         }
+    }
+
+    /// Returns a slot near the tail, before which all are taken, as they must be before `from`.
+    ///
+    /// The first search may have the whole log before it, which takes two round trips for each
+    /// doubling of its length. Far from the service, it therefore reads several slots at once:
+    /// first at growing distances, then spread evenly between the taken and the free ones.
+    async fn approach_tail(&self, from: u64) -> Result<u64, Failure> {
+        if self.has_searched.swap(true, Ordering::Relaxed) || self.distance() < FAR {
+            return Ok(from);
+        }
+
+        let mut low = from;
+        let mut probes: Vec<_> =
+            (0..PROBES).map(|power| from + 4_u64.pow(power as u32) - 1).collect();
+        let mut high = None;
+        while !probes.is_empty() {
+            let found = join_all(probes.iter().map(|slot| self.slot(Purpose::Tail, *slot))).await;
+            for (slot, found) in probes.iter().zip(found) {
+                match found? {
+                    SlotState::Item(item) if item.kind != ItemKind::END => {
+                        self.saw(&item);
+                        low = slot + 1;
+                    }
+                    SlotState::Trimmed => low = slot + 1,
+                    // Later probes are ignored, so that a gap is not jumped over.
+                    SlotState::Item(_) | SlotState::Free => {
+                        high = Some(*slot);
+                        break;
+                    }
+                }
+            }
+
+            let Some(high) = high else { break };
+            probes = (1..=PROBES).map(|part| low + (high - low) * part / (PROBES + 1)).collect();
+            probes.dedup();
+            probes.retain(|slot| *slot < high);
+        }
+        Ok(low)
     }
 
     /// Lowers the cached tail if the service has lost slots that this client saw but never returned
@@ -347,7 +400,25 @@ impl ItemLog {
     }
 
     pub(super) async fn get(&self, purpose: Purpose, name: Name) -> Result<Option<Item>, Failure> {
-        self.repeat(|| self.items.get(purpose, name.clone())).await
+        let sent = Instant::now();
+        let item = self.repeat(|| self.items.get(purpose, name.clone())).await?;
+
+        let took = sent.elapsed();
+        let mut distance = self.distance.lock();
+        *distance = Some(distance.map_or(took, |known| known.min(took)));
+        Ok(item)
+    }
+
+    /// Measures the round trip to the service.
+    pub(super) async fn ping(&self) -> Result<Duration, Failure> {
+        let unused = Name { id: "ping".to_owned(), ..self.layout.beginning() };
+        let took = self.items.ping(unused).await?;
+        *self.distance.lock() = Some(took);
+        Ok(took)
+    }
+
+    pub(super) fn distance(&self) -> Duration {
+        self.distance.lock().unwrap_or_default()
     }
 
     async fn header(&self, purpose: Purpose, slot: u64) -> Result<Option<Item>, Failure> {
@@ -359,7 +430,8 @@ impl ItemLog {
         &'a self,
         request: impl Fn() -> BoxFuture<'a, Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let retry = Retry { within: SOON, deadline: self.options.deadline };
+        let deadline = self.options.deadline;
+        let retry = Retry { within: allow_for(self.distance(), SOON, deadline), deadline };
         let request = &request;
         let limited = |within| async move {
             let mut response = request();

@@ -29,6 +29,7 @@ use futures::future::{BoxFuture, ready};
 pub use layout::{Beginning, ItemKind, Layout};
 use log::ItemLog;
 use session::ItemSession;
+use tokio::time::Instant;
 
 use super::backend::{Backend, Limits, Role, Session};
 use super::failure::Failure;
@@ -96,12 +97,21 @@ pub enum Purpose {
     Objects,
     /// Reading the account, the container and their settings.
     Account,
+    /// Measuring the distance to the service.
+    Ping,
 }
 
 impl Purpose {
     /// Every purpose, in the order of declaration.
-    pub const ALL: [Self; 6] =
-        [Self::Append, Self::Tail, Self::Read, Self::Trim, Self::Objects, Self::Account];
+    pub const ALL: [Self; 7] = [
+        Self::Append,
+        Self::Tail,
+        Self::Read,
+        Self::Trim,
+        Self::Objects,
+        Self::Account,
+        Self::Ping,
+    ];
 
     /// The value of the metric's label.
     #[must_use]
@@ -113,6 +123,7 @@ impl Purpose {
             Self::Trim => "trim",
             Self::Objects => "objects",
             Self::Account => "account",
+            Self::Ping => "ping",
         }
     }
 }
@@ -160,6 +171,16 @@ pub trait Items: Send + Sync + 'static {
 
     /// Deletes an item. Succeeds if it does not exist.
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>>;
+
+    /// Times one request to where items are created. It is about `unused`, which no item is called.
+    fn ping(&self, unused: Name) -> BoxFuture<'_, Result<Duration, Failure>> {
+        async move {
+            let sent = Instant::now();
+            self.header(Purpose::Ping, unused).await?;
+            Ok(sent.elapsed())
+        }
+        .boxed()
+    }
 
     /// Delays background work so that appends keep their share of the throughput.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
@@ -255,6 +276,9 @@ impl ItemOptions {
 /// Numbers are exact up to here in services that keep them as floating-point numbers.
 const MAX_SLOT: u64 = 1 << 53;
 
+/// The bytes of an object that are read ahead at most.
+const DOWNLOAD_BYTES: usize = 4 << 20;
+
 /// Implements [`Backend`] on [`Items`]. All its sessions share one view of the log.
 pub struct ItemBackend(Arc<ItemLog>);
 
@@ -287,6 +311,10 @@ impl Backend for ItemBackend {
         self.0.items.may_lose()
     }
 
+    fn distance(&self) -> Duration {
+        self.0.distance()
+    }
+
     fn detects_stalls(&self) -> bool {
         self.0.items.detects_stalls()
     }
@@ -301,6 +329,7 @@ impl Backend for ItemBackend {
             inline: options.inline,
             chunk: options.chunk,
             uploads: 1,
+            downloads: DOWNLOAD_BYTES / options.chunk,
             // The service orders nothing between two items, so a second could leave a gap.
             appends: 1,
             append_within: SOON,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -54,6 +55,10 @@ impl Session for ItemSession {
 
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
         self.run(|log| async move { read_batch(&log, batch).await })
+    }
+
+    fn ping(&self) -> Response<Duration> {
+        self.run(|log| async move { log.ping().await })
     }
 
     fn trim(&self, first: Slot) -> Response<()> {
