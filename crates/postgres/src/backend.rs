@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use journal::remote::{
     self, Backend, BatchResult, Created, Limits, ReadBatch, Response, Retry, Role, Session, Stored,
     TimeoutRange,
@@ -20,7 +20,9 @@ use crate::guarantee::Dialect;
 use crate::link::Link;
 use crate::log::Log;
 use crate::log_session::{LogSession, Route};
+use crate::lookout::Spare;
 use crate::query::{SqlResult, Value};
+use crate::scouts;
 
 /// The time after which a connection that used to answer quickly is given up. A new one takes many
 /// round trips, so dropping a connection whose latency has risen to a second or two would turn a
@@ -36,6 +38,16 @@ const CHUNK: usize = 256 << 10;
 /// Concurrent chunk uploads per object.
 const UPLOADS: usize = 4;
 
+/// The most chunks that are read ahead: 16 MiB.
+const DOWNLOADS: usize = 64;
+
+/// The connections that are kept ready on a standby while the primary is silent: one for each role.
+const SPARES: usize = 3;
+
+/// How long a connection for appends waits for the member to admit its server. That usually takes
+/// less time than a new connection would.
+const ADMISSION_WAIT: Duration = Duration::from_secs(1);
+
 /// A log in a database.
 pub(crate) struct PostgresBackend {
     database: Arc<Database>,
@@ -43,44 +55,59 @@ pub(crate) struct PostgresBackend {
     dialect: Dialect,
     /// The connection over which the log was opened, for the first reads.
     first: Mutex<Option<Link>>,
+    /// The connection that was opened beside it, for the first background work.
+    second: Mutex<Option<Spare>>,
     /// The read connection, which is also used to recheck the server's settings.
     reading: Mutex<Weak<Connection>>,
 }
 
 impl PostgresBackend {
-    pub(crate) fn new(database: Arc<Database>, log: Arc<Log>, first: Link) -> Self {
+    pub(crate) fn new(
+        database: Arc<Database>,
+        log: Arc<Log>,
+        first: Link,
+        second: Option<Link>,
+    ) -> Self {
         Self {
             database,
             log,
             dialect: first.dialect,
             first: Mutex::new(Some(first)),
+            second: Mutex::new(second.map(Spare::new)),
             reading: Mutex::default(),
         }
     }
 
     async fn open(&self, role: Role) -> Result<Arc<Connection>, Failure> {
-        let first = if role == Role::Read { self.first.lock().take() } else { None };
-        let link = match first {
+        let ready = match role {
+            Role::Read => self.first.lock().take(),
+            Role::Background => self.second.lock().take().and_then(Spare::into_fresh),
+            Role::Append => None,
+        };
+        let link = match ready {
             Some(link) => link,
-            None => self.database.connect().await?,
+            None => self.database.connect(role).await?,
         };
 
         // Reads may go to a promoted or restored server, because the member checks it by reading.
-        if role == Role::Append {
+        if role == Role::Append && timeout(ADMISSION_WAIT, self.log.admission(&link)).await.is_err()
+        {
             self.log.check_admitted(&link)?;
         }
 
-        let connection = Arc::new(Connection::new(Arc::clone(&self.database), link, role).await?);
+        let connection = Arc::new(Connection::new(Arc::clone(&self.database), link, role));
         if role == Role::Read {
             *self.reading.lock() = Arc::downgrade(&connection);
         }
         Ok(connection)
     }
 
-    /// See [`monitor_settings`].
-    pub(crate) async fn monitor_settings(self: Arc<Self>) {
+    /// Rechecks the server's settings, and looks out for a failover. Never ends.
+    pub(crate) async fn monitor(self: Arc<Self>) {
+        let database = &self.database;
         let reading = || self.reading.lock().upgrade().filter(|reading| reading.is_open());
-        monitor_settings(&self.database, reading).await;
+        let scouts = scouts::run(&database.lookout, &database.address, SPARES);
+        join(monitor_settings(database, reading), scouts).await;
     }
 }
 
@@ -93,6 +120,10 @@ impl Backend for PostgresBackend {
             Ok(session)
         }
         .boxed()
+    }
+
+    fn failover(&self) -> BoxFuture<'_, ()> {
+        self.database.lookout.failover().boxed()
     }
 
     fn limits(&self) -> Limits {
@@ -115,10 +146,18 @@ impl Route for Arc<Connection> {
 
     fn read_batch(&self, log: &Arc<Log>, batch: ReadBatch) -> Response<BatchResult> {
         let log = Arc::clone(log);
-        self.run(|connection| async move {
-            let result = entries::read_batch(&connection, &log, batch).await;
-            result.inspect_err(|_| connection.set_broken())
-        })
+        let connection = Arc::clone(self);
+        async move {
+            let result = entries::read_batch(&connection, &log, batch);
+            let result = connection.unless_replaced(result).await;
+            result.inspect_err(|_| connection.set_broken()).map_err(Failure::of_read)
+        }
+        .boxed()
+    }
+
+    /// The server answers in order, so a batch that follows does not delay this.
+    fn ping(&self) -> Response<Duration> {
+        self.run(Connection::ping)
     }
 
     /// Dropping the future abandons the work.
@@ -140,6 +179,7 @@ pub(crate) fn limits(database: &Database, dialect: Dialect) -> Limits {
         inline: inline_limit(dialect),
         chunk: CHUNK,
         uploads: UPLOADS,
+        downloads: DOWNLOADS,
         appends: options.pipeline.max(1),
         append_within: FIRST_TIMEOUT,
         one_instant: true,

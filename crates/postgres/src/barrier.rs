@@ -36,7 +36,7 @@
 //! transaction id for every round of reads. A **non-transactional message** needs none. Nobody
 //! waits for it, so the barrier polls the condition on which the server's `SyncRepReleaseWaiters`
 //! releases a commit ([`sql::REACHED`]). It commits where that cannot be observed or takes too
-//! long.
+//! long. Polling costs a second round trip, so a session far from its server always commits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -44,16 +44,17 @@ use std::time::Duration;
 
 use basics::Backoff;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
-use tokio_postgres::{Client, Row, Statement};
+use tokio_postgres::{Client, Row};
 
 use crate::failure::{Failure, FailureKind, POOLER};
 use crate::guarantee::Server;
 use crate::managed::Service;
 use crate::query::{SqlResult, Value, column, query};
-use crate::statements::{self as sql, prepare};
+use crate::statement::Statement;
+use crate::statements as sql;
 
 /// The first version with `pg_logical_emit_message(..., flush)`.
 const HAS_FLUSH: u32 = 170_000;
@@ -120,10 +121,29 @@ struct Record {
     flush_wait: Arc<Mutex<Duration>>,
 }
 
+/// The statements of the barrier that a server has accepted.
+pub(crate) struct Supported {
+    commit: SqlResult<Statement>,
+    reached: Option<Statement>,
+}
+
+impl Supported {
+    /// Prepares the statements that may be missing. They are sent together, at the first poll.
+    pub(crate) async fn ask(client: &Client) -> Self {
+        let commit = sql::BARRIER.statement();
+        let reached = sql::REACHED.statement();
+        let (has_commit, has_reached) = join(commit.prepare(client), reached.prepare(client)).await;
+        Self {
+            commit: has_commit.map(|()| commit).map_err(Failure::from),
+            reached: has_reached.ok().map(|()| reached),
+        }
+    }
+}
+
 impl Barrier {
-    /// Prepares the statements; `None` if the server has no such function.
-    pub(crate) async fn prepare(client: &Client, server: &Server) -> SqlResult<Option<Self>> {
-        let commit = match prepare(client, sql::BARRIER).await {
+    /// The barrier that suits the server; `None` if it has no such function.
+    pub(crate) fn new(supported: Supported, server: &Server) -> SqlResult<Option<Self>> {
+        let commit = match supported.commit {
             Ok(commit) => commit,
             Err(failure) if failure.kind == FailureKind::Unsupported => {
                 tracing::warn!("the database supports no read barrier; using plain reads");
@@ -138,15 +158,26 @@ impl Barrier {
         }
 
         let flushes = server.version >= HAS_FLUSH;
-        let write = prepare(client, if flushes { sql::FLUSHED_RECORD } else { sql::RECORD }).await;
-        let record = match (write, prepare(client, sql::REACHED).await) {
-            (Ok(write), Ok(reached)) => {
-                let flush_wait = Arc::new(Mutex::new(MIN_FLUSH_WAIT));
-                Some(Record { write, reached, flushes, commits: Arc::default(), flush_wait })
-            }
-            _ => None,
-        };
+        let record = supported.reached.map(|reached| Record {
+            write: if flushes { sql::FLUSHED_RECORD } else { sql::RECORD }.statement(),
+            reached,
+            flushes,
+            commits: Arc::default(),
+            flush_wait: Arc::new(Mutex::new(MIN_FLUSH_WAIT)),
+        });
         Ok(Some(Self { commit, record }))
+    }
+
+    /// As [`Self::pass`], with one statement whatever happens.
+    pub(crate) fn commit(
+        &self,
+        client: &Arc<Client>,
+        session: &Identity,
+    ) -> BoxFuture<'static, SqlResult<Passed>> {
+        let committed = query(Arc::clone(client), &self.commit, []);
+        let session = session.clone();
+        async move { Ok(Passed { configured: session.check(&committed.await?)?, by_commit: true }) }
+            .boxed()
     }
 
     /// Sends the barrier now, so that it follows the statements that were sent before this call.
@@ -156,16 +187,12 @@ impl Barrier {
         client: &Arc<Client>,
         session: &Identity,
     ) -> BoxFuture<'static, SqlResult<Passed>> {
-        let client = Arc::clone(client);
-        let session = session.clone();
         let Some(record) = self.record.clone().filter(Record::should_try) else {
-            let committed = query(client, &self.commit, []);
-            return async move {
-                Ok(Passed { configured: session.check(&committed.await?)?, by_commit: true })
-            }
-            .boxed();
+            return self.commit(client, session);
         };
 
+        let client = Arc::clone(client);
+        let session = session.clone();
         let commit = self.commit.clone();
         let written = query(Arc::clone(&client), &record.write, []);
         async move {

@@ -1,17 +1,20 @@
-//! A connection of the shared client: its prepared statements and the validation of their results.
+//! A connection of the shared client: its statements and the validation of their results.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use journal::remote::Role;
 use tokio::time::timeout;
-use tokio_postgres::{Row, Statement};
+use tokio_postgres::Row;
 
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
 use crate::link::Link;
+use crate::lookout::replaced;
 use crate::query::{SqlResult, Value, change, query};
-use crate::statements::{self as sql, Sql, prepare};
+use crate::statement::Statement;
+use crate::statements::{self as sql, Sql};
 
 const READ: [Sql; 4] = [sql::READ, sql::HELD, sql::STATE, sql::TRIMMED];
 
@@ -38,7 +41,7 @@ const BACKGROUND: [Sql; 16] = [
 pub(crate) struct Connection {
     pub(crate) database: Arc<Database>,
     pub(crate) link: Link,
-    /// The prepared statements of the role, by their text.
+    /// The statements of the role, by their text.
     statements: Vec<(&'static str, Statement)>,
     pub(crate) append: Option<Statement>,
     pub(crate) last: Option<Statement>,
@@ -47,48 +50,58 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn new(database: Arc<Database>, link: Link, role: Role) -> SqlResult<Self> {
+    pub(crate) fn new(database: Arc<Database>, link: Link, role: Role) -> Self {
         let mut append = None;
         let mut last = None;
         let texts: &[Sql] = match role {
             Role::Append => {
-                append = Some(link.prepare_append().await?);
+                append = Some(link.append_statement());
                 &[]
             }
             Role::Read => {
-                last = link.prepare_last().await?;
+                last = link.last_statement();
                 &READ
             }
             Role::Background => &BACKGROUND,
         };
 
-        let mut statements = Vec::with_capacity(texts.len());
-        for sql in texts {
-            statements.push((sql.text, prepare(&link.client(), *sql).await?));
-        }
+        let statements = texts.iter().map(|sql| (sql.text, sql.statement())).collect();
         let is_broken = AtomicBool::new(false);
-        Ok(Self { database, link, statements, append, last, is_broken })
+        Self { database, link, statements, append, last, is_broken }
     }
 
-    /// Prepares one more statement, which [`Self::statement`] then returns for `name`.
-    pub(crate) async fn prepare_as(&mut self, name: Sql, statement: Sql) -> SqlResult<()> {
-        let prepared = prepare(&self.link.client(), statement).await?;
+    /// Adds one more statement, which [`Self::statement`] then returns for `name`.
+    pub(crate) fn add_as(&mut self, name: Sql, sql: Sql) {
         self.statements.retain(|(known, _)| *known != name.text);
-        self.statements.push((name.text, prepared));
-        Ok(())
+        self.statements.push((name.text, sql.statement()));
     }
 
     pub(crate) fn statement(&self, Sql { text, .. }: Sql) -> SqlResult<&Statement> {
         let found = self.statements.iter().find(|(known, _)| *known == text);
-        found
-            .map(|(_, statement)| statement)
-            .ok_or_else(|| Failure::new(FailureKind::Local, "a statement was not prepared"))
+        found.map(|(_, statement)| statement).ok_or_else(|| {
+            Failure::new(FailureKind::Local, "a statement is not of this connection")
+        })
     }
 
     pub(crate) fn is_open(&self) -> bool {
         !self.is_broken.load(Ordering::SeqCst)
             && !self.link.is_closed()
             && self.link.generation == self.database.generation()
+            && !self.database.lookout.is_replaced(&self.link)
+    }
+
+    /// Awaits an answer, unless another server is promoted first.
+    pub(crate) async fn unless_replaced<T>(
+        &self,
+        answer: impl Future<Output = SqlResult<T>>,
+    ) -> SqlResult<T> {
+        self.database.lookout.unless_replaced(&self.link, answer).await?
+    }
+
+    /// Sends a ping now. The caller limits its time.
+    pub(crate) fn ping(self: Arc<Self>) -> impl Future<Output = SqlResult<Duration>> {
+        let took = self.link.ping();
+        async move { self.unless_replaced(took).await }
     }
 
     /// Makes the client replace the connection.
@@ -97,13 +110,16 @@ impl Connection {
     }
 
     /// Makes a result ambiguous if the server has sent a durability warning since the count was
-    /// `warnings`.
+    /// `warnings`, or is known to have been replaced.
     ///
     /// If its wait for the standbys is interrupted, a commit succeeds with a mere warning. With
     /// several statements in flight it is not known which the warning concerns, so it counts
     /// against all of them.
     pub(crate) fn validate<T>(&self, warnings: u64, answer: SqlResult<T>) -> SqlResult<T> {
-        let answer = if self.link.warnings() == warnings {
+        let answer = if self.database.lookout.is_replaced(&self.link) {
+            // A former primary that was not fenced can still answer, and even commit.
+            Err(replaced())
+        } else if self.link.warnings() == warnings {
             answer
         } else {
             self.database.stats.count_warning();
@@ -167,7 +183,7 @@ impl Connection {
     ) -> SqlResult<T> {
         let warnings = self.link.warnings();
         let deadline = self.database.options.deadline;
-        let answer = timeout(deadline, answer).await.unwrap_or_else(|_| {
+        let answer = timeout(deadline, self.unless_replaced(answer)).await.unwrap_or_else(|_| {
             Err(Failure::new(FailureKind::Ambiguous, format!("no answer within {deadline:?}")))
         });
         self.validate(warnings, answer)

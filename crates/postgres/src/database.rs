@@ -5,22 +5,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::{join, ready};
+use journal::remote::Role;
 use journal::{FailureSignal, Nonce};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::Client;
 
 use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
 use crate::lifetime::{self, Lifetime};
-use crate::link::{Link, Purpose, SqlResult};
+use crate::link::{Link, Purpose, SETUP_TIMEOUT, SqlResult};
+use crate::lookout::Lookout;
+use crate::search;
 use crate::session::hide_values;
 use crate::stats::Stats;
 
 /// The pause between two attempts to reach the server at the start.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// A spare connection that takes longer to be set up has been cut meanwhile.
+const SPARE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// The settings of the journal besides its address.
 #[derive(Clone, Debug)]
@@ -63,11 +71,21 @@ impl Default for Options {
     }
 }
 
+/// A new connection to the primary, and what has come with it.
+pub(crate) struct Connected<T> {
+    pub(crate) link: Link,
+    /// The connection with which a pooler was ruled out, if that was needed. It is ready for use.
+    pub(crate) second: Option<Link>,
+    /// The answer to the caller's question.
+    pub(crate) answer: T,
+}
+
 /// Opens connections and tracks the server's guarantee across them.
 pub(crate) struct Database {
     pub(crate) address: Address,
     pub(crate) options: Options,
     pub(crate) stats: Arc<Stats>,
+    pub(crate) lookout: Lookout,
     guarantee: Mutex<Guarantee>,
     /// As the newest connection has found it.
     pub(crate) lifetime: Mutex<Option<Lifetime>>,
@@ -82,6 +100,7 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn new(address: Address, options: Options) -> Self {
         Self {
+            lookout: Lookout::new(&address),
             address,
             options,
             stats: Arc::default(),
@@ -94,35 +113,109 @@ impl Database {
     }
 
     /// A connection to the primary.
-    pub(crate) async fn connect(&self) -> SqlResult<Link> {
+    pub(crate) async fn connect(&self, role: Role) -> SqlResult<Link> {
+        Ok(self.connect_and_ask(role, |_| ready(())).await?.link)
+    }
+
+    /// Connects, and sends the caller's `question` together with the last check.
+    async fn connect_and_ask<T, F: Future<Output = T>>(
+        &self,
+        role: Role,
+        question: impl FnOnce(Arc<Client>) -> F,
+    ) -> SqlResult<Connected<T>> {
         // Taken before connecting, so that a link is not spared by an invalidation that happens
         // while it is opened.
         let generation = self.generation();
-        let purpose = Purpose::Journal { unsafe_no_fsync: self.options.unsafe_no_fsync };
-        let mut link = Link::open(&self.address, purpose).await?;
-
-        if !self.direct.load(Ordering::Relaxed) {
-            let other = Link::open(&self.address, purpose).await?;
-            link.refuse_pooler(&other).await?;
-            self.direct.store(true, Ordering::Relaxed);
-        }
-
+        let mut link = self.find(role).await?;
         link.generation = generation;
+
+        let mut second = link.second.take().map(|second| *second);
+        let answer = match &mut second {
+            None => question(link.client()).await,
+            Some(second) => {
+                second.generation = generation;
+                self.occupy(second, link.dialect).await?;
+                let (kept, answer) = join(link.refuse_pooler(), question(link.client())).await;
+                kept?;
+                if link.dialect == Dialect::Postgres {
+                    second.roll_back();
+                }
+                self.direct.store(true, Ordering::Relaxed);
+                answer
+            }
+        };
 
         // The lifetime goes first, so that a new server's guarantee is never taken for the old
         // one's.
-        link.lifetime = self.record_lifetime(&link).await?;
+        self.record_lifetime(&link)?;
         self.record_guarantee(&link.host, &link.guarantee);
-        Ok(link)
+        Ok(Connected { link, second, answer })
     }
 
-    /// The first connection, as soon as the server can be reached.
-    pub(crate) async fn connect_with_retry(&self) -> SqlResult<Link> {
+    /// A link that is set up. It has a second one while a pooler has not been ruled out.
+    async fn find(&self, role: Role) -> SqlResult<Link> {
+        let unsafe_no_fsync = self.options.unsafe_no_fsync;
+        let purpose = if !self.direct.load(Ordering::Relaxed) {
+            Purpose::JournalPair { unsafe_no_fsync }
+        } else if let Some(spare) = self.spare().await {
+            return Ok(spare);
+        } else {
+            Purpose::Journal { unsafe_no_fsync }
+        };
+
+        // The client reads over a new connection when it suspects a former primary (step 6 in
+        // `known.rs`), so that one must not simply go to the same host again.
+        match self.lookout.primary() {
+            Some(primary) if role != Role::Read || primary.is_fresh() => {
+                search::in_turn(&self.address, &self.lookout, purpose).await
+            }
+            _ => search::among_all(&self.address, &self.lookout, purpose).await,
+        }
+    }
+
+    /// Sets up a spare connection, if there is one. If that fails, the others are closed too, and a
+    /// new connection finds out why.
+    async fn spare(&self) -> Option<Link> {
+        let mut link = self.lookout.take_spare()?;
+        let set_up = link.set_up(&self.address, self.options.unsafe_no_fsync);
+        let is_ready = matches!(timeout(SPARE_TIMEOUT, set_up).await, Ok(Ok(())));
+        if is_ready && self.lookout.refuse_former(&link).is_ok() {
+            return Some(link);
+        }
+        self.lookout.keep([]);
+        None
+    }
+
+    /// Sets up `second` and opens a transaction on it, in one round trip. The first link is idle
+    /// meanwhile, so a pooler in transaction mode gives its session to this one.
+    async fn occupy(&self, second: &mut Link, dialect: Dialect) -> SqlResult<()> {
+        let client = second.client();
+        let set_up = second.set_up(&self.address, self.options.unsafe_no_fsync);
+
+        // The settings are sent first. Inside the transaction they would end with it.
+        let begin = async {
+            if dialect == Dialect::Postgres { Link::begin(&client).await } else { Ok(()) }
+        };
+        match timeout(SETUP_TIMEOUT, join(set_up, begin)).await {
+            Ok((_, Err(failure))) if failure.kind == FailureKind::Pooler => Err(failure),
+            Ok((set_up, begun)) => set_up.and(begun),
+            Err(_) => {
+                let why = format!("a second connection is not ready within {SETUP_TIMEOUT:?}");
+                Err(Failure::new(FailureKind::Unreachable, why))
+            }
+        }
+    }
+
+    /// The first connection, as soon as the server can be reached. `question` must limit its time.
+    pub(crate) async fn connect_with_retry<T, F: Future<Output = T>>(
+        &self,
+        question: impl Fn(Arc<Client>) -> F,
+    ) -> SqlResult<Connected<T>> {
         let began = Instant::now();
         let mut logged = String::new();
         loop {
-            let failure = match self.connect().await {
-                Ok(link) => return Ok(link),
+            let failure = match self.connect_and_ask(Role::Read, &question).await {
+                Ok(connected) => return Ok(connected),
                 Err(failure) => failure,
             };
             if !failure.is_transient() || began.elapsed() + PAUSE > self.options.open_timeout {
@@ -153,15 +246,28 @@ impl Database {
     }
 
     /// Notes the server's lifetime. No entry may go through `link` before.
-    pub(crate) async fn record_lifetime(&self, link: &Link) -> SqlResult<Option<Lifetime>> {
-        if link.dialect != Dialect::Postgres {
-            return Ok(None);
+    fn record_lifetime(&self, link: &Link) -> SqlResult<()> {
+        let Some(found) = link.lifetime else { return Ok(()) };
+
+        // Under the lock, a link that was opened before a failover cannot undo a later one's news.
+        let mut lifetime = self.lifetime.lock();
+        self.lookout.refuse_former(link)?;
+        self.lookout.found(link.position, found);
+        *lifetime = Some(found);
+        Ok(())
+    }
+
+    /// Asks for the lifetime of a link that was set up before the tables existed.
+    pub(crate) async fn complete_lifetime(&self, link: &mut Link) -> SqlResult<()> {
+        if link.dialect != Dialect::Postgres || link.lifetime.is_some() {
+            return Ok(());
         }
         let found = timeout(self.options.deadline, lifetime::of(&link.client())).await;
         let late = |_| {
             Failure::new(FailureKind::Unreachable, "the server does not tell its timeline in time")
         };
-        Ok(found.map_err(late)??.inspect(|found| *self.lifetime.lock() = Some(*found)))
+        link.lifetime = found.map_err(late)??;
+        self.record_lifetime(link)
     }
 
     /// Repeats the pooler check on the next connection if this failure suggests a pooler.
@@ -196,13 +302,20 @@ impl Database {
     /// Rechecks the server's settings. If they are no longer safe, invalidates all existing
     /// connections.
     pub(crate) async fn recheck_settings(&self, link: &Link) -> SqlResult<()> {
+        // The guarantee of a compatible database depends on no setting.
+        if link.dialect != Dialect::Postgres {
+            return Ok(());
+        }
+
         let durability = self.address.durability;
-        match inspect_server(&link.client(), self.options.unsafe_no_fsync, durability).await {
+        let found = inspect_server(&link.client(), self.options.unsafe_no_fsync, durability).await;
+        if self.lookout.is_replaced(link) {
+            return Ok(());
+        }
+        match found {
             Ok(server) => {
                 self.record_guarantee(&link.host, &server.guarantee);
-                if server.dialect == Dialect::Postgres {
-                    hide_values(&link.client()).await;
-                }
+                hide_values(&link.client()).await;
             }
             Err(failure) => {
                 if matches!(failure.kind, FailureKind::Unsafe | FailureKind::ReadOnly) {

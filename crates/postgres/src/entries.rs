@@ -13,6 +13,7 @@
 //! slot, and it is the barrier of that read which makes the entry durable.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -40,6 +41,11 @@ pub(crate) const PROMPT: Duration = Duration::from_secs(1);
 
 /// The maximum number of slots in one read.
 const MAX_SLOTS: u64 = 4096;
+
+/// The same for a read of `LONG_READ` bytes or more that is far from the server. Looking at rows in
+/// vain then costs less than another round trip.
+const MAX_SLOTS_FAR: u64 = 32_768;
+const LONG_READ: usize = 1 << 20;
 
 /// The first parameters of an append: log, slot, nonce, kind, length, checksum and body.
 pub(crate) fn row_values(log: &Log, entry: Stored) -> [Value; 7] {
@@ -83,7 +89,8 @@ pub(crate) fn append(
     let answer = connection.link.append(statement, values);
     let connection = Arc::clone(connection);
     async move {
-        match connection.validate_append(warnings, answer.await) {
+        let answer = connection.unless_replaced(answer).await;
+        match connection.validate_append(warnings, answer) {
             Ok(1) if sent.elapsed() < PROMPT => Ok(Created::New),
             // The slot is taken, the predecessor is another, or the response is late.
             Ok(_) => Ok(Created::Nothing),
@@ -118,6 +125,11 @@ pub(crate) async fn nothing_new(
     // so that must be the slot of the known entry.
     let same = batch.reads.iter().all(|read| read.from == from);
     if batch.tail || !same || known.is_some_and(|known| known.slot.next() != from) {
+        return None;
+    }
+
+    // An attempt in vain costs a round trip, so far from the server only a repeated poll makes one.
+    if connection.link.is_far() && log.idle_at.load(Ordering::Relaxed) != from.0 {
         return None;
     }
 
@@ -189,7 +201,9 @@ pub(crate) fn send_batch(
 
     let mut reads = Vec::new();
     for ReadRange { from, limit } in &batch.reads {
-        let end = Value::from(from.0.saturating_add(MAX_SLOTS));
+        let is_long = connection.link.is_far() && *limit >= LONG_READ;
+        let end = from.0.saturating_add(if is_long { MAX_SLOTS_FAR } else { MAX_SLOTS });
+        let end = Value::from(end);
         let before = Value::from(from.0.saturating_sub(1));
         let values = [log(), from.0.into(), end, Value::from(*limit as u64), before];
         reads.push(query(client(), connection.statement(sql::READ)?, values));
@@ -219,6 +233,12 @@ pub(crate) fn send_batch(
 impl BatchRows {
     pub(crate) fn decode(self, log: &Log, batch: &ReadBatch) -> SqlResult<BatchResult> {
         let Self { reads, slots, end, trimmed } = self;
+        if let Some(read) = batch.reads.first()
+            && reads.iter().all(Vec::is_empty)
+        {
+            log.idle_at.store(read.from.0, Ordering::Relaxed);
+        }
+
         let known = batch.known.last().copied();
         let known_slot =
             |known| SqlResult::Ok(KnownSlot { known, stored: optional_nonce(&end, 3)? });

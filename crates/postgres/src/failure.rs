@@ -2,6 +2,7 @@
 //! by their text: messages come in the server's language.
 
 use std::fmt;
+use std::time::Duration;
 
 use journal::{JournalError, remote};
 use tokio_postgres::error::{DbError, Severity};
@@ -44,6 +45,8 @@ pub enum FailureKind {
     Failed,
     /// The statement may or may not have taken effect.
     Ambiguous,
+    /// As `Ambiguous`, and another server has been promoted, which may be asked at once.
+    Replaced,
 }
 
 /// A classified error with a message for the operator.
@@ -78,6 +81,7 @@ impl Failure {
                 | FailureKind::Index
                 | FailureKind::Failed
                 | FailureKind::Ambiguous
+                | FailureKind::Replaced
                 | FailureKind::Full
         )
     }
@@ -85,6 +89,14 @@ impl Failure {
     /// Returns true if the statement had no effect, and has left its connection as it was.
     pub(crate) fn is_rolled_back(&self) -> bool {
         matches!(self.kind, FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full)
+    }
+
+    /// Converts the failure of a read. It has no effect, so after a failover it is simply repeated.
+    pub(crate) fn of_read(self) -> remote::Failure {
+        if self.kind == FailureKind::Replaced {
+            return remote::Failure::Busy(Duration::ZERO, self.text);
+        }
+        self.into()
     }
 
     /// Converts to the journal's error type.

@@ -92,12 +92,22 @@ pub(crate) struct Server {
     pub(crate) configured: String,
     /// The number of Meridian sessions with a hung statement.
     pub(crate) stuck: u64,
+    /// Commits wait for a standby, and none is connected.
+    pub(crate) lacks_standby: bool,
+}
+
+/// What `version()` contains in databases that only call themselves PostgreSQL.
+const COMPATIBLE: [&str; 6] = ["CockroachDB", "-YB-", "Yugabyte", "Spanner", "DSQL", "Materialize"];
+
+/// An SQL condition that holds where [`dialect_of`] finds PostgreSQL itself.
+pub(crate) fn is_postgres() -> String {
+    format!("version() LIKE 'PostgreSQL%' AND version() !~ '{}'", COMPATIBLE.join("|"))
 }
 
 /// Derives the dialect from `version()`.
 pub(crate) fn dialect_of(version: &str) -> Dialect {
-    let others = ["CockroachDB", "-YB-", "Yugabyte", "Spanner", "DSQL", "Materialize"];
-    if version.starts_with("PostgreSQL") && !others.iter().any(|other| version.contains(other)) {
+    if version.starts_with("PostgreSQL") && !COMPATIBLE.iter().any(|other| version.contains(other))
+    {
         Dialect::Postgres
     } else {
         Dialect::Portable
@@ -207,23 +217,41 @@ const STUCK: &str = "SELECT count(*) FROM pg_stat_activity WHERE usename = curre
     AND application_name = current_setting('application_name') AND state = 'active' \
     AND query_start < clock_timestamp() - interval '2 seconds' AND query NOT LIKE 'VACUUM%'";
 
-/// Reads the server's version and settings.
+/// Counts the standbys that take part in commits, and those whose part the role may not see.
+const STANDBYS: &str = "SELECT count(*) FILTER (WHERE sync_state IN ('sync','quorum')), \
+    count(*) FILTER (WHERE sync_state IS NULL) FROM pg_stat_replication";
+
+/// Reads the server's version and settings. The queries are sent together, at the first poll. A
+/// compatible database may refuse all but the first.
 pub(crate) async fn inspect_server(
     client: &Client,
     unsafe_no_fsync: bool,
     durability: Durability,
 ) -> Result<Server, Failure> {
-    let version = first(client, "SELECT version()").await?.unwrap_or_default();
+    let (version, state, standbys, stuck) = futures::join!(
+        first(client, "SELECT version()"),
+        row(client, STATE),
+        visible(client, STANDBYS),
+        first(client, STUCK)
+    );
+    let version = version?.unwrap_or_default();
     let dialect = dialect_of(&version);
     if dialect == Dialect::Portable {
         let name = version.split(" (").next().unwrap_or_default();
         let description = format!("{name}: as this engine guarantees by itself");
         let guarantee = Guarantee { level: Level::Engine, description };
-        let service = Service::Unknown;
-        let configured = String::new();
-        return Ok(Server { dialect, guarantee, service, version: 0, configured, stuck: 0 });
+        return Ok(Server {
+            dialect,
+            guarantee,
+            service: Service::Unknown,
+            version: 0,
+            configured: String::new(),
+            stuck: 0,
+            lacks_standby: false,
+        });
     }
-    let state = row(client, STATE).await?;
+
+    let state = state?;
     let text = |at: usize| state.get(at).cloned().flatten().unwrap_or_default();
     if text(0) == "t" {
         let why = "is a standby, not the primary: name the primary's host too, or all of them";
@@ -240,26 +268,24 @@ pub(crate) async fn inspect_server(
     if service == Service::Rds && first(client, "SELECT aurora_version()").await.is_ok() {
         service = Service::Aurora;
     }
-    let standbys = "SELECT count(*) FILTER (WHERE sync_state IN ('sync','quorum')), \
-                    count(*) FILTER (WHERE sync_state IS NULL) FROM pg_stat_replication";
     let settings = Settings {
         version,
         service,
         fsync: text(2) == "on",
         full_page_writes: text(3) == "on",
         standby_names: text(4),
-        standbys: visible(client, standbys).await,
+        standbys,
         unsafe_no_fsync,
         durability,
     };
-    let stuck = first(client, STUCK).await.ok().flatten();
     Ok(Server {
         dialect,
         guarantee: evaluate(&settings)?,
         service,
         version: text(5).parse().unwrap_or(0),
         configured: text(6),
-        stuck: stuck.and_then(|count| count.parse().ok()).unwrap_or(0),
+        stuck: stuck.ok().flatten().and_then(|count| count.parse().ok()).unwrap_or(0),
+        lacks_standby: standbys == Some(0) && !settings.standby_names.trim().is_empty(),
     })
 }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use journal::remote::{Backend, Client, Remote};
 use tokio::task::AbortHandle;
+use tokio::time::timeout;
 
 use crate::address::Address;
 use crate::backend::PostgresBackend;
-use crate::database::{Database, Options};
+use crate::database::{Connected, Database, Options};
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
 use crate::lifetime::Lifetime;
@@ -20,8 +21,8 @@ pub struct PostgresJournal {
     database: Arc<Database>,
     log: Arc<Log>,
     client: Client,
-    /// The task that rechecks the server's settings. A pool has one for all its journals.
-    settings: Option<AbortHandle>,
+    /// The task that watches the servers. A pool has one for all its journals.
+    monitor: Option<AbortHandle>,
 }
 
 impl std::fmt::Debug for PostgresJournal {
@@ -35,8 +36,8 @@ impl std::fmt::Debug for PostgresJournal {
 
 impl Drop for PostgresJournal {
     fn drop(&mut self) {
-        if let Some(settings) = &self.settings {
-            settings.abort();
+        if let Some(monitor) = &self.monitor {
+            monitor.abort();
         }
     }
 }
@@ -51,22 +52,31 @@ impl PostgresJournal {
         let database = Arc::new(Database::new(address, options));
         let options = &database.options;
         let log = Arc::new(Log::new(&options.log, Arc::clone(&database.stats))?);
-        let link = database.connect_with_retry().await?;
+        let question = |client: Arc<tokio_postgres::Client>| async move {
+            let is_prepared = schema::is_prepared(&client, &options.log, &options.cluster);
+            timeout(options.deadline, is_prepared).await.unwrap_or(false)
+        };
+        let Connected { mut link, mut second, answer: is_prepared } =
+            database.connect_with_retry(question).await?;
 
-        let client = link.client();
-        database
-            .prepare(schema::prepare(&client, link.dialect, &log.name, &options.cluster))
-            .await?;
-        // The first connection of a new database has found no tables.
-        database.record_lifetime(&link).await?;
+        if !is_prepared {
+            let client = link.client();
+            let writes = schema::prepare(&client, link.dialect, &log.name, &options.cluster);
+            database.prepare(writes).await?;
+        }
+        database.complete_lifetime(&mut link).await?;
+        if let Some(second) = &mut second {
+            second.lifetime = second.lifetime.or(link.lifetime);
+        }
 
-        let backend = Arc::new(PostgresBackend::new(Arc::clone(&database), Arc::clone(&log), link));
+        let backend = PostgresBackend::new(Arc::clone(&database), Arc::clone(&log), link, second);
+        let backend = Arc::new(backend);
         let for_client = Arc::<PostgresBackend>::clone(&backend);
         let mut journal = Self::over(for_client, Arc::clone(&database), log, options).await?;
 
-        let monitor = backend.monitor_settings();
+        let monitor = backend.monitor();
         let monitor = options.failure.guard_task("the check of PostgreSQL's settings", monitor);
-        journal.settings = Some(tokio::spawn(monitor).abort_handle());
+        journal.monitor = Some(tokio::spawn(monitor).abort_handle());
         Ok(journal)
     }
 
@@ -86,7 +96,7 @@ impl PostgresJournal {
         let client = Client::open(backend, stats, options).await.map_err(|error| {
             Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}"))
         })?;
-        Ok(Self { database, log, client, settings: None })
+        Ok(Self { database, log, client, monitor: None })
     }
 
     /// The guarantee of the server's last known settings.
@@ -111,7 +121,7 @@ impl PostgresJournal {
     /// From now on, appends go only to a server with the tables and the timeline of `lifetime`. On
     /// another they have no outcome until this is called again.
     pub fn append_only_to(&self, lifetime: Lifetime) {
-        *self.log.admitted.lock() = Some(lifetime);
+        self.log.admitted.send_replace(Some(lifetime));
     }
 
     /// Counts for `/metrics`.

@@ -12,7 +12,9 @@
 //! * `guarantee` finds out what "durable" means on this server, and `lifetime` whether it is still
 //!   the same server.
 //!
-//! A `Link` is a socket with a session, a `Connection` adds the prepared statements of one role,
+//! Of several hosts, `search` finds the primary, and `lookout` and `scouts` notice a failover.
+//!
+//! A `Link` is a socket with a session, a `Connection` adds the statements of one role,
 //! the `Database` is what all connections share, and a `Log` is what belongs to one journal. A
 //! single server's journal has connections of its own (`backend`). Those of a host share theirs
 //! (`pool`).
@@ -33,6 +35,7 @@ mod lifetime;
 mod link;
 mod log;
 mod log_session;
+mod lookout;
 mod managed;
 mod parameters;
 mod password;
@@ -43,7 +46,10 @@ mod records;
 mod removal;
 mod requirements;
 mod schema;
+mod scouts;
+mod search;
 mod session;
+mod statement;
 mod statements;
 mod stats;
 mod tls;

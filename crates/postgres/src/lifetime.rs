@@ -26,8 +26,9 @@ const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
 const TABLE: &str = "SELECT oid || '.' || to_regclass('meridian_journal')::oid FROM pg_database \
                      WHERE datname = current_database()";
 /// The first eight digits of a WAL file's name. `pg_control_checkpoint()` has the old timeline
-/// until the first checkpoint after a promotion.
-const TIMELINE: &str = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)";
+/// until the first checkpoint after a promotion. A standby would log an error.
+const TIMELINE: &str =
+    "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) WHERE NOT pg_is_in_recovery()";
 /// In microseconds, so that the session's time zone does not matter.
 const STARTED: &str = "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint";
 
@@ -38,9 +39,17 @@ pub struct Lifetime {
     /// A checksum of the identifiers of the system, the database and the journal's table.
     pub tables: u64,
     /// PostgreSQL's timeline, which each promotion and each recovery to a point in time raises.
+    /// A standby has 0.
     pub timeline: u64,
     /// When the server was started, in microseconds since 1970.
     pub started: u64,
+}
+
+impl Lifetime {
+    /// True if this server has the tables of `other`, and is known to have been promoted since.
+    pub(crate) fn succeeds(self, other: Self) -> bool {
+        self.tables == other.tables && other.timeline != 0 && self.timeline > other.timeline
+    }
 }
 
 /// Asks the server for its lifetime; `None` while the journal's tables do not exist.

@@ -12,32 +12,33 @@ use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, ready, try_join};
 use futures::stream::{FuturesUnordered, StreamExt};
 use rand::seq::SliceRandom;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::DbError;
 use tokio_postgres::tls::NoTls;
-use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement};
+use tokio_postgres::{AsyncMessage, Client, Config, Connection};
 
 use crate::address::{Address, ChannelBinding, SslMode};
 use crate::failure::{Failure, FailureKind, POOLER, is_durability_warning};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::host::Host;
-use crate::lifetime::Lifetime;
+use crate::lifetime::{self, Lifetime};
 use crate::password::PasswordEnvironment;
 pub(crate) use crate::query::SqlResult;
-use crate::query::{Value, change};
+use crate::query::{Value, change, launch};
 use crate::schema;
-use crate::session::{LastEntry, Session};
-use crate::statements::{self as sql, prepare, prepare_append};
+use crate::session::{LastEntry, Session, Settled};
+use crate::statement::Statement;
+use crate::statements as sql;
 use crate::tls::Tls;
 
 /// How long a new connection may take to be ready once its host has answered.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before the next host or address is tried in parallel.
-const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
+pub(crate) const ATTEMPT_DELAY: Duration = Duration::from_millis(500);
 
 /// No session is opened while this many of Meridian's are hung. A session that waits for a
 /// synchronous standby does not notice that its client is gone, so without a limit they would use
@@ -52,11 +53,15 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) enum Purpose {
     /// Refuses an unsafe server, and sets the session up.
     Journal { unsafe_no_fsync: bool },
+    /// As `Journal`, and opens an unchecked [`Link::second`] to the same address meanwhile.
+    JournalPair { unsafe_no_fsync: bool },
     /// Accepts any primary, and leaves the session as it is.
     Inspection,
+    /// Accepts any server, and sends nothing. [`Link::set_up`] can follow.
+    Unchecked,
 }
 
-/// A connection to the primary.
+/// A connection to the primary, unless it is [unchecked](Purpose::Unchecked).
 pub(crate) struct Link {
     client: Arc<Client>,
     /// See [`Self::warnings`].
@@ -71,7 +76,13 @@ pub(crate) struct Link {
     pub(crate) generation: u64,
     /// Set for a connection of the journal to PostgreSQL itself.
     pub(crate) lifetime: Option<Lifetime>,
+    /// Commits wait for a standby, and none was connected at the set-up.
+    pub(crate) lacks_standby: bool,
     pub(crate) host: String,
+    /// The index of the host in the address.
+    pub(crate) position: usize,
+    /// See [`Purpose::JournalPair`].
+    pub(crate) second: Option<Box<Link>>,
 }
 
 impl Drop for Link {
@@ -90,18 +101,28 @@ impl Link {
     /// Connects to the first writable server among all hosts and their addresses. The error lists
     /// the failure of each.
     pub(crate) async fn open(address: &Address, purpose: Purpose) -> SqlResult<Self> {
-        let mut hosts: Vec<_> = address.hosts.iter().zip(&address.addresses).collect();
-        if address.shuffled {
-            hosts.shuffle(&mut rand::rng());
+        let attempt = |position: usize| async move {
+            (address.hosts[position].to_string(), Self::open_host(address, position, purpose).await)
+        };
+        first_of(positions(address).into_iter().map(attempt)).await
+    }
+
+    /// Connects to the host at `position` in the address.
+    pub(crate) async fn open_host(
+        address: &Address,
+        position: usize,
+        purpose: Purpose,
+    ) -> SqlResult<Self> {
+        let host = &address.hosts[position];
+        let mut link = match address.addresses[position] {
+            Some(ip) => Self::ready(address, host, Some(ip), purpose).await?,
+            None => Self::look_up(address, host, purpose).await?,
+        };
+        link.position = position;
+        if let Some(second) = &mut link.second {
+            second.position = position;
         }
-        first_of(hosts.into_iter().map(|(host, ip)| async move {
-            let opened = match ip {
-                Some(ip) => Self::ready(address, host, Some(*ip), purpose).await,
-                None => Self::look_up(address, host, purpose).await,
-            };
-            (host.to_string(), opened)
-        }))
-        .await
+        Ok(link)
     }
 
     /// Tries all addresses of a host's name.
@@ -152,7 +173,7 @@ impl Link {
         purpose: Purpose,
     ) -> SqlResult<Self> {
         let limit = address.timeouts.connect.saturating_add(SETUP_TIMEOUT);
-        let opening = tokio::time::timeout(limit, Self::to(address, host, ip, purpose));
+        let opening = tokio::time::timeout(limit, Box::pin(Self::to(address, host, ip, purpose)));
         let late = || Failure::new(FailureKind::Unreachable, format!("not ready within {limit:?}"));
         opening.await.unwrap_or_else(|_| Err(late()))
     }
@@ -163,10 +184,35 @@ impl Link {
         ip: Option<IpAddr>,
         purpose: Purpose,
     ) -> SqlResult<Self> {
+        let first = async {
+            let mut link = Self::dial(address, host, ip).await?;
+            match purpose {
+                Purpose::Journal { unsafe_no_fsync } | Purpose::JournalPair { unsafe_no_fsync } => {
+                    link.set_up(address, unsafe_no_fsync).await?;
+                }
+                Purpose::Inspection => {
+                    let server = inspect_server(&link.client, true, Durability::Detect).await?;
+                    link.dialect = server.dialect;
+                }
+                Purpose::Unchecked => {}
+            }
+            SqlResult::Ok(link)
+        };
+        if !matches!(purpose, Purpose::JournalPair { .. }) {
+            return first.await;
+        }
+
+        // A failure of the first says more, so that of the second waits for it.
+        let (mut link, second) = try_join(first, Self::dial(address, host, ip).map(Ok)).await?;
+        link.second = Some(Box::new(second?));
+        Ok(link)
+    }
+
+    async fn dial(address: &Address, host: &Host, ip: Option<IpAddr>) -> SqlResult<Self> {
         let config = configure(address, host, ip)?;
         let warnings = Arc::new(AtomicU64::new(0));
         let (client, driver) = connect(address, host, config, &warnings).await?;
-        let mut link = Self {
+        Ok(Self {
             client: Arc::new(client),
             warnings,
             driver,
@@ -175,19 +221,32 @@ impl Link {
             guarantee: Guarantee::default(),
             generation: 0,
             lifetime: None,
+            lacks_standby: false,
             host: host.to_string(),
-        };
-        match purpose {
-            Purpose::Journal { unsafe_no_fsync } => link.set_up(address, unsafe_no_fsync).await?,
-            Purpose::Inspection => {
-                link.dialect = inspect_server(&link.client, true, Durability::Detect).await?.dialect
-            }
-        }
-        Ok(link)
+            position: 0,
+            second: None,
+        })
     }
 
-    async fn set_up(&mut self, address: &Address, unsafe_no_fsync: bool) -> SqlResult<()> {
-        let server = inspect_server(&self.client, unsafe_no_fsync, address.durability).await?;
+    /// Refuses an unsafe server, and sets the session up, in one round trip: all statements are
+    /// sent at the first poll.
+    pub(crate) async fn set_up(
+        &mut self,
+        address: &Address,
+        unsafe_no_fsync: bool,
+    ) -> SqlResult<()> {
+        // The inspection precedes the lifetime, so a server that passes as a primary has told its
+        // timeline. The indexes are checked on every connection, because a restore creates them
+        // last.
+        let (distance, server, indexes, settled, lifetime) = futures::join!(
+            self.ping(),
+            inspect_server(&self.client, unsafe_no_fsync, address.durability),
+            schema::check_indexes(&self.client),
+            Settled::request(&self.client, &address.timeouts),
+            lifetime::of(&self.client)
+        );
+
+        let server = server?;
         if server.stuck >= MAX_STUCK_SESSIONS {
             let why = format!(
                 "{} Meridian sessions are blocked, so no more are opened: is a synchronous standby \
@@ -198,27 +257,61 @@ impl Link {
         }
 
         if server.dialect == Dialect::Postgres {
-            // Checked on every connection, because a restore creates the indexes last.
-            schema::check_indexes(&self.client).await?;
-            let session =
-                Session::set_up(&self.client, &server, &address.timeouts, address.durability)
-                    .await?;
-            self.session = Some(session);
+            indexes?;
+            self.session = Some(Session::new(settled?, &server, address.durability, distance?)?);
+            self.lifetime = lifetime?;
         }
         self.dialect = server.dialect;
         self.guarantee = server.guarantee;
+        self.lacks_standby = server.lacks_standby;
         Ok(())
     }
 
-    /// Refuses a pooler that does not keep a session together. While `other` has a transaction
-    /// open, such a pooler has to run our statement in another session than before.
-    pub(crate) async fn refuse_pooler(&self, other: &Self) -> SqlResult<()> {
-        let Some(session) = &self.session else { return Ok(()) };
-        other.client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
+    /// Sends the message `Sync` now, which the server answers without any work, and times it.
+    pub(crate) fn ping(&self) -> BoxFuture<'static, SqlResult<Duration>> {
+        let client = self.client();
+        let session = self.session.clone();
+        launch(async move {
+            let sent = Instant::now();
+            client.check_connection().await?;
+            let took = sent.elapsed();
+            if let Some(session) = session {
+                session.note_answer(took);
+            }
+            Ok(took)
+        })
+    }
+
+    /// The quickest answer of the server; 0 where it is not PostgreSQL itself.
+    pub(crate) fn distance(&self) -> Duration {
+        self.session.as_ref().map_or(Duration::ZERO, Session::distance)
+    }
+
+    /// True if round trips cost more than the server's work.
+    pub(crate) fn is_far(&self) -> bool {
+        self.session.as_ref().is_some_and(Session::is_far)
+    }
+
+    /// Opens a transaction, at the first poll.
+    pub(crate) async fn begin(client: &Client) -> SqlResult<()> {
+        client.batch_execute("BEGIN").await.map_err(|error| match error.as_db_error() {
             // A real server accepts `BEGIN`.
             Some(_) => Failure::new(FailureKind::Pooler, POOLER),
             None => error.into(),
-        })?;
+        })
+    }
+
+    /// Ends a transaction before any later statement, without waiting. It fails only together with
+    /// the connection.
+    pub(crate) fn roll_back(&self) {
+        let client = self.client();
+        drop(launch(async move { client.batch_execute("ROLLBACK").await }));
+    }
+
+    /// Refuses a pooler that does not keep a session together. While another link has a transaction
+    /// open, such a pooler has to run our statement in another session than before.
+    pub(crate) async fn refuse_pooler(&self) -> SqlResult<()> {
+        let Some(session) = &self.session else { return Ok(()) };
         let kept = tokio::time::timeout(SETUP_TIMEOUT, session.check_identity(&self.client)).await;
         kept.unwrap_or_else(|_| {
             let why = "a second session is not served while another one has a transaction open: a \
@@ -228,10 +321,10 @@ impl Link {
     }
 
     /// The statement that appends, for [`Self::append`].
-    pub(crate) async fn prepare_append(&self) -> SqlResult<Statement> {
+    pub(crate) fn append_statement(&self) -> Statement {
         match &self.session {
-            Some(session) => prepare_append(&self.client, &session.identity.0).await,
-            None => prepare(&self.client, sql::APPEND).await,
+            Some(session) => sql::append_in_session(&session.identity.0),
+            None => sql::APPEND.statement(),
         }
     }
 
@@ -274,11 +367,8 @@ impl Link {
     }
 
     /// The statement for [`Self::last_entry`], where there is one.
-    pub(crate) async fn prepare_last(&self) -> SqlResult<Option<Statement>> {
-        match &self.session {
-            Some(_) => prepare(&self.client, sql::LAST).await.map(Some),
-            None => Ok(None),
-        }
+    pub(crate) fn last_statement(&self) -> Option<Statement> {
+        self.session.as_ref().map(|_| sql::LAST.statement())
     }
 
     /// See [`Session::last_entry`].
@@ -383,31 +473,42 @@ fn both_failed(with_tls: Failure, plain: Failure) -> Failure {
     Failure::new(kind, format!("{with_tls}; and without TLS: {plain}"))
 }
 
+/// The indexes of the hosts, in the order in which they are tried.
+pub(crate) fn positions(address: &Address) -> Vec<usize> {
+    let mut positions: Vec<_> = (0..address.hosts.len()).collect();
+    if address.shuffled {
+        positions.shuffle(&mut rand::rng());
+    }
+    positions
+}
+
 /// Returns the first success of staggered attempts. The next starts when one fails or is slow.
-async fn first_of<T, F: Future<Output = (String, SqlResult<T>)>>(
+pub(crate) async fn first_of<T, F: Future<Output = (String, SqlResult<T>)>>(
     mut attempts: impl ExactSizeIterator<Item = F>,
 ) -> SqlResult<T> {
-    let mut reasons = Vec::new();
-    let mut kind = FailureKind::Unreachable;
+    let mut failures = Vec::new();
     let mut running = FuturesUnordered::new();
     loop {
         running.extend(attempts.next());
         let more = attempts.len() > 0;
-        let (name, failure) = tokio::select! {
+        tokio::select! {
             ended = running.next() => match ended {
                 Some((_, Ok(success))) => return Ok(success),
-                Some((name, Err(failure))) => (name, failure),
-                None => break,
+                Some((name, Err(failure))) => failures.push((name, failure)),
+                None => return Err(all_failed(&failures)),
             },
-            () = tokio::time::sleep(ATTEMPT_DELAY), if more => continue,
-        };
-        // A permanent error takes precedence over a transient one.
-        if reasons.is_empty() || !failure.is_transient() {
-            kind = failure.kind;
+            () = tokio::time::sleep(ATTEMPT_DELAY), if more => {}
         }
-        reasons.push(format!("{name}: {failure}"));
     }
-    Err(Failure::new(kind, reasons.join("; ")))
+}
+
+/// Lists the failure of each named attempt. A permanent error takes precedence over transient ones.
+pub(crate) fn all_failed(failures: &[(String, Failure)]) -> Failure {
+    let permanent = failures.iter().rfind(|(_, failure)| !failure.is_transient());
+    let decisive = permanent.or(failures.first());
+    let kind = decisive.map_or(FailureKind::Unreachable, |(_, failure)| failure.kind);
+    let reasons: Vec<_> = failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
+    Failure::new(kind, reasons.join("; "))
 }
 
 /// Adds a remedy to a connection error. Matches only texts of client libraries, which are never

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::failure::{Failure, FailureKind};
 use crate::lifetime::Lifetime;
@@ -31,7 +31,9 @@ pub(crate) struct Log {
     pub(crate) name: Arc<str>,
     pub(crate) stats: Arc<Stats>,
     /// If set, appends go only to a server with these tables and this timeline.
-    pub(crate) admitted: Mutex<Option<Lifetime>>,
+    pub(crate) admitted: watch::Sender<Option<Lifetime>>,
+    /// The slot from which the last read has found nothing.
+    pub(crate) idle_at: AtomicU64,
     pub(crate) removal: Removal,
 }
 
@@ -44,7 +46,8 @@ impl Log {
         Ok(Self {
             name: name.into(),
             stats,
-            admitted: Mutex::default(),
+            admitted: watch::Sender::new(None),
+            idle_at: AtomicU64::new(0),
             removal: Removal::default(),
         })
     }
@@ -61,7 +64,7 @@ impl Log {
     /// begins. A mere restart does not hold appends back.
     pub(crate) fn check_admitted(&self, link: &Link) -> SqlResult<()> {
         let history = |lifetime: Lifetime| (lifetime.tables, lifetime.timeline);
-        match (*self.admitted.lock(), link.lifetime) {
+        match (*self.admitted.borrow(), link.lifetime) {
             (Some(admitted), Some(found)) if history(admitted) != history(found) => {
                 let why = "the server was promoted or restored; appends wait until the member has \
                            checked it";
@@ -69,6 +72,12 @@ impl Log {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Completes once [`Self::check_admitted`] passes.
+    pub(crate) async fn admission(&self, link: &Link) {
+        let mut admitted = self.admitted.subscribe();
+        while self.check_admitted(link).is_err() && admitted.changed().await.is_ok() {}
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -30,6 +31,9 @@ pub(crate) trait Route: Send + Sync + 'static {
 
     /// See [`Session::read_batch`].
     fn read_batch(&self, log: &Arc<Log>, batch: ReadBatch) -> Response<BatchResult>;
+
+    /// See [`Session::ping`].
+    fn ping(&self) -> Response<Duration>;
 
     /// Runs `work` on a background connection.
     fn run<T, F>(&self, work: impl FnOnce(Arc<Connection>) -> F + Send + 'static) -> Response<T>
@@ -79,6 +83,10 @@ impl<R: Route> Session for LogSession<R> {
 
     fn read_batch(&self, batch: ReadBatch) -> Response<BatchResult> {
         self.route.read_batch(&self.log, batch)
+    }
+
+    fn ping(&self) -> Response<Duration> {
+        self.route.ping()
     }
 
     fn trim(&self, first: Slot) -> Response<()> {

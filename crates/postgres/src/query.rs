@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use journal::Nonce;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
-use tokio_postgres::{Client, Row, Statement};
+use tokio_postgres::{Client, Row};
 
 use crate::failure::{Failure, FailureKind};
+use crate::statement::Statement;
 
 /// The result of a statement.
 pub(crate) type SqlResult<T> = Result<T, Failure>;
@@ -72,7 +73,14 @@ pub(crate) fn query<const N: usize>(
     let statement = statement.clone();
     launch(async move {
         let values = values.each_ref().map(|value| value as &(dyn ToSql + Sync));
-        Ok(client.query(&statement, &values).await?)
+        if let Some(prepared) = statement.prepared() {
+            return Ok(client.query(prepared, &values).await?);
+        }
+
+        // Whatever keeps the statement from being prepared fails the query too.
+        let values = statement.typed(&values);
+        let rows = Box::pin(client.query_typed(statement.text(), &values));
+        Ok(join(Box::pin(statement.prepare(&client)), rows).await.1?)
     })
 }
 
@@ -85,7 +93,13 @@ pub(crate) fn change<const N: usize>(
     let statement = statement.clone();
     launch(async move {
         let values = values.each_ref().map(|value| value as &(dyn ToSql + Sync));
-        Ok(client.execute(&statement, &values).await?)
+        if let Some(prepared) = statement.prepared() {
+            return Ok(client.execute(prepared, &values).await?);
+        }
+
+        let values = statement.typed(&values);
+        let count = Box::pin(client.execute_typed(statement.text(), &values));
+        Ok(join(Box::pin(statement.prepare(&client)), count).await.1?)
     })
 }
 
@@ -111,8 +125,8 @@ pub(crate) fn nonce_of(row: &Row, at: usize) -> SqlResult<Nonce> {
 }
 
 /// Polls a future once, so that statements reach the server in the order of the calls. The library
-/// queues a prepared statement at its first poll, and the barrier and pipelined appends depend on
-/// that order. The caller's own poll registers the real waker.
+/// queues a statement at its first poll, and the barrier and pipelined appends depend on that
+/// order. The caller's own poll registers the real waker.
 pub(crate) fn launch<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, T> {

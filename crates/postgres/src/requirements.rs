@@ -18,9 +18,8 @@ const MISSING_GRANT: &str = "SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I',
     WHERE proname = 'pg_logical_emit_message' AND proargtypes[2] = CAST('text' AS regtype) \
     AND pg_function_is_visible(oid) AND NOT has_function_privilege(oid, 'EXECUTE')";
 
-/// Warns of a server that is too old, and refuses a role that could not read. PostgreSQL checks the
-/// right to a function only when it is called, so preparing the barrier does not find that out.
-pub(crate) async fn check(client: &Client, version: u32) -> SqlResult<()> {
+/// Warns of a server that is too old.
+pub(crate) fn check_version(version: u32) {
     if version < LOWEST_VERSION {
         static WARNED: Once = Once::new();
         WARNED.call_once(|| {
@@ -31,7 +30,11 @@ pub(crate) async fn check(client: &Client, version: u32) -> SqlResult<()> {
             );
         });
     }
+}
 
+/// Refuses a role that could not read. PostgreSQL checks the right to a function only when it is
+/// called, so preparing the barrier does not find that out.
+pub(crate) async fn check_grant(client: &Client) -> SqlResult<()> {
     let missing = client.query_typed(MISSING_GRANT, &[]).await?;
     let Some(row) = missing.first() else { return Ok(()) };
     let grant: &str = column(row, 0)?;

@@ -1,6 +1,7 @@
 //! Creates the tables at the first start and checks them at every start. docs/format.md describes
 //! their rows.
 
+use futures::future::{join, join_all};
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -62,6 +63,18 @@ pub(crate) async fn prepare_tables(client: &Client, dialect: Dialect) -> Result<
         create(client, dialect).await?;
     }
     Ok(())
+}
+
+/// A log's own row, if the role may append to the log and it needs no row of slot 0. $1 log.
+const PREPARED: &str = "SELECT version, cluster FROM meridian_log WHERE log = $1 \
+    AND has_table_privilege('meridian_journal', 'INSERT') \
+    AND (trim_to > 1 OR EXISTS (SELECT 1 FROM meridian_journal WHERE log = $1 AND slot = 0))";
+
+/// True if [`prepare`] would find nothing to create or to refuse. It takes one round trip.
+pub(crate) async fn is_prepared(client: &Client, log: &str, cluster: &str) -> bool {
+    let (absent, found) = join(absent(client), query_row(client, PREPARED, log)).await;
+    absent.is_ok_and(|absent| absent.is_empty())
+        && matches!(found, Ok(Some(found)) if check(log, cluster, &found).is_ok())
 }
 
 /// Creates missing tables and rows, and validates existing ones.
@@ -142,9 +155,10 @@ pub(crate) const NAMES: [&str; 5] =
 
 /// Returns the missing tables.
 async fn absent(client: &Client) -> Result<Vec<&'static str>, Failure> {
+    let found = join_all(NAMES.map(|table| rows(client, table))).await;
     let mut all = Vec::new();
-    for table in NAMES {
-        if rows(client, table).await?.is_none() {
+    for (table, rows) in NAMES.into_iter().zip(found) {
+        if rows?.is_none() {
             all.push(table);
         }
     }
@@ -233,7 +247,10 @@ pub(crate) struct LogRow {
 }
 
 async fn row(client: &Client, log: &str) -> Result<Option<LogRow>, Failure> {
-    let query = "SELECT version, cluster FROM meridian_log WHERE log = $1";
+    query_row(client, "SELECT version, cluster FROM meridian_log WHERE log = $1", log).await
+}
+
+async fn query_row(client: &Client, query: &str, log: &str) -> Result<Option<LogRow>, Failure> {
     let rows = client.query_typed(query, &[(&log, Type::TEXT)]).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let wrong = |_| Failure::new(FailureKind::Schema, "meridian_log has unexpected columns");

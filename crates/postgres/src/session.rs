@@ -15,23 +15,32 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, join, join_all, ready};
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
 use rand::Rng;
 use tokio::time::Instant;
-use tokio_postgres::{Client, Statement};
+use tokio_postgres::Client;
 
 use crate::address::Timeouts;
-use crate::barrier::{Barrier, Identity, Passed};
+use crate::barrier::{Barrier, Identity, Passed, Supported};
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{Durability, Server};
+use crate::guarantee::{Durability, Server, is_postgres};
 use crate::query::{SqlResult, Value, column, nonce_of, query};
 use crate::requirements;
-use crate::statements::{self as sql, prepare};
+use crate::statement::Statement;
+use crate::statements as sql;
 
 /// The maximum interval between full barriers on an idle log.
 const MAX_BARRIER_INTERVAL: Duration = Duration::from_secs(10);
+
+/// From this round trip on, a session is far from its server, and saves round trips instead of
+/// transaction ids. It cannot take more than a hundred of them a second.
+const FAR: Duration = Duration::from_millis(10);
+
+/// The settings that let the parameters of statements into the server's log.
+const VALUE_SETTINGS: [&str; 3] =
+    ["log_parameter_max_length", "auto_explain.log_parameter_max_length", "pgaudit.log_parameter"];
 
 /// The last row of a log.
 pub(crate) struct LastEntry {
@@ -53,33 +62,66 @@ pub(crate) struct Session {
     changed: Arc<AtomicBool>,
     /// The time at which the last barrier returned.
     last_barrier: Arc<Mutex<Option<Instant>>>,
+    /// The quickest answer so far.
+    distance: Arc<Mutex<Duration>>,
+}
+
+/// A session that has been given its identity and its settings.
+pub(crate) struct Settled {
+    identity: Identity,
+    barrier: Supported,
+}
+
+impl Settled {
+    /// Sends all statements together, at the first poll, before anything is known of the server. On
+    /// a compatible database they fail or change nothing that matters.
+    pub(crate) async fn request(client: &Client, timeouts: &Timeouts) -> SqlResult<Self> {
+        let identity = format!("{:032x}", rand::rng().random::<u128>());
+        let settings = settings(&identity, timeouts);
+        let (set, granted, (), barrier) = futures::join!(
+            client.batch_execute(&settings),
+            requirements::check_grant(client),
+            hide_values(client),
+            Supported::ask(client)
+        );
+        set?;
+        granted?;
+        Ok(Self { identity: Identity(identity.into()), barrier })
+    }
 }
 
 impl Session {
-    /// Gives a new session its identity and its settings, and prepares its barrier.
-    pub(crate) async fn set_up(
-        client: &Client,
+    /// The session on a server that has turned out to be PostgreSQL, `distance` away.
+    pub(crate) fn new(
+        settled: Settled,
         server: &Server,
-        timeouts: &Timeouts,
         durability: Durability,
+        distance: Duration,
     ) -> SqlResult<Self> {
-        let identity = format!("{:032x}", rand::rng().random::<u128>());
-        client.batch_execute(&settings(&identity, timeouts)).await?;
-        requirements::check(client, server.version).await?;
-        hide_values(client).await;
-
-        let check = match durability {
-            Durability::Standby => Some(prepare(client, sql::CONFIGURED).await?),
-            _ => None,
-        };
+        requirements::check_version(server.version);
         Ok(Self {
-            identity: Identity(identity.into()),
-            barrier: Barrier::prepare(client, server).await?,
-            check,
+            identity: settled.identity,
+            barrier: Barrier::new(settled.barrier, server)?,
+            check: (durability == Durability::Standby).then(|| sql::CONFIGURED.statement()),
             configured: Arc::new(Mutex::new(server.configured.clone())),
             changed: Arc::default(),
             last_barrier: Arc::default(),
+            distance: Arc::new(Mutex::new(distance)),
         })
+    }
+
+    /// Notes the time of an answer. The first may have been slow for other reasons than distance.
+    pub(crate) fn note_answer(&self, took: Duration) {
+        let mut distance = self.distance.lock();
+        *distance = took.min(*distance);
+    }
+
+    pub(crate) fn distance(&self) -> Duration {
+        *self.distance.lock()
+    }
+
+    pub(crate) fn is_far(&self) -> bool {
+        self.distance() >= FAR
     }
 
     /// Returns true if the configuration was reloaded since the last call.
@@ -99,11 +141,17 @@ impl Session {
     pub(crate) fn barrier(&self, client: &Arc<Client>) -> BoxFuture<'static, SqlResult<()>> {
         let Some(barrier) = &self.barrier else { return ready(Ok(())).boxed() };
         let before = self.configured.lock().clone();
-        let passed = barrier.pass(client, &self.identity);
+        let sent = Instant::now();
+        let (passed, confirmation) = if self.is_far() {
+            (barrier.commit(client, &self.identity), Some(self.confirm_standby(client)))
+        } else {
+            (barrier.pass(client, &self.identity), None)
+        };
         let session = self.clone();
         let client = Arc::clone(client);
         async move {
             let Passed { configured, by_commit } = passed.await?;
+            session.note_answer(sent.elapsed());
 
             // The standbys were checked under the old configuration. Under a new one, the barrier
             // may have passed only because it no longer waits for any.
@@ -116,7 +164,7 @@ impl Session {
             // A commit reports the configuration from before its wait, so it cannot show a reload
             // that has ended the wait. A polled record reports the one under which it passed.
             if by_commit {
-                session.confirm_standby(&client).await?;
+                confirmation.unwrap_or_else(|| session.confirm_standby(&client)).await?;
             }
 
             *session.last_barrier.lock() = Some(Instant::now());
@@ -195,12 +243,15 @@ fn changed() -> Failure {
 /// * `enable_seqscan` and `jit`: every statement is a short look-up in an index.
 /// * `log_parameter_max_length_on_error`: keys and values stay out of error messages.
 /// * The keepalives: the server ends the session of a member that has vanished.
+///
+/// A compatible database gets none of them. It may need its own isolation level.
 fn settings(identity: &str, timeouts: &Timeouts) -> String {
     let idle = timeouts.idle.as_secs();
     let interval = timeouts.interval.as_secs();
     let count = timeouts.count;
+    let is_postgres = is_postgres();
     format!(
-        "SELECT set_config('meridian.session', '{identity}', false); \
+        "SELECT set_config('meridian.session', '{identity}', false) WHERE {is_postgres}; \
          SELECT set_config(name, value, false) FROM (VALUES \
          ('client_min_messages', 'warning'), ('statement_timeout', '0'), ('lock_timeout', '0'), \
          ('idle_session_timeout', '0'), ('transaction_timeout', '0'), \
@@ -211,7 +262,7 @@ fn settings(identity: &str, timeouts: &Timeouts) -> String {
          ('tcp_keepalives_count', '{count}'), ('synchronous_commit', \
          CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' \
          ELSE 'on' END)\
-         ) AS wanted (name, value) JOIN pg_settings USING (name)"
+         ) AS wanted (name, value) JOIN pg_settings USING (name) WHERE {is_postgres}"
     )
 }
 
@@ -221,15 +272,25 @@ pub(crate) async fn hide_values(client: &Client) {
     static WARNED: AtomicBool = AtomicBool::new(false);
     static INFORMED: AtomicBool = AtomicBool::new(false);
 
-    let Ok(rows) = client.query_typed(sql::LOGS_VALUES, &[]).await else { return };
+    // Each setting has a statement of its own, because the role may lack the right to some. The
+    // query behind them finds those. Boolean settings accept 0 too.
+    let hide = VALUE_SETTINGS.map(|name| {
+        format!(
+            "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = '{name}' AND \
+             setting NOT IN ('0', 'off')"
+        )
+    });
+    let hidden = join_all(hide.iter().map(|hide| client.batch_execute(hide)));
+    let (_, remaining) = join(hidden, client.query_typed(sql::LOGS_VALUES, &[])).await;
+
+    let Ok(rows) = remaining else { return };
     for row in rows {
         let (Ok(name), Ok(logs)) = (row.try_get::<_, String>(0), row.try_get::<_, bool>(1)) else {
             continue;
         };
         let hidden = if name == "pgaudit.log_parameter" { "off" } else { "0" };
-        let set = client.batch_execute(&format!("SET {name} = {hidden}")).await;
         let reported = if logs { &WARNED } else { &INFORMED };
-        if set.is_ok() || reported.swap(true, Ordering::Relaxed) {
+        if reported.swap(true, Ordering::Relaxed) {
             continue;
         }
 

@@ -2,15 +2,21 @@
 //! transaction, no conflict clauses, no locks.
 
 use tokio_postgres::types::Type;
-use tokio_postgres::{Client, Statement};
 
-use crate::failure::Failure;
+use crate::statement::Statement;
 
 /// A statement with the types of its parameters.
 #[derive(Clone, Copy)]
 pub(crate) struct Sql {
     pub(crate) text: &'static str,
     pub(crate) types: &'static [Type],
+}
+
+impl Sql {
+    /// The statement, for one session.
+    pub(crate) fn statement(self) -> Statement {
+        Statement::new(self.text, self.types)
+    }
 }
 
 /// Creates a slot if it is absent and its predecessor is the expected entry and does not end the
@@ -246,18 +252,11 @@ pub(crate) const REMOVE_OBJECT: Sql = Sql {
 
 /// [`APPEND`] for a session of PostgreSQL itself. It fails where the unique index on (log, slot) is
 /// missing, and where the session is not the one with this identity.
-pub(crate) async fn prepare_append(client: &Client, identity: &str) -> Result<Statement, Failure> {
+pub(crate) fn append_in_session(identity: &str) -> Statement {
     let Sql { text, types } = APPEND;
     let text = format!(
         "{text} AND current_setting('meridian.session') = '{identity}' \
          ON CONFLICT (log, slot) DO NOTHING"
     );
-    Ok(client.prepare_typed(&text, types).await?)
-}
-
-pub(crate) async fn prepare(
-    client: &Client,
-    Sql { text, types }: Sql,
-) -> Result<Statement, Failure> {
-    Ok(client.prepare_typed(text, types).await?)
+    Statement::new(text, types)
 }

@@ -23,6 +23,7 @@ use super::lanes::{Lanes, Queues};
 use super::reads::Read;
 use crate::backend::limits;
 use crate::connection::Connection;
+use crate::failure::Failure;
 use crate::guarantee::Dialect;
 use crate::log::Log;
 use crate::log_session::{LogSession, Route};
@@ -30,6 +31,9 @@ use crate::query::{SqlResult, Value};
 
 /// The largest body that goes with the small entries, in bytes.
 const MAX_SMALL: usize = 64 << 10;
+
+/// The most chunks that one journal reads ahead. Each is a job, behind which other journals wait.
+const DOWNLOADS: usize = 8;
 
 /// The pauses before a postponed append is tried again.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(100));
@@ -73,6 +77,7 @@ impl Backend for PooledBackend {
         Limits {
             // `appends.rs` relies on this.
             appends: 1,
+            downloads: DOWNLOADS,
             append_within: deadline,
             batch_timeout: TimeoutRange { min: deadline, max: deadline },
             batch_interval: Duration::ZERO,
@@ -165,7 +170,13 @@ impl Route for PooledRoute {
         let queue = if batch.reads.is_empty() { &queues.tails } else { &queues.ranges };
         let (reply, result) = oneshot::channel();
         queue.push(Read { log: Arc::clone(log), batch, opened_since: self.opened_since, reply });
-        async move { Ok(result.await.unwrap_or_else(|_| Err(stopped()))?) }.boxed()
+        async move { result.await.unwrap_or_else(|_| Err(stopped())).map_err(Failure::of_read) }
+            .boxed()
+    }
+
+    fn ping(&self) -> Response<Duration> {
+        let lanes = Arc::clone(&self.lanes);
+        async move { Ok(lanes.ping().await?) }.boxed()
     }
 
     fn run<T, F>(&self, work: impl FnOnce(Arc<Connection>) -> F + Send + 'static) -> Response<T>

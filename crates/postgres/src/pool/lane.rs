@@ -18,7 +18,6 @@ use crate::backend::{FIRST_TIMEOUT, TIMEOUT_ADVICE};
 use crate::connection::Connection;
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
-use crate::link::Link;
 use crate::query::SqlResult;
 use crate::statements as sql;
 
@@ -91,20 +90,21 @@ impl<R: Request> Lane<R> {
         }
     }
 
-    /// Awaits a step of a round. If that takes too long, the connection is given up, and the
-    /// outcome is ambiguous, because statements are not cancelled.
+    /// Awaits a step of a round. If that takes too long or another server is promoted, the
+    /// connection is given up, and the outcome is ambiguous, because statements are not cancelled.
     pub(super) async fn in_time<T>(
         &mut self,
         connection: &Connection,
         step: impl Future<Output = T>,
     ) -> SqlResult<T> {
         let within = self.timeout.get();
+        let step = connection.database.lookout.unless_replaced(&connection.link, step);
         timeout(within, step).await.map_err(|_| {
             self.timeout.expired();
             connection.set_broken();
             let why = format!("no answer within {within:?}; {TIMEOUT_ADVICE}");
             Failure::new(FailureKind::Ambiguous, why)
-        })
+        })?
     }
 
     fn drop_unusable(&mut self) {
@@ -119,8 +119,19 @@ impl<R: Request> Lane<R> {
         }
     }
 
-    /// Makes one attempt to connect, and pauses after a failure.
+    /// Makes one attempt to connect, and pauses after a failure. A failover ends both.
     async fn connect(&mut self) {
+        let database = Arc::clone(&self.database);
+        let failover = database.lookout.failover();
+        tokio::select! {
+            biased;
+            () = self.attempt() => return,
+            () = failover => {}
+        }
+        self.backoff.reset();
+    }
+
+    async fn attempt(&mut self) {
         self.opened = Instant::now();
         match self.open().await {
             Ok(connection) => {
@@ -146,31 +157,25 @@ impl<R: Request> Lane<R> {
         }
     }
 
+    /// Connects, and adds the statements of the lane's role.
     async fn open(&self) -> SqlResult<Connection> {
-        let link = self.database.connect().await?;
-        let deadline = self.database.options.deadline;
-        timeout(deadline, self.prepare(link)).await.map_err(|_| {
-            let why = format!("the statements are not prepared within {deadline:?}");
-            Failure::new(FailureKind::Unreachable, why)
-        })?
-    }
-
-    /// Prepares the statements of the lane's role.
-    async fn prepare(&self, link: Link) -> SqlResult<Connection> {
-        let mut connection = Connection::new(Arc::clone(&self.database), link, self.role).await?;
+        let link = self.database.connect(self.role).await?;
+        let mut connection = Connection::new(Arc::clone(&self.database), link, self.role);
         match self.role {
             Role::Append => {
-                connection.link.client().batch_execute(pooled::APPEND_SETTINGS).await?;
-                connection.prepare_as(pooled::APPEND_GROUP, pooled::APPEND_GROUP).await?;
-                connection.prepare_as(pooled::END_STALLED, pooled::END_STALLED).await?;
+                let client = connection.link.client();
+                let set = async { Ok(client.batch_execute(pooled::APPEND_SETTINGS).await?) };
+                connection.limited(set).await?;
+                connection.add_as(pooled::APPEND_GROUP, pooled::APPEND_GROUP);
+                connection.add_as(pooled::END_STALLED, pooled::END_STALLED);
             }
             Role::Read => {}
             Role::Background => {
-                connection.prepare_as(pooled::LOG, pooled::LOG).await?;
-                connection.prepare_as(pooled::BEGIN, pooled::BEGIN).await?;
-                connection.prepare_as(sql::PART, pooled::PART).await?;
-                connection.prepare_as(sql::CHUNK, pooled::CHUNK).await?;
-                connection.prepare_as(sql::OBJECT, pooled::OBJECT).await?;
+                connection.add_as(pooled::LOG, pooled::LOG);
+                connection.add_as(pooled::BEGIN, pooled::BEGIN);
+                connection.add_as(sql::PART, pooled::PART);
+                connection.add_as(sql::CHUNK, pooled::CHUNK);
+                connection.add_as(sql::OBJECT, pooled::OBJECT);
             }
         }
         Ok(connection)

@@ -1,8 +1,10 @@
 //! The queues of a pool, and how many lanes serve each.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use journal::remote::Role;
+use futures::future::join;
+use journal::remote::{Role, SharedPing};
 use tokio::task::JoinSet;
 
 use super::appends::{self, Append};
@@ -14,6 +16,8 @@ use super::stats::Counters;
 use crate::backend::monitor_settings;
 use crate::connection::Connection;
 use crate::database::Database;
+use crate::query::SqlResult;
+use crate::scouts;
 
 /// Entries in one commit. The answer to so many fits into the server's send buffer of 8 KiB, so the
 /// server never waits for a client to read before it commits.
@@ -24,6 +28,10 @@ const MAX_TAILS: usize = 256;
 
 /// Logs in one round of reads of entries, each of which can bring megabytes.
 const MAX_RANGES: usize = 32;
+
+/// The connections that are kept ready on a standby while the primary is silent. With them, the
+/// lanes for small appends and for reads go on at once, and one more.
+const SPARES: usize = 6;
 
 /// The queues, by what a request would hold up if it waited among the others.
 #[derive(Default)]
@@ -58,11 +66,12 @@ pub(super) struct Lanes {
     pub(super) database: Arc<Database>,
     pub(super) counters: Arc<Counters>,
     pub(super) queues: Arc<Queues>,
+    ping: SharedPing,
     tasks: JoinSet<()>,
 }
 
 impl Lanes {
-    /// Starts eleven lanes and the check of the server's settings, on the current runtime.
+    /// Starts eleven lanes and the task that watches the servers, on the current runtime.
     pub(super) fn start(database: &Arc<Database>) -> Self {
         let counters = Arc::new(Counters::default());
         let queues = Arc::new(Queues::default());
@@ -70,6 +79,7 @@ impl Lanes {
             database: Arc::clone(database),
             counters: Arc::clone(&counters),
             queues: Arc::clone(&queues),
+            ping: SharedPing::default(),
             tasks: JoinSet::new(),
         };
 
@@ -101,9 +111,21 @@ impl Lanes {
 
         let database = Arc::clone(database);
         lanes.spawn(async move {
-            monitor_settings(&database, || queues.open_connections().into_iter().next()).await;
+            let open = || queues.open_connections().into_iter().next();
+            let scouts = scouts::run(&database.lookout, &database.address, SPARES);
+            join(monitor_settings(&database, open), scouts).await;
         });
         lanes
+    }
+
+    /// The round trip to the primary, measured once for all journals. A job has its connection to
+    /// itself, and the time is taken inside it, so no wait in a queue counts.
+    pub(super) async fn ping(&self) -> SqlResult<Duration> {
+        let timeline = self.database.lookout.primary().map_or(0, |it| it.lifetime.timeline);
+        let job = |connection: Arc<Connection>| async move {
+            connection.limited(connection.link.ping()).await
+        };
+        self.ping.get(timeline, async { jobs::submit(&self.queues.jobs, job).await }).await
     }
 
     fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::Backoff;
+use futures::future::ready;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
 
@@ -44,7 +45,7 @@ use self::statements as sql;
 pub use self::stats::PoolStats;
 use crate::address::Address;
 use crate::connection::Connection;
-use crate::database::{Database, Options};
+use crate::database::{Connected, Database, Options};
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Dialect;
 use crate::journal::PostgresJournal;
@@ -80,7 +81,7 @@ impl Pool {
     /// On a timeout, or if an operator must act first; the text says how.
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options));
-        let link = database.connect_with_retry().await?;
+        let Connected { link, second, .. } = database.connect_with_retry(|_| ready(())).await?;
         if link.dialect != Dialect::Postgres {
             let why = "the server is only compatible with PostgreSQL, and the shared commits of a \
                        host need PostgreSQL itself: use that, or run single servers";
@@ -88,6 +89,9 @@ impl Pool {
         }
 
         database.prepare(schema::prepare_tables(&link.client(), link.dialect)).await?;
+
+        // The first lanes need no connections of their own.
+        database.lookout.keep(second.into_iter().chain([link]));
         Ok(Self { lanes: Arc::new(Lanes::start(&database)) })
     }
 

@@ -1,0 +1,209 @@
+//! Knows which host is the primary, and frees the requests that wait for a former one.
+//!
+//! A primary that vanishes with its region closes no connection and refuses none. Its requests
+//! would wait for their timeouts, which double, and a new connection for the silent host, long
+//! after a standby was promoted. So a request that is overdue has the other hosts watched
+//! (`scouts.rs`). Once one of them has a higher timeline, all requests to the old primary end with
+//! an unknown outcome, and the next ones take the connections that were opened for the watch.
+//!
+//! No promise of the journal rests on this. It only chooses the server that is asked, and each
+//! connection is checked like any other before its first use.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::address::Address;
+use crate::failure::{Failure, FailureKind};
+use crate::lifetime::Lifetime;
+use crate::link::Link;
+use crate::query::SqlResult;
+
+/// A request is overdue after this long and two round trips.
+const OVERDUE: Duration = Duration::from_millis(300);
+
+/// For how long a connection that nobody has used, and the result of a search, count as fresh.
+const FRESH_FOR: Duration = Duration::from_secs(10);
+
+/// The server that takes the writes, as far as is known.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Primary {
+    /// The index of its host in the address.
+    pub(crate) position: usize,
+    pub(crate) lifetime: Lifetime,
+    found: Instant,
+}
+
+impl Primary {
+    /// True if it was found so recently that another search would be a waste.
+    pub(crate) fn is_fresh(self) -> bool {
+        self.found.elapsed() < FRESH_FOR
+    }
+}
+
+/// A connection that was opened before it was needed.
+pub(crate) struct Spare {
+    link: Link,
+    since: Instant,
+}
+
+impl Spare {
+    pub(crate) fn new(link: Link) -> Self {
+        Self { link, since: Instant::now() }
+    }
+
+    /// The connection, unless it has been idle for so long that a new one is the better bet.
+    pub(crate) fn into_fresh(self) -> Option<Link> {
+        (self.since.elapsed() < FRESH_FOR && !self.link.is_closed()).then_some(self.link)
+    }
+}
+
+/// What the connections of one journal or pool know about the hosts of their address.
+pub(crate) struct Lookout {
+    has_other_hosts: bool,
+    /// `None` until a server has told its lifetime.
+    primary: watch::Sender<Option<Primary>>,
+    /// The number of requests that are overdue.
+    overdue: watch::Sender<usize>,
+    /// Connections to the primary that are not set up yet.
+    spares: Mutex<Vec<Spare>>,
+}
+
+/// Counts a request as overdue until it is dropped.
+struct Overdue<'a>(&'a watch::Sender<usize>);
+
+impl Drop for Overdue<'_> {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}
+
+impl Lookout {
+    pub(crate) fn new(address: &Address) -> Self {
+        Self {
+            has_other_hosts: address.hosts.len() > 1,
+            primary: watch::Sender::new(None),
+            overdue: watch::Sender::new(0),
+            spares: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn primary(&self) -> Option<Primary> {
+        *self.primary.borrow()
+    }
+
+    /// Refuses a server that another host has replaced. The primary's own host may go back to an
+    /// earlier timeline: its files were restored then, which the member has to find out.
+    pub(crate) fn refuse_former(&self, link: &Link) -> SqlResult<()> {
+        let Some((primary, lifetime)) = self.primary().zip(link.lifetime) else { return Ok(()) };
+        if primary.position == link.position || !primary.lifetime.succeeds(lifetime) {
+            return Ok(());
+        }
+        let why = format!(
+            "is a former primary (its timeline is {}, and another host was promoted to {}): make \
+             it a standby; if it is meant to take over again, restart the members",
+            lifetime.timeline, primary.lifetime.timeline
+        );
+        Err(Failure::new(FailureKind::ReadOnly, why))
+    }
+
+    /// Notes that the host at `position` takes the writes.
+    pub(crate) fn found(&self, position: usize, lifetime: Lifetime) {
+        self.primary.send_if_modified(|primary| {
+            let is_known = primary.is_some_and(|it| {
+                let is_same = it.position == position && it.lifetime == lifetime;
+                is_same || (it.position != position && it.lifetime.succeeds(lifetime))
+            });
+            if !is_known {
+                *primary = Some(Primary { position, lifetime, found: Instant::now() });
+            }
+            !is_known
+        });
+    }
+
+    /// Replaces the spare connections.
+    pub(crate) fn keep(&self, links: impl IntoIterator<Item = Link>) {
+        *self.spares.lock() = links.into_iter().map(Spare::new).collect();
+    }
+
+    /// A spare connection. Those that are no longer fresh are closed.
+    pub(crate) fn take_spare(&self) -> Option<Link> {
+        let mut spares = self.spares.lock();
+        std::iter::from_fn(|| spares.pop()).find_map(Spare::into_fresh)
+    }
+
+    /// True if another server has been promoted in place of that of `link`.
+    pub(crate) fn is_replaced(&self, link: &Link) -> bool {
+        let both = self.primary().zip(link.lifetime);
+        both.is_some_and(|(primary, lifetime)| primary.lifetime.succeeds(lifetime))
+    }
+
+    /// Awaits an answer over `link`, unless its server is replaced first.
+    pub(crate) async fn unless_replaced<T>(
+        &self,
+        link: &Link,
+        answer: impl Future<Output = T>,
+    ) -> SqlResult<T> {
+        tokio::select! {
+            biased;
+            answer = answer => Ok(answer),
+            () = self.replacement(link.lifetime, link.distance()) => Err(replaced()),
+        }
+    }
+
+    /// Completes when the primary that is known now has been replaced. For a caller that is trying
+    /// to connect.
+    pub(crate) fn failover(&self) -> impl Future<Output = ()> + Send + '_ {
+        self.replacement(self.primary().map(|primary| primary.lifetime), Duration::ZERO)
+    }
+
+    async fn replacement(&self, of: Option<Lifetime>, distance: Duration) {
+        let Some(of) = of else { return pending().await };
+        if !self.has_other_hosts {
+            return pending().await;
+        }
+
+        tokio::select! {
+            () = self.promotion(of) => {}
+            never = self.count_as_overdue(OVERDUE + 2 * distance) => match never {},
+        }
+    }
+
+    async fn count_as_overdue(&self, after: Duration) -> Infallible {
+        sleep(after).await;
+        self.overdue.send_modify(|count| *count += 1);
+        let _counted = Overdue(&self.overdue);
+        pending().await
+    }
+
+    /// Completes once the primary is a server that succeeds the one with the lifetime `of`.
+    pub(crate) async fn promotion(&self, of: Lifetime) {
+        let mut primary = self.primary.subscribe();
+        drop(primary.wait_for(|primary| primary.is_some_and(|it| it.lifetime.succeeds(of))).await);
+    }
+
+    /// Completes once a request is overdue.
+    pub(crate) async fn alarm(&self) {
+        drop(self.overdue.subscribe().wait_for(|count| *count > 0).await);
+    }
+
+    /// Completes once no request has been overdue for `span`.
+    pub(crate) async fn calm(&self, span: Duration) {
+        let mut overdue = self.overdue.subscribe();
+        loop {
+            drop(overdue.wait_for(|count| *count == 0).await);
+            if tokio::time::timeout(span, overdue.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// The failure of a request to a server that is no longer the primary.
+pub(crate) fn replaced() -> Failure {
+    Failure::new(FailureKind::Replaced, "another server has been promoted")
+}
