@@ -218,7 +218,7 @@ impl ServiceContainer {
 
     /// Awaits a request, and converts its error to the shared client's classification. If the write
     /// region changes meanwhile, the outcome is unknown.
-    fn known<'a, T: 'a>(
+    fn known<'a, T: Send + 'a>(
         &'a self,
         answer: impl Future<Output = Result<T, Failure>> + Send + 'a,
     ) -> BoxFuture<'a, Result<T, remote::Failure>> {

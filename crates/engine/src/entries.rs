@@ -108,8 +108,7 @@ pub async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
 
 /// The names of the objects beside the journal. Retries while the backend is unavailable.
 pub(crate) async fn object_names(objects: &dyn Objects) -> Result<Vec<String>, JournalError> {
-    let listed = with_retries(|| objects.list(), |_| false).await?;
-    Ok(listed.into_iter().map(|object| object.name).collect())
+    with_retries(|| objects.names(), |_| false).await
 }
 
 /// Repeats `request` while the backend is unavailable or its answer `lags`, at most [`TRIES`]

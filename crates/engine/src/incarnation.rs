@@ -125,9 +125,13 @@ pub(crate) async fn recorded(
     objects: &dyn Objects,
     present: Incarnation,
 ) -> Result<Option<Incarnation>, JournalError> {
-    let names = object_names(objects).await?;
+    Ok(recorded_among(&object_names(objects).await?, present))
+}
+
+/// As [`recorded`], among the `names` of a listing.
+pub(crate) fn recorded_among(names: &[String], present: Incarnation) -> Option<Incarnation> {
     let found = names.iter().filter_map(|name| Incarnation::parse(name));
-    Ok(found.max_by_key(|found| (found.is_same(present), !found.is_replicated)))
+    found.max_by_key(|found| (found.is_same(present), !found.is_replicated))
 }
 
 /// Records that the store has accounted for `present`: nothing was lost, or a timeline has begun

@@ -97,18 +97,34 @@ pub(crate) async fn check_after_restart(
     folder: Option<&Path>,
     checkpoint: Slot,
 ) -> Result<(), OpenError> {
-    // A checkpoint has no nonce, so it shows only that the journal must reach its slot. It still
-    // counts, because the record may be older, damaged or missing.
-    let applied = folder.and_then(checkpoint::read_applied);
-    let checkpoint = EntryId { slot: checkpoint, nonce: None };
-    let mut known: Vec<_> = applied.into_iter().chain([checkpoint]).collect();
+    // The request for the tail makes the client compare. Its answer is not needed.
+    remember_after_restart(journal, folder, checkpoint).await?;
+    tail(journal).await.map(drop)
+}
 
-    // The older goes first, because the client ignores an entry below the newest that it knows.
-    known.sort_by_key(|entry| entry.slot);
-    for EntryId { slot, nonce } in known.into_iter().filter(|entry| entry.slot > Slot(0)) {
-        // The request for the tail makes the client compare. Its answer is not needed.
+/// As [`check_after_restart`], but leaves the last comparison to the caller's next request, which
+/// must include one for the tail.
+pub(crate) async fn remember_after_restart(
+    journal: &dyn Journal,
+    folder: Option<&Path>,
+    checkpoint: Slot,
+) -> Result<(), OpenError> {
+    // The older goes first, because the client ignores an entry below the newest that it knows. A
+    // newer entry with a nonce vouches for it. A checkpoint has no nonce and vouches for nothing,
+    // so a record from before it is compared by a request of its own.
+    let mut applied = folder.and_then(checkpoint::read_applied).filter(|it| it.slot > Slot(0));
+    if let Some(EntryId { slot, nonce }) = applied.take_if(|it| it.slot < checkpoint) {
         journal.remember(slot, nonce);
         tail(journal).await?;
+    }
+
+    // A checkpoint shows only that the journal must reach its slot. It still counts, because the
+    // record may be older, damaged or missing.
+    if checkpoint > Slot(0) {
+        journal.remember(checkpoint, None);
+    }
+    if let Some(EntryId { slot, nonce }) = applied {
+        journal.remember(slot, nonce);
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! 1. Recover the state up to the end of the journal (`recover.rs`).
 //! 2. In a cluster, find out which member this is, and join (`replication/join.rs`).
 //! 3. Read which incarnation of the database the store has accounted for (`incarnation.rs`).
-//! 4. Claim an epoch, unless another member leads.
+//! 4. Claim an epoch, unless another member leads or this one is an observer.
 //! 5. Build the commit loop around the state, and hand it to the caller to run.
 //!
 //! Until the last step the start applies entries by itself, and nothing is published.
@@ -26,7 +26,7 @@ use crate::error::OpenError;
 use crate::incarnation::{self, Witness};
 use crate::observer::Observer;
 use crate::options::Options;
-use crate::recover::Recovered;
+use crate::recover::{Recovered, RecoveredMember};
 use crate::replication::{ClusterOptions, Driver, Joined, join};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
@@ -189,7 +189,7 @@ impl Parts {
         let copies = folder.map(|folder| Copies::new(journal, objects.clone(), folder, options));
 
         checkpoint::recycle_unfinished(folder, &options.reserve);
-        let mut found = recover::recover_member(
+        let RecoveredMember { mut found, listed } = recover::recover_member(
             &**journal,
             folder,
             objects.as_deref(),
@@ -199,10 +199,12 @@ impl Parts {
         )
         .await?;
 
-        let Recovered { state, provenance, .. } = &mut found;
+        let Recovered { state, provenance, last, .. } = &mut found;
         let Joined { member, has_claimed } = match cluster {
             None => Joined { member: self.member, has_claimed: false },
-            Some(cluster) => join(state, provenance, journal, &**clock, cluster, own_level).await?,
+            Some(cluster) => {
+                join(state, provenance, *last, journal, &**clock, cluster, own_level).await?
+            }
         };
 
         // If the member has a record of its last entry, the recovery has found that entry in the
@@ -213,7 +215,11 @@ impl Parts {
         };
         let present = options.database.as_ref().and_then(|database| database.incarnation());
         let recorded = match objects.zip(present) {
-            Some((objects, present)) => incarnation::recorded(&*objects, present).await?,
+            // An old listing must not raise a doubt that a leader has ended since.
+            Some((objects, present)) => match incarnation::recorded_among(&listed, present) {
+                Some(recorded) if recorded == present => Some(recorded),
+                _ => incarnation::recorded(&*objects, present).await?,
+            },
             None => None,
         };
         let database = options.database.clone();

@@ -13,25 +13,29 @@
 //! In the last three cases the files are put right and the recovery begins again, so there is only
 //! one way from files to a state. [`recover`] is that way, and is used by the subcommands too;
 //! `recover_member` adds what only a server may do to its directory.
+//!
+//! A shared journal may be far away, so requests that do not depend on each other go out together.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use encryption::Encryption;
-use journal::file::{Disk, RealDisk};
+use futures::future::{OptionFuture, join};
+use journal::file::{Disk, RealDisk, Reserve};
+use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
-use state::{Command, Entry, Epoch, Level, MemberId, Revision, State, Superseded};
+use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
 use crate::checkpoint::{self, Repair, Written, base, repaired, salvaged};
 use crate::clock::{Clock, timestamp};
 use crate::damage::{Copies, spare};
-use crate::entries::{check_origin, decode, read, tail};
+use crate::entries::{check_origin, decode, object_names, read, tail};
 use crate::error::{OpenError, REPLACE, without_remedy};
 use crate::level::check_stored;
-use crate::lost_entries::check_after_restart;
+use crate::lost_entries::{check_after_restart, remember_after_restart};
 use crate::options::Options;
 use crate::progress::ProgressLog;
 use crate::provenance::Provenance;
@@ -55,6 +59,42 @@ pub struct Recovered {
     pub(crate) tail_bytes: u64,
     /// The times and senders of the revisions that were replayed.
     pub(crate) provenance: Provenance,
+    /// The last entry that was replayed; slot 0 if none was.
+    pub(crate) last: EntryId,
+}
+
+/// A member that has recovered.
+pub(crate) struct RecoveredMember {
+    pub(crate) found: Recovered,
+    /// The names of the objects beside a shared journal, from the beginning of the recovery.
+    pub(crate) listed: Vec<String>,
+}
+
+/// The answers with which a replay begins.
+struct Opening {
+    /// The end is fixed now, or a busy leader could keep the replay going for ever. What is
+    /// appended meanwhile is applied later, like any entry of another member.
+    tail: Slot,
+    /// The first entries, as far as they have come with the tail.
+    records: Vec<Record>,
+}
+
+impl Opening {
+    async fn of(journal: &dyn Journal) -> Result<Self, OpenError> {
+        Ok(Self { tail: tail(journal).await?, records: Vec::new() })
+    }
+
+    /// Also reads from `next` on, in the same round trip.
+    async fn with_records(journal: &dyn Journal, next: Slot) -> Result<Self, OpenError> {
+        let (tail, records) =
+            join(tail(journal), async { journal.read(next, READ_BYTES).await }).await;
+        let tail = tail?;
+        match records {
+            Err(error @ JournalError::Trimmed { .. }) => Err(error.into()),
+            // After any other error the replay reads again, with retries.
+            records => Ok(Self { tail, records: records.unwrap_or_default() }),
+        }
+    }
 }
 
 /// Recovers a member that is to serve. Damaged files are replaced from a shared journal or from
@@ -70,30 +110,27 @@ pub(crate) async fn recover_member(
     copies: Option<&Copies>,
     spawner: &dyn Spawner,
     options: &Options,
-) -> Result<Recovered, OpenError> {
+) -> Result<RecoveredMember, OpenError> {
     let values = ValueFolder::of_member(folder, options.values, &options.encryption)
         .with_reserve(&options.reserve);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
 
-    // A repair is looked for first. This member's files may hold the history that it has ended, and
-    // would then fail the comparison with the journal for ever.
-    let last_repair = match folder.zip(objects) {
-        Some((folder, objects)) => repaired::obey(folder, objects).await?,
-        None => None,
+    let listing = OptionFuture::from(objects.map(object_names));
+    let (listed, mut result) = match folder.filter(|folder| has_files(folder)) {
+        Some(folder) => {
+            let listed = listing.await.transpose()?.unwrap_or_default();
+            clear_unusable(journal, folder, objects, &listed).await?;
+            (listed, attempt().await)
+        }
+        None => {
+            let (listed, result) = join(listing, attempt()).await;
+            (listed.transpose()?.unwrap_or_default(), result)
+        }
     };
-
-    // The previous run has left a note if it found damage.
-    if let Some(marker) = folder.map(|folder| folder.join(DAMAGED))
-        && let Ok(damage) = std::fs::read_to_string(&marker)
-        && folder.is_some_and(has_room_for_copy)
-    {
-        discard(journal, folder, objects, damage.trim_end()).await?;
-    }
 
     // The cheapest remedy goes first: the replay may only lack a value of which there is a spare
     // copy in the folder.
-    let mut result = attempt().await;
     if let (Ok(found), Some(folder)) = (&result, folder)
         && found.state.undecided().is_some()
         && spare::repair(folder, &options.encryption, &found.state.view()) > 0
@@ -129,26 +166,61 @@ pub(crate) async fn recover_member(
         };
     }
 
-    prepare_to_serve(result?, folder, objects, last_repair, options).await
+    let found = prepare_to_serve(result?, folder, objects.map(|_| &listed[..]), options)?;
+    Ok(RecoveredMember { found, listed })
 }
 
-/// Removes what the recovered state no longer needs, and protects its checkpoint.
-async fn prepare_to_serve(
+/// False if `folder` is known to hold nothing.
+fn has_files(folder: &Path) -> bool {
+    match std::fs::read_dir(folder) {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(_) => folder.exists(),
+    }
+}
+
+/// Removes the member's files if they are known to be of no use before they are read.
+async fn clear_unusable(
+    journal: &dyn Journal,
+    folder: &Path,
+    objects: Option<&dyn Objects>,
+    listed: &[String],
+) -> Result<(), OpenError> {
+    // A repair is looked for first. This member's files may hold the history that it has ended, and
+    // would then fail the comparison with the journal for ever.
+    if let Some(first) = repaired::last_among(listed) {
+        repaired::obey(folder, first)?;
+    }
+
+    // The previous run has left a note if it found damage.
+    if let Ok(damage) = std::fs::read_to_string(folder.join(DAMAGED))
+        && has_room_for_copy(folder)
+    {
+        discard(journal, Some(folder), objects, damage.trim_end()).await?;
+    }
+    Ok(())
+}
+
+/// Removes what the recovered state no longer needs, and protects its checkpoint. `listed` has the
+/// objects of a shared journal.
+fn prepare_to_serve(
     mut recovered: Recovered,
     folder: Option<&Path>,
-    objects: Option<&dyn Objects>,
-    last_repair: Option<Revision>,
+    listed: Option<&[String]>,
     options: &Options,
 ) -> Result<Recovered, OpenError> {
-    if let Some(objects) = objects {
+    let revision = recovered.state.revision();
+    if let Some(listed) = listed {
         // A single server may serve what it has before a command that it cannot decide. A member of
         // a cluster has to apply further entries in order to join.
         OpenError::check_decided(&recovered.state)?;
-        if checkpoint::has_used_base(objects, recovered.state.revision()).await? {
+        if checkpoint::has_used_base(listed, revision) {
             // A checkpoint is due at once, so that later members need not load the timeline before.
             recovered.tail_bytes = u64::MAX;
         }
     }
+
+    // A new member lists while it replays, so the repair may be newer than its state.
+    let last_repair = listed.and_then(repaired::last_among).filter(|first| *first <= revision);
 
     // A replay that has stopped at a damaged value may still have the entry of a timeline before
     // it.
@@ -257,15 +329,35 @@ pub async fn recover(
         let subject = format!("the checkpoint at slot {begun}");
         check_stored(state.cluster().level(), own_level, subject)?;
 
-        // Only a shared journal has `objects`, and only its database can forget.
-        if objects.is_some() {
-            check_after_restart(journal, folder, begun).await?;
-        }
+        // Only a shared journal has `objects`, and only its database can forget. A new member
+        // probably needs a shared checkpoint, and looks for one meanwhile.
+        let mut shared = None;
+        let opening = if let Some(objects) = objects {
+            remember_after_restart(journal, folder, begun).await?;
+            let is_new = begun == Slot(0) && folder.is_some();
+            let listing = OptionFuture::from(is_new.then(|| checkpoint::shared_slots(objects)));
+            let (opening, listed) =
+                join(Opening::with_records(journal, begun.next()), listing).await;
+            shared = listed.and_then(|slots| slots.ok()?.pop());
+            opening
+        } else {
+            Opening::of(journal).await
+        };
 
         // The arms that do not return have left a newer checkpoint in the folder, so each round
         // gets further.
-        let replayed =
-            replay_timeline(journal, state, values, checkpoint, own_level, &mut |_, _, _| {}).await;
+        let replayed = match opening {
+            Ok(opening) => {
+                let applied = &mut |_: &Record, _: &Entry, _: &State| {};
+                replay_timeline(journal, opening, state, values, checkpoint, own_level, applied)
+                    .await
+            }
+            Err(error) => {
+                // The memory may not hold this state beside the next.
+                drop((state, values));
+                Err(error)
+            }
+        };
         match replayed {
             Ok(found) if let (Some(_), Some(folder)) = (found.state.superseded(), folder) => {
                 let superseded = Superseded::of(found.state).expect("the guard has checked it");
@@ -276,9 +368,10 @@ pub async fn recover(
                 if newest_checkpoint_slot(folder) > begun => {}
             // The member is new, or was away for long. The leader has shared a checkpoint before it
             // trimmed.
-            Err(OpenError::Journal(JournalError::Trimmed { .. }))
+            Err(OpenError::Journal(JournalError::Trimmed { first }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
-                    && checkpoint::fetch(objects, folder, begun, no_values.reserve()).await? => {}
+                    && let listed = shared.filter(|slot| slot.next() >= first)
+                    && fetch(objects, folder, begun, listed, no_values.reserve()).await? => {}
             Err(OpenError::Journal(JournalError::Trimmed { first })) if objects.is_some() => {
                 return Err(checkpoint::unreachable(first, begun));
             }
@@ -298,6 +391,23 @@ pub async fn recover(
     }
 }
 
+/// Downloads a shared checkpoint that is later than `after`: the one that is `listed` already, or
+/// else the newest. Returns false if there is none.
+async fn fetch(
+    objects: &dyn Objects,
+    folder: &Path,
+    after: Slot,
+    listed: Option<Slot>,
+    reserve: &Reserve,
+) -> Result<bool, OpenError> {
+    if let Some(slot) = listed
+        && checkpoint::fetch_at(objects, folder, slot, reserve).await?
+    {
+        return Ok(true);
+    }
+    checkpoint::fetch(objects, folder, after, reserve).await
+}
+
 /// The slot of the newest checkpoint in `folder`; 0 if there is none.
 fn newest_checkpoint_slot(folder: Option<&Path>) -> Slot {
     let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
@@ -315,7 +425,9 @@ pub async fn replay(
     own_level: Level,
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
-    let found = replay_timeline(journal, state, values, checkpoint, own_level, applied).await?;
+    let opening = Opening::of(journal).await?;
+    let found =
+        replay_timeline(journal, opening, state, values, checkpoint, own_level, applied).await?;
     match found.state.superseded() {
         Some(_) => Err(OpenError::Superseded(found.state.slot())),
         None => Ok(found),
@@ -325,6 +437,7 @@ pub async fn replay(
 /// As [`replay`], but the result may be [superseded](State::superseded).
 async fn replay_timeline(
     journal: &dyn Journal,
+    Opening { tail, mut records }: Opening,
     mut state: State,
     mut values: ValueFolder,
     checkpoint: Written,
@@ -332,10 +445,7 @@ async fn replay_timeline(
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
     let started = Instant::now();
-
-    // The end is fixed now, or a busy leader could keep the replay going for ever. What is appended
-    // meanwhile is applied later, like any entry of another member.
-    let tail = tail(journal).await?;
+    let mut last = EntryId::default();
     let mut tail_bytes = 0;
     let mut next = state.slot().next();
     if tail < next {
@@ -348,14 +458,18 @@ async fn replay_timeline(
 
     let provenance = Provenance::starting_at(&state);
     let mut progress = ProgressLog::new("replaying the journal", tail.0 - next.0);
-    while next < tail {
-        for record in read(journal, next, READ_BYTES).await? {
+    while next < tail || !records.is_empty() {
+        if records.is_empty() {
+            records = read(journal, next, READ_BYTES).await?;
+        }
+        for record in std::mem::take(&mut records) {
             let entry = decode(record.slot, &record.body, own_level)?;
             check_origin(&state, &entry)?;
             tail_bytes += record.body.len() as u64;
             provenance.apply(&mut state, record.slot, &entry);
+            last = EntryId { slot: record.slot, nonce: Some(record.nonce) };
             if state.undecided().is_some() || state.superseded().is_some() {
-                return Ok(Recovered { state, values, checkpoint, tail_bytes, provenance });
+                return Ok(Recovered { state, values, checkpoint, tail_bytes, provenance, last });
             }
             applied(&record, &entry, &state);
 
@@ -378,7 +492,7 @@ async fn replay_timeline(
         took = ?started.elapsed(),
         "recovered"
     );
-    Ok(Recovered { state, values, checkpoint, tail_bytes, provenance })
+    Ok(Recovered { state, values, checkpoint, tail_bytes, provenance, last })
 }
 
 /// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes

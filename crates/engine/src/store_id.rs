@@ -7,7 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::future::try_join;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
 
 use crate::entries::tail;
@@ -44,10 +45,14 @@ impl JournalContents {
     /// # Errors
     /// If the journal stays unavailable, or the identity is damaged.
     pub async fn of(journal: &dyn Journal, objects: &dyn Objects) -> Result<Self, OpenError> {
-        if tail(journal).await? <= Slot(1) {
+        // Both are asked at once. An identity that is assigned in between is missed, as is one that
+        // is assigned a moment later.
+        let identity = patiently(|| read(objects)).map(Ok);
+        let (tail, identity) = try_join(tail(journal), identity).await?;
+        if tail <= Slot(1) {
             return Ok(Self::Empty);
         }
-        Ok(patiently(|| read(objects)).await?.map_or(Self::Unidentified, Self::Store))
+        Ok(identity?.map_or(Self::Unidentified, Self::Store))
     }
 }
 

@@ -163,7 +163,7 @@ impl Lookout {
 
     async fn replacement(&self, of: Option<Lifetime>, distance: Duration) {
         let Some(of) = of else { return pending().await };
-        if !self.has_other_hosts {
+        if !self.has_other_hosts || of.timeline == 0 {
             return pending().await;
         }
 

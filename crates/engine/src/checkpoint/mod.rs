@@ -59,8 +59,8 @@ pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
-pub(crate) use shared::is_newest_lost;
-pub use shared::{discard_local, fetch, has_used_base, remove_beyond_end, replace, unreachable};
+pub use shared::{discard_local, fetch, remove_beyond_end, replace, unreachable};
+pub(crate) use shared::{fetch_at, has_used_base, is_newest_lost, slots as shared_slots};
 use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
 

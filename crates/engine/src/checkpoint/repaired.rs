@@ -42,17 +42,17 @@ pub async fn last(objects: &dyn Objects) -> Result<Option<Revision>, JournalErro
     Ok(notices(objects).await?.into_iter().max())
 }
 
-/// Removes the member's state from `folder` if it is from before the last repair. Returns that
-/// repair's revision.
+/// As [`last`], among the `names` of a listing.
+pub(crate) fn last_among(names: &[String]) -> Option<Revision> {
+    names.iter().filter_map(|name| revision_of(name)).max()
+}
+
+/// Removes the member's state from `folder` if it is from before the repair at revision `first`.
 ///
 /// The copy that a member has kept of a lost history stays.
-pub(crate) async fn obey(
-    folder: &Path,
-    objects: &dyn Objects,
-) -> Result<Option<Revision>, OpenError> {
-    let Some(first) = last(objects).await? else { return Ok(None) };
-    if entered(folder) >= first || !folder.exists() {
-        return Ok(Some(first));
+pub(crate) fn obey(folder: &Path, first: Revision) -> Result<(), OpenError> {
+    if entered(folder) >= first {
+        return Ok(());
     }
 
     tracing::warn!(
@@ -67,9 +67,7 @@ pub(crate) async fn obey(
         RealDisk.sync_dir(folder)
     };
 
-    remove()
-        .map_err(|error| OpenError::Io(format!("cannot clear {}: {error}", folder.display())))?;
-    Ok(Some(first))
+    remove().map_err(|error| OpenError::Io(format!("cannot clear {}: {error}", folder.display())))
 }
 
 /// Notes that the member's state has reached the timeline that begins at `first`.
@@ -104,6 +102,9 @@ fn path(folder: &Path) -> PathBuf {
 }
 
 async fn notices(objects: &dyn Objects) -> Result<Vec<Revision>, JournalError> {
-    let first = |name: &str| name.strip_prefix(NOTICE)?.parse().ok().map(Revision);
-    Ok(object_names(objects).await?.iter().filter_map(|name| first(name)).collect())
+    Ok(object_names(objects).await?.iter().filter_map(|name| revision_of(name)).collect())
+}
+
+fn revision_of(notice: &str) -> Option<Revision> {
+    notice.strip_prefix(NOTICE)?.parse().ok().map(Revision)
 }

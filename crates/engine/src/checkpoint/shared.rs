@@ -27,7 +27,6 @@ use state::{Checkpoint, Revision};
 
 use super::error::SaveError;
 use super::file::{self, Room, SUFFIX, Unfinished, remove_before, slot_of};
-use crate::entries::object_names;
 use crate::error::OpenError;
 use crate::space;
 
@@ -147,12 +146,10 @@ pub(super) async fn remove_bases(
     Ok(())
 }
 
-/// True if a store at `revision` still keeps the base of one of its timelines.
-pub async fn has_used_base(
-    objects: &dyn Objects,
-    revision: Revision,
-) -> Result<bool, JournalError> {
-    Ok(object_names(objects).await?.iter().any(|name| is_used_base(name, revision)))
+/// True if a store at `revision`, with the objects `names`, still keeps the base of one of its
+/// timelines.
+pub(crate) fn has_used_base(names: &[String], revision: Revision) -> bool {
+    names.iter().any(|name| is_used_base(name, revision))
 }
 
 fn is_used_base(name: &str, revision: Revision) -> bool {
@@ -225,8 +222,18 @@ pub async fn fetch(
 ) -> Result<bool, OpenError> {
     let newest = slots(objects).await?.into_iter().next_back();
     let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
-    let Some(pieces) = objects.get(&name(newest)).await? else { return Ok(false) };
-    tracing::info!(position = %newest, "fetching a shared checkpoint");
+    fetch_at(objects, folder, newest, reserve).await
+}
+
+/// Downloads the checkpoint at `slot` into `folder`. Returns false if it is gone.
+pub(crate) async fn fetch_at(
+    objects: &dyn Objects,
+    folder: &Path,
+    slot: Slot,
+    reserve: &Reserve,
+) -> Result<bool, OpenError> {
+    let Some(pieces) = objects.get(&name(slot)).await? else { return Ok(false) };
+    tracing::info!(position = %slot, "fetching a shared checkpoint");
 
     let failed = |error| cannot_save(folder, &error);
     if reserve.is_disk_full() || reserve.looks_full() {
@@ -238,8 +245,8 @@ pub async fn fetch(
     let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
     let room = Room { reserve: reserve.clone(), bytes };
     // Unless the disk is full, the member's own checkpoints stay until the download is durable.
-    save(pieces, folder, newest, &room).await?;
-    remove_before(folder, newest, reserve).map_err(failed)?;
+    save(pieces, folder, slot, &room).await?;
+    remove_before(folder, slot, reserve).map_err(failed)?;
     Ok(true)
 }
 
@@ -329,10 +336,9 @@ pub(crate) async fn is_newest_lost(objects: &dyn Objects) -> bool {
 }
 
 /// The slots of the shared checkpoints, oldest first.
-pub(super) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
-    let listed = objects.list().await?;
-    let mut kept: Vec<_> =
-        listed.iter().filter_map(|object| slot_of(Path::new(&object.name))).collect();
+pub(crate) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
+    let names = objects.names().await?;
+    let mut kept: Vec<_> = names.iter().filter_map(|name| slot_of(Path::new(name))).collect();
     kept.sort_unstable();
     Ok(kept)
 }

@@ -11,13 +11,15 @@
 //! and never the belief that an attempt has worked.
 //!
 //! A process that [takes over](super::options::Joining::takes_over) and cannot reach the leader
-//! puts its claim behind those commands, so that it joins and leads with one append.
+//! puts its claim behind those commands, so that it joins and leads with one append. An
+//! observer never does, and neither does a far process that has merely had no answer in time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::{Journal, JournalError};
+use journal::remote::EntryId;
+use journal::{Journal, JournalError, Nonce};
 use state::{
     Cluster, Command, Entry, Epoch, Identity, Level, Member, MemberId, Outcome, Presence, Refusal,
     Reply, State,
@@ -26,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::admission::nonce_at;
 use super::changes::log_own_removal;
-use super::message::{FollowerMessage, Hello, LeaderMessage};
+use super::message::{FollowerMessage, Hello, LeaderMessage, Reach, Wants};
 use super::options::{ClusterOptions, Listing, LocalMember, PeerConnection};
 use super::process::Registration;
 use super::seat::{Answer, Plan, Seat, is_other_cluster, shares_url};
@@ -42,6 +44,15 @@ const READ_PAUSE: Duration = Duration::from_millis(5);
 /// After this many election time-outs the member appends its forwarded commands itself. A duplicate
 /// does no harm.
 const FORWARD_TIMEOUTS: u32 = 5;
+/// The round trips that a connection to the leader gets beyond an election time-out. Between hosts
+/// it takes four.
+const CONNECT_ROUND_TRIPS: u32 = 6;
+/// Forwarded commands get this many times as long as their connection took, beyond their time-out.
+const FORWARD_CONNECTS: u32 = 4;
+/// From this distance to the journal on, the leader's silence may be the fault of the way to it.
+const FAR: Duration = Duration::from_millis(50);
+/// No connection ends for lack of an answer sooner, unless the election time-out is shorter.
+const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// A called member has a second to find the call, and this many election time-outs to get its
 /// answer ordered.
 const CALL_TIMEOUTS: u32 = 2;
@@ -58,10 +69,11 @@ pub(crate) struct Joined {
 }
 
 /// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and
-/// registers its process.
+/// registers its process. `last` is the newest entry that `state` was seen to apply.
 pub(crate) async fn join(
     state: &mut State,
     provenance: &Provenance,
+    last: EntryId,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     options: &ClusterOptions,
@@ -76,6 +88,7 @@ pub(crate) async fn join(
         clock,
         options,
         level,
+        last,
         heard: BTreeSet::new(),
         claimed: None,
     };
@@ -155,6 +168,15 @@ enum Attempt {
     Refused(OpenError),
 }
 
+/// Why a process has no connection to the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NoLeader {
+    /// There is none, or it refuses, or it is silent although it should be near.
+    Gone,
+    /// It has not answered a far process in time.
+    Slow,
+}
+
 /// The I/O of a process that joins. Its commit loop does not run yet.
 struct Joiner<'a> {
     state: &'a mut State,
@@ -163,6 +185,8 @@ struct Joiner<'a> {
     clock: &'a dyn Clock,
     options: &'a ClusterOptions,
     level: Level,
+    /// The newest entry that was read. The state may be further.
+    last: EntryId,
     /// The members that have registered in the entries read since the last call.
     heard: BTreeSet<MemberId>,
     /// The epoch that this process was granted.
@@ -187,7 +211,7 @@ impl Joiner<'_> {
         // commands may be out of date, and the caller plans again instead.
         let planned_for = self.state.cluster().clone();
         let forwarded = self.forward(member, &commands).await?;
-        let is_out_of_reach = forwarded.is_none();
+        let is_leader_gone = matches!(forwarded, Err(NoLeader::Gone));
         match forwarded.unwrap_or(Attempt::Missed) {
             Attempt::Missed if *self.state.cluster() == planned_for => {}
             attempt => return Ok(attempt),
@@ -195,7 +219,7 @@ impl Joiner<'_> {
 
         // The claim goes last, because it is granted only to a member that is listed.
         let may_claim = !self.options.joining.defers && !self.options.local.place.is_observer;
-        if is_out_of_reach && self.options.joining.takes_over && may_claim {
+        if is_leader_gone && self.options.joining.takes_over && may_claim {
             commands.push(Command::Claim { epoch: Epoch(self.state.epoch().0 + 1), member });
         }
 
@@ -217,26 +241,35 @@ impl Joiner<'_> {
         }
     }
 
-    /// Sends commands to the leader, and waits for them to appear in the journal. `None` if the
-    /// leader cannot be reached.
+    /// Sends commands to the leader, and waits for them to appear in the journal.
     async fn forward(
         &mut self,
         member: MemberId,
         commands: &[Command],
-    ) -> Result<Option<Attempt>, OpenError> {
+    ) -> Result<Result<Attempt, NoLeader>, OpenError> {
         // Each attempt is a session of its own, so that its commands are numbered from 1 and are
         // not confused with those of an earlier attempt that arrive late.
         let session = rand::random();
         let epoch = self.state.epoch();
         let applied = self.state.slot();
         let is_listed = self.state.cluster().members().contains_key(&member);
-        let proof = if is_listed { None } else { nonce_at(&**self.journal, applied).await };
-        let hello = Hello { member, session, epoch, applied, proof, reach: None };
-        let Some(mut connection) = self.connect(hello).await else { return Ok(None) };
+        let proof = if is_listed { None } else { self.proof().await };
+
+        // A leader that stops must not hand over to an observer, so that says what it is.
+        let is_observer = self.options.local.place.is_observer;
+        let reach = is_observer.then_some(Reach::Leader { is_observer, wants: Wants::NewEntries });
+        let hello = Hello { member, session, epoch, applied, proof, reach };
+        let began = Instant::now();
+        let mut connection = match self.connect(hello).await {
+            Ok(connection) => connection,
+            Err(no_leader) => return Ok(Err(no_leader)),
+        };
+        let election_timeout = self.options.election_timeout;
+        let patience = election_timeout * FORWARD_TIMEOUTS + began.elapsed() * FORWARD_CONNECTS;
 
         let message = FollowerMessage::commands(epoch, 1, commands.to_vec());
         if connection.to_leader.send(message).await.is_err() {
-            return Ok(Some(Attempt::Missed));
+            return Ok(Ok(Attempt::Missed));
         }
 
         // The leader may spread the commands over several entries.
@@ -254,48 +287,87 @@ impl Joiner<'_> {
             Ok(missing == 0)
         };
 
-        // The outcome is read from the journal. The leader's messages only say when to look. Once
-        // the epoch has ended, nobody orders the commands any more.
-        let deadline = Instant::now() + self.options.election_timeout * FORWARD_TIMEOUTS;
-        let mut is_connected = true;
+        // The outcome is read from the journal. The leader's messages only say when to look: a read
+        // in vain costs a round trip, so the first is made when the leader has sent an entry of
+        // this session, or for a while has not. Once the epoch has ended, nobody orders the
+        // commands any more.
+        let deadline = Instant::now() + patience;
+        let mut read_at = Instant::now() + election_timeout;
+        let mut is_ordered = false;
         while Instant::now() < deadline && self.state.epoch() == epoch {
+            let mut is_connected = true;
+            match timeout_at(read_at.min(deadline), connection.from_leader.recv()).await {
+                Ok(Some(LeaderMessage::Refused { error, .. })) => {
+                    return Ok(Ok(Attempt::Refused(cannot_join(error))));
+                }
+                // A read may lag, so from then on any message is a reason for another.
+                Ok(Some(_)) if is_ordered => sleep(READ_PAUSE).await,
+                Ok(Some(message)) if has_commands_of(&message, session) => is_ordered = true,
+                Ok(Some(_)) if Instant::now() < read_at => continue,
+                Ok(Some(_)) | Err(_) => {}
+                // An older process of this member ends as soon as it has ordered the commands, so
+                // look once more.
+                Ok(None) => is_connected = false,
+            }
+
             if self.read(&mut has_all).await? == Read::Found {
-                return Ok(Some(Attempt::Applied));
+                return Ok(Ok(Attempt::Applied));
             }
             if !is_connected {
                 break;
             }
-            match timeout_at(deadline, connection.from_leader.recv()).await {
-                Ok(Some(LeaderMessage::Refused { error, .. })) => {
-                    return Ok(Some(Attempt::Refused(cannot_join(error))));
-                }
-                // Any other message is a reason to read the journal again.
-                Ok(Some(_)) => sleep(READ_PAUSE).await,
-                // An older process of this member ends as soon as it has ordered the commands, so
-                // look once more.
-                _ => is_connected = false,
-            }
+            read_at = Instant::now() + election_timeout;
         }
-        Ok(Some(Attempt::Missed))
+        Ok(Ok(Attempt::Missed))
     }
 
-    /// Connects to the leader; `None` if there is none, or it cannot be reached.
-    async fn connect(&self, hello: Hello) -> Option<PeerConnection> {
+    /// The nonce of the last entry that the state has applied; `None` if it cannot be read.
+    async fn proof(&self) -> Option<Nonce> {
+        if self.last.slot == self.state.slot() && self.last.nonce.is_some() {
+            return self.last.nonce;
+        }
+        nonce_at(&**self.journal, self.state.slot()).await
+    }
+
+    /// Connects to the leader, in a time that allows for this process's distance.
+    async fn connect(&self, hello: Hello) -> Result<PeerConnection, NoLeader> {
         let cluster = self.state.cluster();
-        let leader = cluster.leader()?;
-        let urls = cluster.peer_urls(leader)?;
+        let leader = cluster.leader().ok_or(NoLeader::Gone)?;
+        let urls = cluster.peer_urls(leader).ok_or(NoLeader::Gone)?;
         // The leader's address is this process's own, which it has bound and does not serve yet. A
         // connection would only wait for its time-out.
         if shares_url(&self.options.local, urls) {
-            return None;
+            return Err(NoLeader::Gone);
         }
 
-        let connect = self.options.peers.connect(leader, urls.to_vec(), hello);
-        let result = timeout(self.options.election_timeout, connect).await.ok()?;
-        if let Err(error) = &result {
-            tracing::info!(%error, "cannot connect to the leader, joining through the journal");
-        }
-        result.ok()
+        // The distance is measured only when it matters. The leader is beside the journal, so it is
+        // about as far.
+        let election_timeout = self.options.election_timeout;
+        let began = Instant::now();
+        let overdue = async {
+            sleep(election_timeout).await;
+            sleep(self.distance().await * CONNECT_ROUND_TRIPS).await;
+        };
+        let result = tokio::select! {
+            biased;
+            result = self.options.peers.connect(leader, urls.to_vec(), hello) => result,
+            () = overdue => Err("no answer in time".into()),
+        };
+        let error = match result {
+            Ok(connection) => return Ok(connection),
+            Err(error) => error,
+        };
+        tracing::info!(%error, "cannot connect to the leader, joining through the journal");
+
+        let was_silent = began.elapsed() >= election_timeout.min(MIN_SILENCE);
+        let is_slow = was_silent && self.options.joining.takes_over && self.distance().await >= FAR;
+        Err(if is_slow { NoLeader::Slow } else { NoLeader::Gone })
+    }
+
+    /// The round trip to the journal; 0 if it does not answer.
+    async fn distance(&self) -> Duration {
+        let limit = self.options.election_timeout.max(MIN_SILENCE);
+        timeout(limit, self.journal.ping()).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     /// Calls `members` through the journal, and waits for their processes to register again.
@@ -365,6 +437,7 @@ impl Joiner<'_> {
             for record in records {
                 let entry = decode(record.slot, &record.body, self.level)?;
                 let outcomes = self.provenance.apply(self.state, record.slot, &entry);
+                self.last = EntryId { slot: record.slot, nonce: Some(record.nonce) };
                 OpenError::check_decided(self.state)?;
                 self.heard.extend(entry.commands.iter().filter_map(registered_member));
                 found |= !is_void(&outcomes) && wanted(&entry, &outcomes)?;
@@ -383,6 +456,12 @@ enum Read {
     Ended,
     /// The journal did not answer.
     Unavailable,
+}
+
+/// True for an entry with commands that were forwarded in `session`.
+fn has_commands_of(message: &LeaderMessage, session: u64) -> bool {
+    let LeaderMessage::Entry { body, .. } = message else { return false };
+    Entry::decode(body).is_ok_and(|entry| entry.origins.iter().any(|it| it.session == session))
 }
 
 fn registered_member(command: &Command) -> Option<MemberId> {

@@ -24,7 +24,7 @@ use state::MemberId;
 use super::archive::{self, BoundArchive};
 use super::directory::{self, Directory, SharedDirectory};
 use super::hosting::Hosting;
-use super::journal::{Context, Opened};
+use super::journal::{Context, Opened, check_checkpoints};
 use super::rotation::Encrypted;
 use super::store::ConfirmedStore;
 use super::{RECORD_APPLIED_EVERY, access, backend, behind, cluster, texts, values};
@@ -164,10 +164,12 @@ impl Storage {
         let failure = context.failure.clone();
         let clients = context.clients.clone();
         waits_for(backend::waits_for(config));
-        let mut opened = backend::open(config, context).await?;
+        let mut opened = backend::open_unchecked(config, context).await?;
 
         let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
-        let mut store = ConfirmedStore::check(config, &opened, known_id, hosting).await?;
+        let checkpoints = check_checkpoints(opened.unchecked.take());
+        let store = ConfirmedStore::check(config, &opened, known_id, hosting);
+        let mut store = futures::future::join(store, checkpoints).await.0?;
         let lock = match shared_dir {
             Some(dir) => DirectoryLock::File(dir.lock),
             None => DirectoryLock::Journal(Arc::clone(&opened.journal)),

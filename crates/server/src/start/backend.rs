@@ -2,7 +2,7 @@
 
 use config::{Config, JournalPlace};
 
-use super::journal::{Context, Opened, file};
+use super::journal::{Context, Opened, check_checkpoints, file};
 use super::{StartError, bucket, cosmos, postgres};
 use crate::http::WaitsFor;
 
@@ -16,6 +16,16 @@ pub(super) fn waits_for(config: &Config) -> WaitsFor {
 }
 
 pub(crate) async fn open(config: &Config, context: Context) -> Result<Opened, StartError> {
+    let mut opened = open_unchecked(config, context).await?;
+    check_checkpoints(opened.unchecked.take()).await;
+    Ok(opened)
+}
+
+/// Leaves [`check_checkpoints`] to the caller, which has other requests to make meanwhile.
+pub(super) async fn open_unchecked(
+    config: &Config,
+    context: Context,
+) -> Result<Opened, StartError> {
     match &config.journal {
         JournalPlace::File => file(config, context),
         JournalPlace::Postgres(address) => postgres::open(config, address, context).await,

@@ -41,7 +41,8 @@ pub(super) async fn open(
     Ok(Opened {
         journal,
         shared: Some(shared),
-        objects: Some(objects),
+        objects: Some(Arc::new(objects.clone())),
+        unchecked: Some(objects),
         database: Some(known_by(address)),
         is_new_file: false,
     })

@@ -28,6 +28,8 @@ pub(crate) struct Opened {
     pub(crate) shared: Option<Arc<dyn SharedJournal>>,
     /// Storage for shared checkpoints.
     pub(crate) objects: Option<Arc<dyn Objects>>,
+    /// The same storage, until [`check_checkpoints`] has looked at it.
+    pub(super) unchecked: Option<Archive>,
     /// Tells when the journal may have gone back in time.
     pub(crate) database: Option<Arc<dyn Database>>,
     /// This is a file journal, and it did not exist before.
@@ -102,6 +104,7 @@ pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartErr
         journal: Arc::new(journal),
         shared: None,
         objects: None,
+        unchecked: None,
         database: None,
         is_new_file: opening.created,
     })
@@ -112,7 +115,7 @@ pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartErr
 pub(super) async fn archive(
     config: &Config,
     list: Arc<dyn Objects>,
-) -> Result<Arc<dyn Objects>, StartError> {
+) -> Result<Archive, StartError> {
     let archive = match config.archive.as_ref().map(|archive| &archive.url) {
         // Members must be able to start during an outage of the bucket.
         None | Some(ArchiveUrl::Bucket(_)) => Archive::beside(list),
@@ -123,11 +126,17 @@ pub(super) async fn archive(
             Archive::elsewhere(list, Arc::new(place), name)
         }
     };
-    // Not fatal: a member with a local checkpoint needs the archive only to upload the next one.
-    if let Err(why) = archive.check().await {
+    Ok(archive)
+}
+
+/// Logs an error if the contents of a shared checkpoint are missing. That is not fatal: a member
+/// with a local checkpoint needs the archive only to upload the next one.
+pub(super) async fn check_checkpoints(archive: Option<Archive>) {
+    if let Some(archive) = archive
+        && let Err(why) = archive.check().await
+    {
         tracing::error!(%why, "cannot read the shared checkpoints");
     }
-    Ok(Arc::new(archive))
 }
 
 /// The subfolder for the contents of shared checkpoints. Only a cluster's first start with the

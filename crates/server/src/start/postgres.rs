@@ -47,7 +47,8 @@ pub(super) async fn open(
     Ok(Opened {
         journal,
         shared: Some(shared),
-        objects: Some(objects),
+        objects: Some(Arc::new(objects.clone())),
+        unchecked: Some(objects),
         database: Some(database),
         is_new_file: false,
     })
