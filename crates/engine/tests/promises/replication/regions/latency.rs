@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use engine::watch::Create;
-use state::{Command, KeyRange, LeaseId};
+use state::{Command, KeyRange, LeaseId, MemberId};
 use tokio::time::sleep;
 
-use super::fixture::{FAR, FAR_OBSERVER, HOME, ROUND_TRIPS, Regions, Seat, slowest, timed};
+use super::atlas::Party;
+use super::fixture::{FAR, FAR_OBSERVER, HOME, ROUND_TRIPS, Regions, Seat, party, slowest, timed};
 use crate::support::put;
 
 /// Of the far members, one takes its entries from the other.
@@ -53,6 +54,19 @@ async fn a_far_read_sees_the_put_that_was_just_acknowledged_at_home() {
         let view = regions.engine(FAR_MEMBERS[nth % 2]).linearizable_view().await.unwrap();
         assert_eq!(view.get(b"key").unwrap().value, value.as_bytes());
     }
+}
+
+/// The far member still has its connection to the old leader, which knows nothing of the put.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_replaced_confirms_no_stale_read() {
+    let regions = Regions::settled(ROUND_TRIPS[0], &[HOME, HOME, FAR]).await;
+    regions.atlas.cut(party(1), party(2));
+    regions.atlas.cut(party(1), Party::Journal);
+    regions.engine(2).commit(put("key", "new")).await.unwrap();
+    assert_eq!(regions.engine(3).status().leader, MemberId(1));
+
+    let view = regions.engine(3).linearizable_view().await.unwrap();
+    assert_eq!(view.get(b"key").unwrap().value, b"new");
 }
 
 #[tokio::test(start_paused = true)]
