@@ -48,7 +48,10 @@ function regionCard({ regions = [] }) {
   return card(
     "Regions",
     table(regions, "", [
-      ["Region", (it) => h("span", "", h("strong", "", visible(it.name)), it.has_leader && h("span", "muted", " (leads)"))],
+      [
+        "Region",
+        (it) => h("span", "", h("strong", "", visible(it.name)), it.has_leader && h("span", "muted", " (leads)")),
+      ],
       ["State", (it) => badge(it.state.replace("_", " "), REGION_TONES[it.state])],
       ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
       ["To the journal", (it) => measured(it.journal_distance_seconds), "number"],

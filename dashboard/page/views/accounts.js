@@ -30,7 +30,9 @@ const ifLoaded = (figure) => (account) => (account.use ? figure(account.use, acc
 
 /** A region's state is named only if something is going on there. @param {Account} account */
 function regionNames({ regions = [] }) {
-  const names = regions.map(({ name, state }) => (["serving", "unloaded"].includes(state) ? name : `${name} (${state})`));
+  const names = regions.map(({ name, state }) =>
+    ["serving", "unloaded"].includes(state) ? name : `${name} (${state})`,
+  );
   return visible(names.join(", ")) || "–";
 }
 

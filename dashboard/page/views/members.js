@@ -6,7 +6,8 @@ import { count, measured, visible } from "../format.js";
 import { badge, card, note, table } from "../widgets.js";
 
 /** @param {Member} member */
-const name = (member) => h("span", "", h("strong", "", visible(member.name)), member.local && h("span", "muted", " (this one)"));
+const name = (member) =>
+  h("span", "", h("strong", "", visible(member.name)), member.local && h("span", "muted", " (this one)"));
 
 /** @param {Member} member */
 function role({ error, observer, role }) {
@@ -64,4 +65,5 @@ function regionCard({ members, summary }) {
 }
 
 /** @param {Health} health */
-export const memberCards = (health) => h("div", "stack", memberCard(health.members), health.spread && regionCard(health));
+export const memberCards = (health) =>
+  h("div", "stack", memberCard(health.members), health.spread && regionCard(health));
