@@ -1,10 +1,10 @@
-// Three members on PostgreSQL: a slow database, a killed leader and a stopped database.
+// Three members on PostgreSQL: a slow database, a killed leader, a stopped database and a second region.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { checkAppearance, follow, open, see } from "./support/browser.js";
-import { startCluster, startPostgres } from "./support/postgres.js";
-import { cleanUp, eventually } from "./support/server.js";
+import { clusterFlags, startCluster, startPostgres } from "./support/postgres.js";
+import { cleanUp, eventually, startMember } from "./support/server.js";
 
 const database = await startPostgres();
 let members = await startCluster(database.url);
@@ -34,6 +34,7 @@ test("a follower's page shows every member's position, and who appends", async (
   await see(page, /Meridian \S+ · PostgreSQL journal · m\d leads in epoch \d/);
   await page.locator("[data-title=Revision]:text-is('2') + td:text-is('0')").nth(2).waitFor();
   await see(page, /Only the leader appends; the page of m\d.*reads, mean [\d.]+ m?s/, ".card");
+  assert.equal(await page.getByRole("heading", { name: "Regions" }).count(), 0);
   await checkAppearance(page, "follower");
 });
 
@@ -95,4 +96,12 @@ test("a stopped database is shown above every view, until it is back", async (t)
 
   database.start();
   await page.locator(".card", { hasText: "stalled" }).waitFor({ state: "detached" });
+});
+
+test("a member with a region brings the distances of all", async (t) => {
+  const observer = await startMember([...(await clusterFlags("m4", database.url)), "--region=east", "--observer"]);
+  const page = await open(t, observer.url);
+  await see(page, /^eastm4observerthe leader([\d.]+ m?s){3}$/, "tr");
+  await see(page, /^no regionm\dleader–[\d.]+ m?s––$/, "tr");
+  await checkAppearance(page, "regions");
 });

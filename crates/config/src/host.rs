@@ -43,8 +43,6 @@ pub struct HostSettings {
     pub service: String,
     /// The DNS domain below which each account has its name, in lower case.
     pub domain: Option<String>,
-    /// Empty if the host has none.
-    pub region: String,
     /// An account without connections and leases is unloaded after this time.
     pub unload_after: Duration,
 }
@@ -79,7 +77,6 @@ pub(crate) fn load(
         admin_tls: admin_tls(&flags, &listen_admin_urls, tls_versions, &cipher_suites)?,
         service: service(&flags)?,
         domain: domain(&flags)?,
-        region: member.region.clone(),
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
         member,
         tls_versions,

@@ -152,7 +152,12 @@ declare_flags! {
             "",
             "Name shared by the members that are close to this one, such as eu-west.",
         ),
-        used("observer", Bool, "false", "Serve every request but never lead; needs a shared journal."),
+        used(
+            "observer",
+            Bool,
+            "false",
+            "Serve every request but never lead; needs a shared journal.",
+        ),
         used(
             "retire-members-after",
             Duration,

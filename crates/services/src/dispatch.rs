@@ -231,7 +231,8 @@ impl Services {
         let result = self.dispatch(method, context, message.clone()).await;
         let took = started.elapsed();
         // A search of the dashboard is slow by design, and its requests are timed one by one.
-        if took > self.limits.warn_request_after && method != Method::DashboardCall {
+        let is_slow = self.exceeded(self.limits.warn_request_after, took).is_some();
+        if is_slow && method != Method::DashboardCall {
             slow::log_slow_request(method, context.peer.address, took, &message, &result);
         }
 

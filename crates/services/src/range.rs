@@ -146,9 +146,9 @@ pub(super) fn record_read(
     }
     let store = &server.metrics.store;
     store.range[usize::from(success)].observe(took);
-    if took > store.warn_after {
+    if let Some(limit) = server.exceeded(store.warn_after, took) {
         store.slow_applies.fetch_add(1, Relaxed);
-        request::log_slow_read(took, store.warn_after, prefix, &request(), &response());
+        request::log_slow_read(took, limit, prefix, &request(), &response());
     }
 }
 

@@ -146,6 +146,20 @@ impl ServerState {
         Ok(view?)
     }
 
+    /// The limit that a request has exceeded, if it was slow. At a member that is far from the
+    /// leader every request takes a round trip, and may wait for the one before it. Nobody can act
+    /// on that, so the limit grows by two of them.
+    pub(super) fn exceeded(&self, limit: Duration, took: Duration) -> Option<Duration> {
+        if took <= limit {
+            return None;
+        }
+
+        let overview = self.engine.cluster().overview();
+        let own = overview.iter().find(|standing| standing.member.0 == self.identity.member_id);
+        let limit = limit + 2 * own.and_then(|own| own.leader_distance).unwrap_or_default();
+        (took > limit).then_some(limit)
+    }
+
     pub(super) fn has_leader(&self) -> bool {
         self.engine.cluster().has_leader()
     }

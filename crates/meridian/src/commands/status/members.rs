@@ -42,7 +42,9 @@ fn by_region(members: &[MemberRow<'_>], sheet: &mut Sheet) {
     let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
     for row in sorted {
         let standing = row.standing.copied().unwrap_or_default();
-        let relay = members.iter().find(|other| other.member.id == standing.relay_id);
+        let is_relay =
+            |other: &&MemberRow<'_>| standing.connected && other.member.id == standing.relay_id;
+        let relay = members.iter().find(is_relay);
         let to_leader = match row.standing {
             _ if row.role == "leader" => text(None),
             Some(standing) if !standing.connected => Cell::new("cut off", BAD),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use admin::Request;
 use admin::report::{AccountRow, Backend, Diagnosis, HostRow};
 use basics::human_size;
+use diagnosis::latency;
 use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
@@ -50,26 +51,61 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
 }
 
 fn hosts(hosts: &[HostRow], sheet: &mut Sheet) {
-    let headings = ["HOST", "STATE", "REGION", "ACCOUNTS", "LOADED", "VERSION", "CLIENT URL"];
+    let name = |host: &HostRow| Cell::new(&host.name, PLAIN);
+    let placed = |host: &HostRow| Cell::new(&host.placed.to_string(), PLAIN);
+    let loaded = |host: &HostRow| if_known(host.loaded.map(|loaded| loaded.to_string()));
+    let version = |host: &HostRow| Cell::new(&host.version, PLAIN);
+
+    if hosts.iter().all(|host| host.region.is_empty()) {
+        let headings = ["HOST", "STATE", "REGION", "ACCOUNTS", "LOADED", "VERSION", "CLIENT URL"];
+        let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
+        for host in hosts {
+            let url = if_known(host.client_urls.first().cloned());
+            rows.push([
+                name(host),
+                state(host),
+                if_known(None),
+                placed(host),
+                loaded(host),
+                version(host),
+                url,
+            ]);
+        }
+        return sheet.table(&rows);
+    }
+
+    let mut by_region: Vec<_> = hosts.iter().collect();
+    by_region.sort_by_key(|host| (host.region.is_empty(), &host.region));
+    let headings = ["HOST", "STATE", "REGION", "TO JOURNAL", "ACCOUNTS", "LOADED", "VERSION"];
     let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
-    for host in hosts {
-        let style = match host.state.as_str() {
-            "up" => GOOD,
-            "silent" => BAD,
-            _ => DOUBTFUL,
-        };
-        let loaded = host.loaded.map_or_else(|| "-".to_owned(), |loaded| loaded.to_string());
+    for host in by_region {
+        let region = if_known(Some(host.region.clone()));
+        let distance = if_known(host.journal_distance_seconds.map(latency));
         rows.push([
-            Cell::new(&host.name, PLAIN),
-            Cell::new(&host.state, style),
-            Cell::new(if host.region.is_empty() { "-" } else { &host.region }, PLAIN),
-            Cell::new(&host.placed.to_string(), PLAIN),
-            Cell::new(&loaded, PLAIN),
-            Cell::new(&host.version, PLAIN),
-            Cell::new(host.client_urls.first().map_or("-", String::as_str), PLAIN),
+            name(host),
+            state(host),
+            region,
+            distance,
+            placed(host),
+            loaded(host),
+            version(host),
         ]);
     }
     sheet.table(&rows);
+}
+
+fn state(host: &HostRow) -> Cell {
+    let style = match host.state.as_str() {
+        "up" => GOOD,
+        "silent" => BAD,
+        _ => DOUBTFUL,
+    };
+    let role = if host.is_observer { ",observer" } else { "" };
+    Cell::new(&format!("{}{role}", host.state), style)
+}
+
+fn if_known(text: Option<String>) -> Cell {
+    Cell::new(text.as_deref().filter(|text| !text.is_empty()).unwrap_or("-"), PLAIN)
 }
 
 fn accounts(accounts: &[AccountRow], sheet: &mut Sheet) {
