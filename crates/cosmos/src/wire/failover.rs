@@ -79,7 +79,7 @@ impl Suspicion {
         let mut checks = FuturesUnordered::new();
         let mut pause = Duration::ZERO;
         loop {
-            let due = async {
+            let due = async move {
                 sleep(pause).await;
                 self.raised.notified().await;
             };
