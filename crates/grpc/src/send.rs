@@ -9,6 +9,7 @@ use http2::{Headers, Part};
 use observe::metrics::Meter;
 use tokio::time::{Instant, Sleep, sleep_until};
 use wire::grpc::Status;
+use wire::status::STOPPED;
 
 use super::body::ReplyBody;
 use super::deadline::DEADLINE_EXCEEDED;
@@ -70,6 +71,14 @@ impl http2::Body for ResponseBody {
 
     fn is_endless(&self) -> bool {
         matches!(self, Self::Stream(streaming) if streaming.is_endless)
+    }
+
+    /// A host sends single connections away while their member goes on. Clients take a reset for an
+    /// internal error, and this status as a reason to connect again.
+    fn interrupt(&mut self) -> Option<Headers> {
+        let Self::Stream(streaming) = self else { return None };
+        streaming.meter.ended(&STOPPED);
+        Some(STOPPED.trailers().into())
     }
 }
 

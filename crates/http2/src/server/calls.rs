@@ -189,11 +189,16 @@ where
         ended
     }
 
-    /// Resets the streams whose responses have no end of their own.
-    pub(super) fn reset_endless(&mut self, streams: &mut Streams) {
+    /// Ends the streams whose responses have no end of their own.
+    pub(super) fn end_endless(&mut self, streams: &mut Streams) {
         for (index, call) in self.calls.iter_mut().enumerate() {
-            if matches!(&call.state, State::Responding(sender) if sender.is_endless()) {
-                streams.reset(streams.id(Key(index)), ErrorCode::NoError);
+            if let State::Responding(sender) = &mut call.state
+                && sender.is_endless()
+            {
+                match sender.interrupt() {
+                    Some(trailers) => streams.end_with_headers(Key(index), None, &trailers),
+                    None => streams.reset(streams.id(Key(index)), ErrorCode::NoError),
+                }
                 call.close();
             }
         }

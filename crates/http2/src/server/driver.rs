@@ -195,7 +195,7 @@ where
         }
         if self.grace_timer.take_if(|timer| timer.as_mut().poll(cx).is_ready()).is_some() {
             self.connection.refuse_new_streams();
-            self.calls.reset_endless(&mut self.connection.streams);
+            self.calls.end_endless(&mut self.connection.streams);
         }
         self.keepalive.poll(&mut self.connection, cx)
     }

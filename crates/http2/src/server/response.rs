@@ -50,6 +50,11 @@ pub trait Body {
     fn is_endless(&self) -> bool {
         false
     }
+
+    /// The trailers with which a shutdown ends an endless body. Without any, the stream is reset.
+    fn interrupt(&mut self) -> Option<Headers> {
+        None
+    }
 }
 
 /// The reason a response stopped sending.
@@ -76,6 +81,14 @@ impl<B: Body> Sender<B> {
 
     pub(super) fn is_endless(&self) -> bool {
         self.response.body.as_ref().is_some_and(Body::is_endless)
+    }
+
+    /// As [`Body::interrupt`], unless a part of the response is still waiting to be sent.
+    pub(super) fn interrupt(&mut self) -> Option<Headers> {
+        if !self.head_sent || !self.unsent.is_empty() {
+            return None;
+        }
+        self.response.body.as_mut()?.interrupt()
     }
 
     /// Sends for the rest of the turn that started at `began`.
