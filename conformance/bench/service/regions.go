@@ -26,7 +26,9 @@ const (
 
 // regions adds a far region to an account and removes it, while a client in each region writes, reads and watches.
 func (b *bench) regions() {
-	service := b.startRegions()
+	network := wan.New(b.roundTrip)
+	b.atEnd(network.Close)
+	service := b.startRegions(network)
 	homeHost, farHost := service.Hosts[0], service.Hosts[1]
 	document := hosts.Document{Name: accountName(0), Regions: []string{home}}
 	config := must.Get(service.Admin().Create(b.ctx, document))
@@ -62,14 +64,40 @@ func (b *bench) regions() {
 	b.report(row{"slower while that is added or removed", "%", 100 * (mean(changing)/mean(alone) - 1), none, atMost(5)})
 	b.report(row{"slower while that serves", "%", 100 * (mean(together)/mean(alone) - 1), none, atMost(5)})
 	b.report(row{"longest write at home while it is added or removed", "ms", quantile(changing, 1), none, goal{}})
+
+	change(farHost, home, far)
+	b.cutOff(network, atHome, farAway, clients[1])
+}
+
+// cutOff has the far region lose all packets for a while, in which it must still answer serializable reads.
+func (b *bench) cutOff(network *wan.Network, atHome, farAway *traffic, farClient *clientv3.Client) {
+	epochs, errors := atHome.epochs(), atHome.errors()
+	var healing time.Duration
+	writes := atHome.during(func() {
+		network.Cut(far, wan.BlackHole)
+		for end := time.Now().Add(b.lasts); time.Now().Before(end); process.Pause(b.ctx, calm) {
+			ctx, cancel := context.WithTimeout(b.ctx, b.lasts)
+			_, err := farClient.Get(ctx, "key", clientv3.WithSerializable())
+			cancel()
+			must.Do(err)
+		}
+
+		network.Heal(far)
+		healed := time.Now()
+		farAway.during(func() {})
+		healing = time.Since(healed)
+		process.Pause(b.ctx, b.lasts/2)
+	})
+
+	b.report(row{fmt.Sprintf("longest write at home while it is cut off for %v and heals", b.lasts), "ms", quantile(writes, 1), none, goal{}})
+	b.report(row{"failed requests, ended watches and changes of the leader at home", "", atHome.errors() - errors + atHome.epochs() - epochs,
+		none, atMost(0)})
+	b.report(row{"healing until the far client writes again", "ms", milliseconds(healing), none, goal{}})
 }
 
 // startRegions starts a host beside the database, and then one far from both.
-func (b *bench) startRegions() *hosts.Service {
+func (b *bench) startRegions(network *wan.Network) *hosts.Service {
 	database := b.startDatabase()
-	network := wan.New(b.roundTrip)
-	b.atEnd(network.Close)
-
 	service := must.Get(hosts.New(hosts.Options{Binary: b.binary, Dir: os.TempDir(),
 		Journal: func(host string) string {
 			if host == "h1" {
