@@ -148,8 +148,8 @@ func (n *Network) listen(target string, identify func(accepted net.Conn) (direct
 	return listener.Addr().String(), nil
 }
 
-// regionOf looks several times, because the kernel's list of sockets skips entries while it changes, and a process may connect before
-// its starter has noted it. A caller that has closed its socket already is never found.
+// regionOf looks several times, because a process may connect before its starter has noted it. A caller that has closed its socket
+// already is not found.
 func (n *Network) regionOf(accepted net.Conn) (region string, isKnown bool) {
 	for pause := time.Millisecond; pause < time.Second && n.ctx.Err() == nil; pause *= 4 {
 		n.mu.Lock()
@@ -157,6 +157,9 @@ func (n *Network) regionOf(accepted net.Conn) (region string, isKnown bool) {
 		n.mu.Unlock()
 
 		socket := process.CallerOf(accepted)
+		if socket == "" {
+			break
+		}
 		for _, r := range residents {
 			if r.running().Holds(socket) {
 				return r.region, true
