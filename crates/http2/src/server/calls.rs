@@ -195,9 +195,10 @@ where
             if let State::Responding(sender) = &mut call.state
                 && sender.is_endless()
             {
-                match sender.interrupt() {
-                    Some(trailers) => streams.end_with_headers(Key(index), None, &trailers),
-                    None => streams.reset(streams.id(Key(index)), ErrorCode::NoError),
+                if let Some(trailers) = sender.interrupt() {
+                    streams.end_with_headers(Key(index), None, &trailers);
+                } else {
+                    streams.reset(streams.id(Key(index)), ErrorCode::NoError);
                 }
                 call.close();
             }
