@@ -181,8 +181,8 @@ fn advice(state: &str, routine: &str) -> &'static str {
              address"
         }
         ("53300", _) => {
-            ": a member keeps three connections and takes a fourth while it starts, and a host \
-             takes up to 16; see max_connections, and CONNECTION LIMIT of the role and the database"
+            ": a member keeps three connections, and a host takes up to 16; see \
+             max_connections, and CONNECTION LIMIT of the role and the database"
         }
         ("53100", _) => ": the database's disk is full; make room there",
         ("42703" | "42P07" | "42804", _) => ": these tables were not made by this program",

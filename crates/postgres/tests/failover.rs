@@ -1,14 +1,18 @@
 //! A failover to an asynchronous standby that lacks the last entries, on real servers: every client
-//! that knows one of them notices before it answers or writes again.
+//! that knows one of them notices before it answers or writes again. And a primary that
+//! vanishes without a word is given up as soon as its standby is promoted.
 
+mod proxy;
 mod standby;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use postgres_journal::{Address, Options, Pool, PostgresJournal};
 
+use crate::proxy::{Mode, Proxy};
 use crate::standby::Pair;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -140,4 +144,58 @@ async fn each_log_of_a_pool_judges_a_restart_and_a_promotion_for_itself() {
     assert_eq!(tail(held).await, Ok(Slot(2)));
     held.append_only_to(held.lifetime().expect("a lifetime"));
     assert!(matches!(append(held, 2, 2).await, Append::Committed));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_primary_is_left_over_waiting_connections_and_not_used_when_it_returns() {
+    let Some(pair) = Pair::start() else { return };
+    let [primary, standby] = pair.ports;
+    let proxy = Proxy::start(([127, 0, 0, 1], primary).into()).await;
+    let address = |name: &str| {
+        let hosts = format!("127.0.0.1:{},127.0.0.1:{standby}", proxy.port);
+        let url = format!("postgres://postgres@{hosts}/postgres?application_name={name}");
+        Address::parse(&url).expect("an address")
+    };
+
+    let own = PostgresJournal::open(address("member"), Options::default()).await.expect("open");
+    let pool = Pool::open(address("host"), Options::default()).await.expect("a pool");
+    let pooled = pool.journal(Options { log: "pooled".into(), ..Options::default() }).await;
+    let journals = Arc::new([own, pooled.expect("open")]);
+    for journal in journals.iter() {
+        assert!(matches!(append(journal, 1, 1).await, Append::Committed));
+    }
+    pair.detach_standby();
+
+    proxy.set(Mode::Silent);
+    let appending = Arc::clone(&journals);
+    let appends = tokio::spawn(async move {
+        let [own, pooled] = &*appending;
+        futures::join!(append(own, 2, 2), append(pooled, 2, 2))
+    });
+    let sessions = "FROM pg_stat_activity WHERE application_name IN ('member', 'host')";
+    pair.until(1, &format!("SELECT count(*) = 3 + 6 {sessions}"));
+    let before = pair.ask(1, "SELECT now()");
+    pair.promote();
+
+    let outcomes = appends.await.expect("no panic");
+    assert!(matches!(outcomes, (Append::Committed, Append::Committed)), "{outcomes:?}");
+    let newer = format!("SELECT count(*) {sessions} AND backend_start > '{before}'");
+    assert_eq!(pair.ask(1, &newer), "0", "no connection was opened after the promotion");
+
+    // The old primary is first in the address, and even commits.
+    proxy.set(Mode::Open);
+    pair.ask(1, &format!("SELECT pg_terminate_backend(pid) {sessions}"));
+    for journal in journals.iter() {
+        assert!(matches!(append(journal, 3, 3).await, Append::Committed));
+        assert_eq!(tail(journal).await, Ok(Slot(4)));
+        assert!(journal.ping().await.is_ok());
+    }
+    assert_eq!(pair.ask(1, "SELECT count(*) FROM meridian_journal WHERE slot = 3"), "2");
+
+    // A member that starts now waits for the others, because the old primary has no standby.
+    pair.ask(0, "ALTER SYSTEM SET synchronous_standby_names = 'gone'");
+    pair.ask(0, "SELECT pg_reload_conf()");
+    pair.until(0, "SELECT current_setting('synchronous_standby_names') = 'gone'");
+    let started = PostgresJournal::open(address("member"), Options::default()).await;
+    assert_eq!(tail(&started.expect("open")).await, Ok(Slot(4)));
 }

@@ -89,6 +89,22 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
 }
 
 #[test]
+fn a_ping_waits_for_no_standby_and_counts_as_no_read() {
+    let Some(_alone) = alone() else { return };
+    let journal = open(options()).expect("open");
+    set("SET synchronous_standby_names = 'nobody'");
+    let _reset = Reset("synchronous_standby_names");
+
+    let stats = journal.stats();
+    let counts = || (stats.tail.count(), stats.barrier.count(), stats.reconnects());
+    let before = counts();
+    for _ in 0..3 {
+        block_on(journal.ping()).expect("an answer");
+    }
+    assert_eq!(counts(), before);
+}
+
+#[test]
 fn hung_connection_is_dropped_and_the_append_resolved() {
     let Some(_alone) = alone() else { return };
     let to = runtime().block_on(async {

@@ -77,6 +77,38 @@ async fn a_long_log_is_measured_in_few_requests() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_far_member_finds_the_end_of_any_log_in_few_round_trips() {
+    const ONE_WAY: Duration = Duration::from_millis(200);
+    for length in [0, 1, 2, 4, 15, 16, 17, 700, 3000] {
+        let container = Container::new(length);
+        fill(&open(&container).await, length).await;
+        container.delay(ONE_WAY);
+
+        let began = tokio::time::Instant::now();
+        let far = open(&container).await;
+        assert!(began.elapsed() <= 7 * 2 * ONE_WAY, "{length}: {:?}", began.elapsed());
+        assert_eq!(far.tail().await, Ok(Slot(length + 1)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ping_is_one_request_and_leaves_out_the_wait_for_a_read() {
+    const ONE_WAY: Duration = Duration::from_millis(100);
+    let container = Container::new(1);
+    let journal = open(&container).await;
+    fill(&open(&container).await, 1000).await;
+    container.delay(ONE_WAY);
+
+    let ping = async {
+        sleep(Duration::from_millis(1)).await;
+        journal.ping().await.expect("an answer")
+    };
+    let (_, took) = futures::join!(journal.tail(), ping);
+    assert!(!took.is_zero() && took <= 2 * ONE_WAY + Duration::from_millis(2), "{took:?}");
+    assert_eq!(journal.stats().requests(Purpose::Ping), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn lagging_reader_reads_in_batches_across_partitions() {
     let container = Container::new(1);
     let writer = open(&container).await;

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 /// The behaviour of the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(dead_code, reason = "no test program uses all")]
 pub(crate) enum Mode {
     /// Forwards all bytes.
     Open,
@@ -20,6 +21,8 @@ pub(crate) enum Mode {
     /// Holds back the last five bytes of a request until the proxy is opened again. They are the
     /// message `Sync`, on which the server commits.
     CommitsHeld,
+    /// Holds back the requests of all connections, also of new ones, and closes none.
+    Silent,
 }
 
 pub(crate) struct Proxy {
@@ -64,6 +67,10 @@ async fn questions(
     let mut bytes = vec![0; 65536];
     while let Ok(count @ 1..) = from.read(&mut bytes).await {
         if !fresh && mode.wait_for(|mode| *mode != Mode::RequestsHeld).await.is_err() {
+            return;
+        }
+
+        if mode.wait_for(|mode| *mode != Mode::Silent).await.is_err() {
             return;
         }
 

@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Pair {
     programs: PathBuf,
     dir: tempfile::TempDir,
-    ports: [u16; 2],
+    pub(crate) ports: [u16; 2],
 }
 
 /// The folder with the newest server's programs.
@@ -125,7 +125,8 @@ impl Pair {
         self.until(1, "SELECT count(*) = 0 FROM pg_stat_wal_receiver");
     }
 
-    fn until(&self, server: usize, question: &str) {
+    /// Waits until a query on the primary (0) or the standby (1) returns true.
+    pub(crate) fn until(&self, server: usize, question: &str) {
         let began = Instant::now();
         while self.ask(server, question) != "t" {
             assert!(began.elapsed() < TIMEOUT, "{question}");
@@ -136,6 +137,11 @@ impl Pair {
     /// Kills the primary and promotes the standby.
     pub(crate) fn fail_over(&self) {
         self.kill_primary();
+        self.promote();
+    }
+
+    /// Promotes the standby, whether or not the primary runs.
+    pub(crate) fn promote(&self) {
         self.run("pg_ctl", &["-D", &self.data(1), "-w", "promote"]);
     }
 
