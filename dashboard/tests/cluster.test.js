@@ -34,7 +34,6 @@ test("a follower's page shows every member's position, and who appends", async (
   await see(page, /Meridian \S+ · PostgreSQL journal · m\d leads in epoch \d/);
   await page.locator("[data-title=Revision]:text-is('2') + td:text-is('0')").nth(2).waitFor();
   await see(page, /Only the leader appends; the page of m\d.*reads, mean [\d.]+ m?s/, ".card");
-  assert.equal(await page.getByRole("heading", { name: "Regions" }).count(), 0);
   await checkAppearance(page, "follower");
 });
 

@@ -100,21 +100,16 @@ pub(super) async fn member_remove(
 }
 
 /// The state machine refuses to remove the last member that is no learner, but it does not know
-/// which of the others are observers.
+/// which of the others are observers. Nor is that sure of a member without a connection, so in a
+/// cluster with observers only a connected one counts as the leader's successor.
 fn would_leave_only_observers(server: &ServerState, removed: MemberId) -> bool {
-    let observers = observers(server);
     let cluster = server.engine.status().cluster;
-    let can_lead = |id: &MemberId, member: &Member| !member.learner && !observers.contains(id);
+    let overview = server.engine.cluster().overview();
+    let has_observers = overview.iter().any(|it| it.place.is_observer);
 
-    let members = cluster.members().iter();
-    let able: Vec<_> = members.filter(|(id, it)| can_lead(id, it)).map(|(id, _)| *id).collect();
-    !observers.is_empty() && able == [removed]
-}
-
-/// The members that are known to run with `--observer`. The list of members does not record that.
-pub(super) fn observers(server: &ServerState) -> Vec<MemberId> {
-    let standings = server.engine.cluster().overview().into_iter();
-    standings.filter(|it| it.place.is_observer).map(|it| it.member).collect()
+    let others = overview.iter().filter(|it| it.member != removed && it.is_connected);
+    let mut successors = others.filter(|it| !it.place.is_observer && cluster.may_lead(it.member));
+    has_observers && cluster.leader() == Some(removed) && successors.next().is_none()
 }
 
 pub(super) async fn member_update(

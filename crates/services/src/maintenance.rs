@@ -119,7 +119,7 @@ pub(super) async fn move_leader(
         cluster::check_is_local(server, target.0).map_err(|_| status::BAD_TRANSFEREE)?;
     } else if members.get(&target).is_none_or(|member| member.learner) {
         return Err(status::BAD_TRANSFEREE);
-    } else if cluster::observers(server).contains(&target) {
+    } else if is_observer(server, target) {
         return Err(status::TRANSFEREE_IS_OBSERVER);
     }
     if target != engine.member {
@@ -135,6 +135,12 @@ pub(super) async fn move_leader(
         tracing::info!("leadership transfer finished");
     }
     Ok(pb::MoveLeaderResponse { header: None })
+}
+
+/// The list of members does not record who runs with `--observer`.
+fn is_observer(server: &ServerState, member: MemberId) -> bool {
+    let overview = server.engine.cluster().overview();
+    overview.iter().any(|standing| standing.member == member && standing.place.is_observer)
 }
 
 pub(super) async fn hash(server: &ServerState) -> Result<pb::HashResponse, Status> {

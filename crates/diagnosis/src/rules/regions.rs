@@ -55,7 +55,8 @@ fn check_leader(
 
     // The leader hands over for a smaller difference, so it does not stay for this one by choice.
     let margin = FAR.max(distance / 3);
-    let nearer = followers.iter().filter(|follower| follower.to_journal + margin <= distance);
+    let nearer =
+        followers.iter().filter(|it| it.to_journal + margin <= distance && it.to_leader >= FAR);
     let obstacles = |it: &Follower<'_>| (it.standing.place.is_observer, it.is_learner);
     let Some(best) = nearer.min_by_key(|it| (obstacles(it), it.to_journal)) else { return };
 
@@ -92,9 +93,11 @@ fn check_leader(
 
 /// Members share a relay only if they have the same region, and it is not the leader's.
 fn check_names(leader: &Standing, followers: &[Follower<'_>], out: &mut Findings) {
+    let Some(of_leader) = leader.journal_distance else { return };
     let is_unnamed = |follower: &&Follower<'_>| {
         let region = &follower.standing.place.region;
-        follower.to_leader >= FAR && (region.is_empty() || *region == leader.place.region)
+        let is_far = follower.to_leader >= FAR && follower.to_journal.abs_diff(of_leader) >= FAR;
+        is_far && (region.is_empty() || *region == leader.place.region)
     };
     let unnamed: Vec<_> = followers.iter().filter(is_unnamed).collect();
 

@@ -124,13 +124,14 @@ async fn the_renewals_of_a_stream_overlap_and_are_answered_in_order() {
     eventually("both are renewed", || first_to_expire() == LeaseId(3)).await;
     journal.paused.send_replace(false);
 
-    // More than may be in progress, and a half-close before they are answered.
+    // More than may be in progress, some for one lease, and a half-close before they are answered.
+    let later = || (3..=400).chain([1, 1, 2, 1]);
     tokio::spawn(async move {
-        for id in 3..=400 {
+        for id in later() {
             requests.send(pb::LeaseKeepAliveRequest { id }).await.unwrap();
         }
     });
-    for id in 1..=400 {
+    for id in [1, 2].into_iter().chain(later()) {
         let response = soon(responses.message()).await.unwrap().unwrap();
         assert_eq!((response.id, response.ttl), (id, if id <= 3 { 1000 } else { 0 }));
     }
@@ -198,12 +199,17 @@ async fn detour(target: SocketAddr) -> String {
     url
 }
 
+/// As [`found`], behind a detour.
+async fn found_far_from_the_others<J: Journal>(journal: &Arc<J>) -> TestMember {
+    let (socket, _) = port().await;
+    let url = detour(socket.local_addr().unwrap()).await;
+    start(journal, "r1", (socket, url.clone()), vec![(MemberId(1), vec![url])]).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_behind_judges_a_login_by_the_newest_password() {
     let journal = Arc::new(MemoryJournal::default());
-    let (socket, _) = port().await;
-    let url = detour(socket.local_addr().unwrap()).await;
-    let home = start(&journal, "r1", (socket, url.clone()), vec![(MemberId(1), vec![url])]).await;
+    let home = found_far_from_the_others(&journal).await;
     let far = join(&Way::to(&journal, 100), "r2", "east", true).await;
     let mut there = far.client().await;
     soon(there.put("connected", "")).await;
@@ -250,6 +256,9 @@ async fn an_observer_is_an_ordinary_member_that_cannot_be_left_to_lead() {
     let moved = client.call::<_, ()>("/etcdserverpb.Maintenance/MoveLeader", request).await;
     refused(moved, Code::FailedPrecondition, &wire::status::TRANSFEREE_IS_OBSERVER.message);
 
+    // A member that has never connected may turn out to be an observer too.
+    let request = pb::MemberAddRequest { peer_ur_ls: vec![port().await.1], is_learner: false };
+    client.call::<_, ()>("/etcdserverpb.Cluster/MemberAdd", request).await.unwrap();
     let mut remove = async |id| {
         let request = pb::MemberRemoveRequest { id };
         soon(client.call::<_, ()>("/etcdserverpb.Cluster/MemberRemove", request)).await
@@ -262,7 +271,7 @@ async fn an_observer_is_an_ordinary_member_that_cannot_be_left_to_lead() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_far_leader_is_found_until_a_member_that_can_lead_runs_beside_the_observer() {
     let journal = Arc::new(MemoryJournal::default());
-    let far = found(&Way::to(&journal, 70)).await;
+    let far = found_far_from_the_others(&Way::to(&journal, 70)).await;
     let _observer = join(&Way::to(&journal, 1), "r2", "west", true).await;
     let finding = finds(far.address, "warning far-leader").await;
     assert!(finding.problem.contains("r1 is 70 ms from the journal, and r2 only 1.0 ms"));

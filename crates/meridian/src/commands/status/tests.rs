@@ -206,6 +206,7 @@ fn a_cluster_in_several_regions() {
 fn distances_are_shown_without_regions_only_if_a_member_is_far() {
     let at = |milliseconds| {
         let mut diagnosis = healthy();
+        diagnosis.members[0].standing = placed(1, "", 0.4).standing;
         diagnosis.members[1] = placed(2, "", milliseconds);
         shown(vec![attempt(1, Ok(diagnosis))], Medium::Pipe)
     };
