@@ -84,6 +84,9 @@ func Bench(ctx context.Context) error {
 		if i < 0 {
 			return fmt.Errorf("there is no part %q, only %s", name, strings.Join(names, ", "))
 		}
+		if ctx.Err() != nil {
+			break
+		}
 		began := time.Now()
 		failures = append(failures, parts[i].run(ctx, common.Meridian, size, results))
 		fmt.Printf("%s took %.0f s\n", name, time.Since(began).Seconds())
