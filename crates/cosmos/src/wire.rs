@@ -203,10 +203,9 @@ impl ServiceContainer {
         let sdk_client = Arc::new(opened.await?);
 
         let mut state = self.state.write();
-        if state.changes == changes {
+        if state.changes == changes && state.credentials.is_same(&credentials) {
             let now = &account.write_region;
             tracing::warn!(before, now, "the account has a new write region");
-            state.credentials = credentials;
             state.account = account;
             state.runtime = runtime;
             state.sdk_client = sdk_client;

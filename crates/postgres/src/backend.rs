@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::FutureExt;
 use futures::future::{BoxFuture, join};
+use futures::{FutureExt, TryFutureExt};
 use journal::remote::{
     self, Backend, BatchResult, Created, Limits, ReadBatch, Response, Retry, Role, Session, Stored,
     TimeoutRange,
@@ -106,7 +106,7 @@ impl PostgresBackend {
     pub(crate) async fn monitor(self: Arc<Self>) {
         let database = &self.database;
         let reading = || self.reading.lock().upgrade().filter(|reading| reading.is_open());
-        let scouts = scouts::run(&database.lookout, &database.address, SPARES);
+        let scouts = scouts::run(database, SPARES);
         join(monitor_settings(database, reading), scouts).await;
     }
 }
@@ -120,6 +120,14 @@ impl Backend for PostgresBackend {
             Ok(session)
         }
         .boxed()
+    }
+
+    fn distance(&self) -> Duration {
+        self.database.distance()
+    }
+
+    fn doubt_server(&self) {
+        self.database.doubt_primary();
     }
 
     fn failover(&self) -> BoxFuture<'_, ()> {
@@ -157,7 +165,7 @@ impl Route for Arc<Connection> {
 
     /// The server answers in order, so a batch that follows does not delay this.
     fn ping(&self) -> Response<Duration> {
-        self.run(Connection::ping)
+        Connection::ping(Arc::clone(self)).map_err(Failure::of_read).boxed()
     }
 
     /// Dropping the future abandons the work.

@@ -20,7 +20,7 @@ use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose, SETUP_TIMEOUT, SqlResult};
 use crate::lookout::Lookout;
-use crate::search;
+use crate::search::{self, WaitFor};
 use crate::session::hide_values;
 use crate::stats::Stats;
 
@@ -29,6 +29,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// A spare connection that takes longer to be set up has been cut meanwhile.
 const SPARE_TIMEOUT: Duration = Duration::from_millis(2500);
+
+/// For how long connections for reads search all hosts after a [doubt](Database::doubt_primary). A
+/// pool has several, and any of them may get the second look.
+const DOUBT_LASTS: Duration = Duration::from_secs(30);
 
 /// The settings of the journal besides its address.
 #[derive(Clone, Debug)]
@@ -93,6 +97,8 @@ pub(crate) struct Database {
     generation: AtomicU64,
     /// Set once a check has ruled out a pooler in transaction mode.
     direct: AtomicBool,
+    /// See [`Self::doubt_primary`].
+    doubted: Mutex<Option<Instant>>,
     /// Signalled when a connection notices a configuration reload.
     pub(crate) reconfigured: Notify,
 }
@@ -108,6 +114,7 @@ impl Database {
             lifetime: Mutex::default(),
             generation: AtomicU64::new(0),
             direct: AtomicBool::new(false),
+            doubted: Mutex::default(),
             reconfigured: Notify::new(),
         }
     }
@@ -152,25 +159,35 @@ impl Database {
         Ok(Connected { link, second, answer })
     }
 
-    /// A link that is set up. It has a second one while a pooler has not been ruled out.
+    /// A link that is set up. While a pooler has not been ruled out, as at the start, it has a
+    /// second one, and is chosen among all hosts.
     async fn find(&self, role: Role) -> SqlResult<Link> {
         let unsafe_no_fsync = self.options.unsafe_no_fsync;
-        let purpose = if !self.direct.load(Ordering::Relaxed) {
-            Purpose::JournalPair { unsafe_no_fsync }
-        } else if let Some(spare) = self.spare().await {
-            return Ok(spare);
-        } else {
+        let is_direct = self.direct.load(Ordering::Relaxed);
+        let purpose = if is_direct {
             Purpose::Journal { unsafe_no_fsync }
+        } else {
+            Purpose::JournalPair { unsafe_no_fsync }
         };
 
-        // The client reads over a new connection when it suspects a former primary (step 6 in
-        // `known.rs`), so that one must not simply go to the same host again.
-        match self.lookout.primary() {
-            Some(primary) if role != Role::Read || primary.is_fresh() => {
-                search::in_turn(&self.address, &self.lookout, purpose).await
-            }
-            _ => search::among_all(&self.address, &self.lookout, purpose).await,
+        let Self { address, lookout, .. } = self;
+        let is_doubted = self.doubted.lock().is_some_and(|at| at.elapsed() < DOUBT_LASTS);
+        if is_doubted && role == Role::Read {
+            return search::among_all(address, lookout, purpose, WaitFor::All).await;
         }
+        if !is_direct {
+            return search::among_all(address, lookout, purpose, WaitFor::Reachable).await;
+        }
+        match self.spare().await {
+            Some(spare) => Ok(spare),
+            None => search::in_turn(address, lookout, purpose).await,
+        }
+    }
+
+    /// Notes that the server lacks entries, and may be a former primary (step 6 in `known.rs`). The
+    /// next connection for reads must not simply go to the same host again.
+    pub(crate) fn doubt_primary(&self) {
+        *self.doubted.lock() = Some(Instant::now());
     }
 
     /// Sets up a spare connection, if there is one. If that fails, the others are closed too, and a
@@ -252,7 +269,7 @@ impl Database {
         // Under the lock, a link that was opened before a failover cannot undo a later one's news.
         let mut lifetime = self.lifetime.lock();
         self.lookout.refuse_former(link)?;
-        self.lookout.found(link.position, found);
+        self.lookout.found(link.position, found, link.distance());
         *lifetime = Some(found);
         Ok(())
     }
@@ -335,6 +352,11 @@ impl Database {
             }
         }
         Ok(())
+    }
+
+    /// The round trip to the primary; 0 if it is not known.
+    pub(crate) fn distance(&self) -> Duration {
+        self.lookout.primary().map_or(Duration::ZERO, |primary| primary.distance)
     }
 
     pub(crate) fn generation(&self) -> u64 {

@@ -86,6 +86,11 @@ impl Failure {
         )
     }
 
+    /// True if the server has refused a connection because it has too many (SQLSTATE 53300).
+    pub(crate) fn is_out_of_connections(&self) -> bool {
+        self.kind == FailureKind::Unreachable && self.text.contains("(53300)")
+    }
+
     /// Returns true if the statement had no effect, and has left its connection as it was.
     pub(crate) fn is_rolled_back(&self) -> bool {
         matches!(self.kind, FailureKind::Failed | FailureKind::Duplicate | FailureKind::Full)

@@ -76,8 +76,6 @@ pub(crate) struct Link {
     pub(crate) generation: u64,
     /// Set for a connection of the journal to PostgreSQL itself.
     pub(crate) lifetime: Option<Lifetime>,
-    /// Commits wait for a standby, and none was connected at the set-up.
-    pub(crate) lacks_standby: bool,
     pub(crate) host: String,
     /// The index of the host in the address.
     pub(crate) position: usize,
@@ -221,7 +219,6 @@ impl Link {
             guarantee: Guarantee::default(),
             generation: 0,
             lifetime: None,
-            lacks_standby: false,
             host: host.to_string(),
             position: 0,
             second: None,
@@ -263,7 +260,6 @@ impl Link {
         }
         self.dialect = server.dialect;
         self.guarantee = server.guarantee;
-        self.lacks_standby = server.lacks_standby;
         Ok(())
     }
 

@@ -2,12 +2,12 @@
 //!
 //! A primary that vanishes with its region closes no connection and refuses none. Its requests
 //! would wait for their timeouts, which double, and a new connection for the silent host, long
-//! after a standby was promoted. So a request that is overdue has the other hosts watched
-//! (`scouts.rs`). Once one of them has a higher timeline, all requests to the old primary end with
-//! an unknown outcome, and the next ones take the connections that were opened for the watch.
+//! after a standby was promoted. So a request that is overdue has the hosts watched. Once it is
+//! decided that a successor takes over, all requests to the old primary end with an unknown
+//! outcome, and the next ones take the connections that were opened for the watch.
 //!
-//! No promise of the journal rests on this. It only chooses the server that is asked, and each
-//! connection is checked like any other before its first use.
+//! Of two servers that both commit, no check of a connection can tell the right one. A member that
+//! changed sides would fork the history, which is why `scouts.rs` leaves no primary that works.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -23,10 +23,13 @@ use crate::lifetime::Lifetime;
 use crate::link::Link;
 use crate::query::SqlResult;
 
-/// A request is overdue after this long and two round trips.
+/// A request is overdue when it takes this much longer than its round trips.
 const OVERDUE: Duration = Duration::from_millis(300);
 
-/// For how long a connection that nobody has used, and the result of a search, count as fresh.
+/// The round trips of a new connection with TLS and a password.
+const CONNECT_ROUND_TRIPS: u32 = 8;
+
+/// For how long a connection that nobody has used counts as fresh.
 const FRESH_FOR: Duration = Duration::from_secs(10);
 
 /// The server that takes the writes, as far as is known.
@@ -35,14 +38,8 @@ pub(crate) struct Primary {
     /// The index of its host in the address.
     pub(crate) position: usize,
     pub(crate) lifetime: Lifetime,
-    found: Instant,
-}
-
-impl Primary {
-    /// True if it was found so recently that another search would be a waste.
-    pub(crate) fn is_fresh(self) -> bool {
-        self.found.elapsed() < FRESH_FOR
-    }
+    /// The quickest round trip that a connection to it has had at its set-up.
+    pub(crate) distance: Duration,
 }
 
 /// A connection that was opened before it was needed.
@@ -112,16 +109,17 @@ impl Lookout {
     }
 
     /// Notes that the host at `position` takes the writes.
-    pub(crate) fn found(&self, position: usize, lifetime: Lifetime) {
-        self.primary.send_if_modified(|primary| {
-            let is_known = primary.is_some_and(|it| {
-                let is_same = it.position == position && it.lifetime == lifetime;
-                is_same || (it.position != position && it.lifetime.succeeds(lifetime))
-            });
-            if !is_known {
-                *primary = Some(Primary { position, lifetime, found: Instant::now() });
+    pub(crate) fn found(&self, position: usize, lifetime: Lifetime, distance: Duration) {
+        self.primary.send_if_modified(|primary| match primary {
+            Some(known) if known.position == position && known.lifetime == lifetime => {
+                known.distance = distance.min(known.distance);
+                false
             }
-            !is_known
+            Some(known) if known.position != position && known.lifetime.succeeds(lifetime) => false,
+            _ => {
+                *primary = Some(Primary { position, lifetime, distance });
+                true
+            }
         });
     }
 
@@ -151,17 +149,19 @@ impl Lookout {
         tokio::select! {
             biased;
             answer = answer => Ok(answer),
-            () = self.replacement(link.lifetime, link.distance()) => Err(replaced()),
+            () = self.replacement(link.lifetime, 2 * link.distance()) => Err(replaced()),
         }
     }
 
     /// Completes when the primary that is known now has been replaced. For a caller that is trying
     /// to connect.
     pub(crate) fn failover(&self) -> impl Future<Output = ()> + Send + '_ {
-        self.replacement(self.primary().map(|primary| primary.lifetime), Duration::ZERO)
+        let primary = self.primary();
+        let expected = primary.map_or(Duration::ZERO, |it| CONNECT_ROUND_TRIPS * it.distance);
+        self.replacement(primary.map(|primary| primary.lifetime), expected)
     }
 
-    async fn replacement(&self, of: Option<Lifetime>, distance: Duration) {
+    async fn replacement(&self, of: Option<Lifetime>, expected: Duration) {
         let Some(of) = of else { return pending().await };
         if !self.has_other_hosts || of.timeline == 0 {
             return pending().await;
@@ -169,7 +169,7 @@ impl Lookout {
 
         tokio::select! {
             () = self.promotion(of) => {}
-            never = self.count_as_overdue(OVERDUE + 2 * distance) => match never {},
+            never = self.count_as_overdue(OVERDUE + expected) => match never {},
         }
     }
 
@@ -184,6 +184,10 @@ impl Lookout {
     pub(crate) async fn promotion(&self, of: Lifetime) {
         let mut primary = self.primary.subscribe();
         drop(primary.wait_for(|primary| primary.is_some_and(|it| it.lifetime.succeeds(of))).await);
+    }
+
+    pub(crate) fn has_overdue(&self) -> bool {
+        *self.overdue.borrow() > 0
     }
 
     /// Completes once a request is overdue.

@@ -7,16 +7,29 @@
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::time::{Instant, timeout_at};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use crate::address::Address;
 use crate::link::{ATTEMPT_DELAY, Link, Purpose, all_failed, first_of, positions};
 use crate::lookout::Lookout;
 use crate::query::SqlResult;
 
-/// How long the other hosts are waited for if a primary has lost its standbys. That is how a former
-/// one looks, and it could not commit meanwhile anyway.
-const DOUBT: Duration = Duration::from_secs(5);
+/// How long the other hosts are waited for in any case, once a primary has answered.
+const BRIEF_WAIT: Duration = Duration::from_millis(100);
+
+/// The further wait for a host that may be the successor, and is merely far away.
+const LONG_WAIT: Duration = Duration::from_secs(5);
+
+/// The hosts that get the [`LONG_WAIT`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WaitFor {
+    /// Those that accept a TCP connection, so that a lost region hardly delays a start.
+    Reachable,
+    /// All, because a wrong choice would stop the member.
+    All,
+}
 
 /// Tries the known primary, and the other hosts only if that fails or is slow.
 pub(crate) async fn in_turn(
@@ -37,30 +50,44 @@ pub(crate) async fn among_all(
     address: &Address,
     lookout: &Lookout,
     purpose: Purpose,
+    wait_for: WaitFor,
 ) -> SqlResult<Link> {
     let positions = positions(address);
     let rank = |link: &Link| positions.iter().position(|position| *position == link.position);
-    let mut running: FuturesUnordered<_> =
-        positions.iter().map(|position| attempt(address, lookout, *position, purpose)).collect();
-
-    let mut failures = Vec::new();
-    let mut best = loop {
-        match running.next().await {
-            Some((_, Ok(link))) => break link,
-            Some((host, Err(failure))) => failures.push((host, failure)),
-            None => return Err(all_failed(&failures)),
+    let has_primary = &watch::Sender::new(false);
+    let limited = |position: usize| async move {
+        let patience = async {
+            drop(has_primary.subscribe().wait_for(|has_primary| *has_primary).await);
+            sleep(BRIEF_WAIT).await;
+            if wait_for == WaitFor::All || is_reachable(address, position).await {
+                sleep(LONG_WAIT).await;
+            }
+        };
+        tokio::select! {
+            ended = attempt(address, lookout, position, purpose) => Some(ended),
+            () = patience => None,
         }
     };
+    let mut running: FuturesUnordered<_> = positions.clone().into_iter().map(limited).collect();
 
-    let mut deadline = Instant::now() + patience(&best);
-    while let Ok(Some((_, opened))) = timeout_at(deadline, running.next()).await {
-        let Ok(link) = opened else { continue };
-        if succeeds(&link, &best) || (!succeeds(&best, &link) && rank(&link) < rank(&best)) {
-            deadline = Instant::now() + patience(&link);
-            best = link;
+    let mut failures = Vec::new();
+    let mut best: Option<Link> = None;
+    while let Some(ended) = running.next().await {
+        match ended {
+            Some((_, Ok(link))) => {
+                has_primary.send_replace(true);
+                let is_better = best.as_ref().is_none_or(|best| {
+                    succeeds(&link, best) || (!succeeds(best, &link) && rank(&link) < rank(best))
+                });
+                if is_better {
+                    best = Some(link);
+                }
+            }
+            Some((host, Err(failure))) => failures.push((host, failure)),
+            None => {}
         }
     }
-    Ok(best)
+    best.ok_or_else(|| all_failed(&failures))
 }
 
 async fn attempt(
@@ -74,9 +101,14 @@ async fn attempt(
     (address.hosts[position].to_string(), accepted)
 }
 
-/// How long to wait for a better server than that of `link`.
-fn patience(link: &Link) -> Duration {
-    if link.lacks_standby { DOUBT } else { ATTEMPT_DELAY }
+/// True if the host accepts a TCP connection soon, or has a Unix socket.
+async fn is_reachable(address: &Address, position: usize) -> bool {
+    let host = &address.hosts[position];
+    if host.name.starts_with('/') {
+        return true;
+    }
+    let name = address.addresses[position].map_or_else(|| host.name.clone(), |ip| ip.to_string());
+    matches!(timeout(ATTEMPT_DELAY, TcpStream::connect((name, host.port))).await, Ok(Ok(_)))
 }
 
 fn succeeds(link: &Link, other: &Link) -> bool {

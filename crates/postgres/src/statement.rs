@@ -45,13 +45,22 @@ impl Statement {
     /// Prepares the statement, unless an earlier call does. The request is sent at the first poll.
     pub(crate) async fn prepare(&self, client: &Client) -> Result<(), tokio_postgres::Error> {
         let Shared { text, types, prepared, is_requested } = &*self.0;
-        if is_requested.swap(true, Ordering::Relaxed) {
+        if prepared.get().is_some() || is_requested.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
 
-        let answer = client.prepare_typed(text, types).await;
-        let statement = answer.inspect_err(|_| is_requested.store(false, Ordering::Relaxed))?;
+        let _requested = Requested(is_requested);
+        let statement = client.prepare_typed(text, types).await?;
         prepared.get_or_init(|| statement);
         Ok(())
+    }
+}
+
+/// Lets a later use try again if this request fails or is dropped.
+struct Requested<'a>(&'a AtomicBool);
+
+impl Drop for Requested<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
     }
 }

@@ -192,10 +192,37 @@ async fn a_silent_primary_is_left_over_waiting_connections_and_not_used_when_it_
     }
     assert_eq!(pair.ask(1, "SELECT count(*) FROM meridian_journal WHERE slot = 3"), "2");
 
-    // A member that starts now waits for the others, because the old primary has no standby.
-    pair.ask(0, "ALTER SYSTEM SET synchronous_standby_names = 'gone'");
-    pair.ask(0, "SELECT pg_reload_conf()");
-    pair.until(0, "SELECT current_setting('synchronous_standby_names') = 'gone'");
+    // A member that starts now takes the higher timeline.
     let started = PostgresJournal::open(address("member"), Options::default()).await;
     assert_eq!(tail(&started.expect("open")).await, Ok(Slot(4)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_works_is_not_left_for_a_standby_that_was_promoted_beside_it() {
+    let Some(pair) = Pair::start() else { return };
+    let address = Address::parse(&pair.url()).expect("an address");
+    let journal = PostgresJournal::open(address, Options::default()).await.expect("open");
+    let journal = Arc::new(journal);
+    assert!(matches!(append(&journal, 1, 1).await, Append::Committed));
+    pair.detach_standby();
+    pair.promote();
+
+    // A lock holds the append up until its connection has timed out, which is long after a silent
+    // primary would have been left.
+    let mut locker = pair.leave_open("LOCK TABLE meridian_journal");
+    let appending = Arc::clone(&journal);
+    let held = tokio::spawn(async move { append(&appending, 2, 2).await });
+    let waiting = "SELECT count(*) >= 2 FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
+    pair.until(0, waiting);
+    let watching = "SELECT count(*) > 0 FROM pg_stat_activity WHERE application_name = 'meridian'";
+    pair.until(1, watching);
+
+    pair.ask(
+        0,
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
+    );
+    locker.wait().expect("psql ends");
+    assert!(matches!(held.await.expect("no panic"), Append::Committed));
+    let last = "SELECT max(slot) FROM meridian_journal";
+    assert_eq!([pair.ask(0, last), pair.ask(1, last)], ["2", "1"]);
 }

@@ -173,7 +173,7 @@ enum Attempt {
 enum NoLeader {
     /// There is none, or it refuses, or it is silent although it should be near.
     Gone,
-    /// It has not answered a far process in time.
+    /// It has not answered in time, and this process may be far away.
     Slow,
 }
 
@@ -346,7 +346,7 @@ impl Joiner<'_> {
         let began = Instant::now();
         let overdue = async {
             sleep(election_timeout).await;
-            sleep(self.distance().await * CONNECT_ROUND_TRIPS).await;
+            sleep(self.distance().await.unwrap_or_default() * CONNECT_ROUND_TRIPS).await;
         };
         let result = tokio::select! {
             biased;
@@ -360,14 +360,16 @@ impl Joiner<'_> {
         tracing::info!(%error, "cannot connect to the leader, joining through the journal");
 
         let was_silent = began.elapsed() >= election_timeout.min(MIN_SILENCE);
-        let is_slow = was_silent && self.options.joining.takes_over && self.distance().await >= FAR;
+        let is_slow = was_silent
+            && self.options.joining.takes_over
+            && self.distance().await.is_none_or(|distance| distance >= FAR);
         Err(if is_slow { NoLeader::Slow } else { NoLeader::Gone })
     }
 
-    /// The round trip to the journal; 0 if it does not answer.
-    async fn distance(&self) -> Duration {
+    /// The round trip to the journal; `None` if it does not answer in time.
+    async fn distance(&self) -> Option<Duration> {
         let limit = self.options.election_timeout.max(MIN_SILENCE);
-        timeout(limit, self.journal.ping()).await.ok().and_then(Result::ok).unwrap_or_default()
+        timeout(limit, self.journal.ping()).await.ok()?.ok()
     }
 
     /// Calls `members` through the journal, and waits for their processes to register again.

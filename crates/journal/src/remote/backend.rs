@@ -36,10 +36,14 @@ pub trait Backend: Send + Sync + 'static {
     /// The limits and timeouts of this backend.
     fn limits(&self) -> Limits;
 
-    /// The last known round trip to the database, if [`Limits`] do not allow for distance already.
+    /// The last known round trip to the database; 0 if there is none.
     fn distance(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// Notes that the server has contradicted a known entry. The next session for reads must lead
+    /// to the server that takes writes now, even if this one claims to.
+    fn doubt_server(&self) {}
 
     /// Completes when the backend learns that another server has taken over the writes. An attempt
     /// to connect that began before, and the pause after a failed one, are then cut short.

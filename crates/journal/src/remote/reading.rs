@@ -16,7 +16,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::backend::{
     BatchResult, Content, Occupant, ReadBatch, ReadRange, Role, Session, State, Stored,
@@ -37,6 +37,11 @@ const MAX_BATCH: usize = 32;
 /// The limit on concurrent reads if they do not share a [`ReadBatch`].
 const MAX_READS: usize = 32;
 
+/// From this distance on, a batch waits for the requests that are made together with its first. One
+/// that just missed it would wait for a whole round trip.
+const FAR: Duration = Duration::from_millis(50);
+const GATHER_FOR: Duration = Duration::from_millis(1);
+
 type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
 
 /// A request that waits for the next batch.
@@ -48,7 +53,7 @@ enum Request {
         limit: usize,
         reply: Reply<Vec<Record>>,
     },
-    /// Answered with `None` if no session is open.
+    /// Answered with `None` if no session is open, or a failover has closed it.
     Ping(Reply<Option<Duration>>),
 }
 
@@ -167,6 +172,13 @@ impl Reader {
     async fn run(self: Arc<Self>, mut requests: mpsc::Receiver<Request>) {
         let mut waiting = Vec::new();
         while !waiting.is_empty() || requests.recv_many(&mut waiting, MAX_WAITING).await > 0 {
+            let may_have_company = matches!(waiting[..], [Request::State(_)]);
+            if may_have_company && self.log.limits.one_instant && self.log.backend.distance() >= FAR
+            {
+                sleep(GATHER_FOR).await;
+                waiting.extend(std::iter::from_fn(|| requests.try_recv().ok()).take(MAX_BATCH));
+            }
+
             self.send_pings(&mut waiting).await;
             if waiting.is_empty() {
                 continue;
@@ -203,6 +215,7 @@ impl Reader {
             let answer = match ping {
                 None => Ok(None),
                 Some(ping) => match timeout(within, ping).await {
+                    Ok(Err(Failure::Busy(Duration::ZERO, _))) => Ok(None),
                     Ok(answer) => answer.map(Some).map_err(Failure::into_journal),
                     Err(_) => Err(unavailable(format!("no answer to a ping within {within:?}"))),
                 },
@@ -314,6 +327,7 @@ impl Reader {
                 "the database lacks entries, looking again over a new connection"
             );
             was_contradicted = true;
+            self.log.backend.doubt_server();
             self.connection.discard(&session).await;
         };
         self.log.saw(&result.state);

@@ -70,6 +70,14 @@ impl Backend for PooledBackend {
         ready(Ok(session)).boxed()
     }
 
+    fn distance(&self) -> Duration {
+        self.lanes.database.distance()
+    }
+
+    fn doubt_server(&self) {
+        self.lanes.database.doubt_primary();
+    }
+
     fn limits(&self) -> Limits {
         // The lanes find out whether a connection hangs. The client's timeouts include the wait in
         // a queue, so they are only the last resort.
@@ -176,7 +184,7 @@ impl Route for PooledRoute {
 
     fn ping(&self) -> Response<Duration> {
         let lanes = Arc::clone(&self.lanes);
-        async move { Ok(lanes.ping().await?) }.boxed()
+        async move { lanes.ping().await.map_err(Failure::of_read) }.boxed()
     }
 
     fn run<T, F>(&self, work: impl FnOnce(Arc<Connection>) -> F + Send + 'static) -> Response<T>

@@ -112,7 +112,7 @@ impl Lanes {
         let database = Arc::clone(database);
         lanes.spawn(async move {
             let open = || queues.open_connections().into_iter().next();
-            let scouts = scouts::run(&database.lookout, &database.address, SPARES);
+            let scouts = scouts::run(&database, SPARES);
             join(monitor_settings(&database, open), scouts).await;
         });
         lanes
