@@ -39,6 +39,12 @@ impl Place {
 }
 
 impl Boundaries {
+    /// True if the last piece has ended a message, or there was none.
+    #[must_use]
+    pub const fn is_between_messages(&self) -> bool {
+        self.left == 0
+    }
+
     /// The place of the next piece.
     pub fn place_of(&mut self, piece: &[u8]) -> Place {
         let is_first = self.left == 0;

@@ -77,6 +77,9 @@ impl http2::Body for ResponseBody {
     /// internal error, and this status as a reason to connect again.
     fn interrupt(&mut self) -> Option<Headers> {
         let Self::Stream(streaming) = self else { return None };
+        if !streaming.boundaries.is_between_messages() {
+            return None;
+        }
         streaming.meter.ended(&STOPPED);
         Some(STOPPED.trailers().into())
     }

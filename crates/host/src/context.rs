@@ -136,10 +136,13 @@ impl Context {
             hosts.push(Arc::new(self.parts.identity.clone()));
         }
 
-        let defers = hosts.first().is_some_and(|first| {
-            !first.is_observer && (self.parts.identity.is_observer || self.is_far(contents, first))
-        });
+        let defers = hosts.first().is_some_and(|first| self.defers_to(contents, first));
         Some(Orders { account: Arc::clone(account), hosts, defers })
+    }
+
+    /// True if `other` should lead an account that both hosts have, and this one should not.
+    pub(crate) fn defers_to(&self, contents: &Contents, other: &Host) -> bool {
+        !other.is_observer && (self.parts.identity.is_observer || self.is_far(contents, other))
     }
 
     /// True if this host is much further from the journal than `other`.

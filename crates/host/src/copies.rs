@@ -2,7 +2,7 @@
 //!
 //! A member that starts and finds no leader takes the lead. So a copy that is far from the journal,
 //! or on an observer, *defers* to the account's first host: it starts only once the account serves
-//! there, and keeps it loaded there for as long as it runs itself.
+//! there or on another near host, and keeps it loaded there for as long as it runs itself.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -23,7 +23,7 @@ use crate::residents::{Entry, Orders};
 pub(crate) const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time for which a copy may be missing on a host that is up.
 const COPY_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause after the first host has not answered, or has refused.
+/// The pause after the near hosts have not answered, or have refused.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Has the account's other hosts load it and keep it, for as long as it has clients here.
@@ -46,7 +46,7 @@ enum Need {
 
 /// Each host has a loop of its own, so that one that is slow or cut off holds up no other.
 async fn keep_at(context: &Context, entry: &Entry, host: &Host, need: Need) -> Infallible {
-    let interval = (context.parts.unload_after / 3).min(COPY_INTERVAL);
+    let interval = context.parts.unload_after / 3;
 
     // Only clients count. The request of another copy is a visitor too, and the copies would keep
     // each other loaded for ever. The first host defers to none, so `Always` makes no such circle.
@@ -61,34 +61,37 @@ async fn keep_at(context: &Context, entry: &Entry, host: &Host, need: Need) -> I
             Ok(Err(LinkError::Refused(_))) => {}
             Err(_) => continue,
         }
-        sleep(interval).await;
+
+        // Without clients nobody waits for the copy, and it must only not be unloaded.
+        let has_clients = *clients.borrow() > 0;
+        sleep(if has_clients { interval.min(COPY_INTERVAL) } else { interval }).await;
     }
 }
 
-/// Makes one attempt to load the account on its first host. Returns the turn in which a copy that
-/// defers to that host may start, or `None` if it has not answered.
+/// Makes one attempt to load the account on a host to which this one defers. Returns the turn in
+/// which its own copy may start, or `None` if none of them has answered.
 ///
 /// A host that cannot be reached may well be serving. If it is not, it is soon set down, and the
-/// account has another first host.
-pub(crate) async fn await_first<'a>(
+/// account has other hosts.
+pub(crate) async fn await_leader<'a>(
     context: &'a Context,
     orders: &Orders,
 ) -> Option<SemaphorePermit<'a>> {
-    // The turn comes first, because the account could be unloaded again during the wait for it.
-    let turn = context.far_loads.acquire().await.ok()?;
-    let load = context.link(&orders.hosts[0], Purpose::Load(orders.account.id));
-    match timeout(LOAD_TIMEOUT, load).await {
-        Ok(Ok(_)) => Some(turn),
-        // Either the account has failed there, and this copy is all that its clients have. Or the
-        // orders are out of date, and the caller gets new ones during the pause.
-        Ok(Err(LinkError::Refused(_))) => {
-            sleep(PAUSE).await;
-            Some(turn)
+    let contents = context.catalogue.contents();
+    let mut is_refused = false;
+    for host in &orders.hosts {
+        if !context.defers_to(&contents, host) {
+            continue;
         }
-        Ok(Err(LinkError::Unreachable(_))) | Err(_) => {
-            drop(turn);
-            sleep(PAUSE).await;
-            None
+        match timeout(LOAD_TIMEOUT, context.link(host, Purpose::Load(orders.account.id))).await {
+            Ok(Ok(_)) => return context.far_loads.acquire().await.ok(),
+            Ok(Err(LinkError::Refused(_))) => is_refused = true,
+            Ok(Err(LinkError::Unreachable(_))) | Err(_) => {}
         }
     }
+
+    // After a refusal, either the account has failed there, and this copy is all that its clients
+    // have. Or the orders are out of date, and the caller gets new ones during the pause.
+    sleep(PAUSE).await;
+    if is_refused { context.far_loads.acquire().await.ok() } else { None }
 }

@@ -2,10 +2,12 @@
 //!
 //! The placement follows this figure, so every change of it may move accounts. It therefore is a
 //! difference between hosts, which a database that becomes slow for all leaves as it is. And it
-//! rises only after a while, because a busy moment makes a host seem far, but never near.
+//! changes only after a while, because a busy moment makes a host seem far, and the others near.
+//! Only a short round trip counts at once, since nothing but nearness can cause one.
 //!
 //! The measurements are those of the catalogue's members, which report them to each other.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,8 +19,8 @@ use crate::context::{Context, Stage};
 use crate::presence;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a host must have been further away before it says so.
-const RISE_AFTER: Duration = Duration::from_secs(10);
+/// How long a change must have lasted before it is published.
+const CHANGE_AFTER: Duration = Duration::from_secs(10);
 /// The least change that is published. It must also be a third of the greater figure.
 const LEAST_CHANGE_MS: u32 = 10;
 /// How long a host that starts waits for the measurements, and the pause between two looks.
@@ -32,11 +34,12 @@ pub(crate) async fn measure_first(context: &Context) {
     while context.neighbours.own_detour_ms().is_none() {
         let distances = Distances::of(context);
         let own = distances.own;
-        let is_near = own.is_some_and(|own| own < placement::FAR_MS);
 
-        if is_near || distances.others.is_empty() {
+        if distances.is_near() || distances.others.is_empty() {
             context.neighbours.set_own_detour_ms(0);
-        } else if let Some(detour) = distances.detour() {
+        } else if let Some(detour) = distances.detour()
+            && distances.are_all_known()
+        {
             context.neighbours.set_own_detour_ms(detour);
         } else if distances.leads {
             // The others have failed or are starting, and have no figures to wait for.
@@ -54,7 +57,7 @@ pub(crate) async fn keep_published(context: &Context) -> Infallible {
     let mut damper = Damper::new(context.neighbours.own_detour_ms().unwrap_or(0));
     loop {
         sleep(INTERVAL).await;
-        let detour_ms = damper.follow(Distances::of(context).detour(), Instant::now());
+        let detour_ms = damper.follow(&Distances::of(context), Instant::now());
         context.neighbours.set_own_detour_ms(detour_ms);
 
         // The record is compared and not the last figure, because a write may have failed, and a
@@ -104,12 +107,18 @@ impl Distances {
         }
     }
 
-    /// `None` unless all distances are known. A far host that has lost touch with the near ones
-    /// would otherwise take itself for the nearest.
+    fn is_near(&self) -> bool {
+        self.own.is_some_and(|own| own < placement::FAR_MS)
+    }
+
+    fn are_all_known(&self) -> bool {
+        self.others.iter().all(Option::is_some)
+    }
+
+    /// The least that it can be, unless all distances are known.
     fn detour(&self) -> Option<u32> {
         let own = self.own?;
-        let nearest =
-            self.others.iter().try_fold(own, |least, other| Some(least.min((*other)?)))?;
+        let nearest = self.others.iter().flatten().copied().fold(own, u32::min);
 
         // The round trips to a slow backend, such as a bucket, also vary more.
         let detour = own - nearest;
@@ -120,25 +129,35 @@ impl Distances {
 /// Turns measurements into a figure that seldom changes.
 struct Damper {
     published: u32,
-    /// Since when every measurement has been clearly higher.
-    higher_since: Option<Instant>,
+    /// To which side every measurement has clearly differed, and since when.
+    change: Option<(Ordering, Instant)>,
 }
 
 impl Damper {
     const fn new(published: u32) -> Self {
-        Self { published, higher_since: None }
+        Self { published, change: None }
     }
 
     /// Returns the figure to publish.
-    fn follow(&mut self, measured: Option<u32>, now: Instant) -> u32 {
-        let measured = measured.unwrap_or(self.published);
-        let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
+    fn follow(&mut self, distances: &Distances, now: Instant) -> u32 {
+        let mut measured = distances.detour().unwrap_or(self.published);
+        if distances.is_near() {
+            measured = 0;
+        } else if !distances.are_all_known() {
+            // A far host that has lost touch with the near ones must not take itself for near.
+            measured = measured.max(self.published);
+        }
 
+        let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
         if measured.abs_diff(self.published) < least_change {
-            self.higher_since = None;
-        } else if measured < self.published
-            || now >= *self.higher_since.get_or_insert(now) + RISE_AFTER
-        {
+            self.change = None;
+            return self.published;
+        }
+
+        let side = measured.cmp(&self.published);
+        self.change.take_if(|(known, _)| *known != side);
+        let (_, since) = *self.change.get_or_insert((side, now));
+        if distances.is_near() || now >= since + CHANGE_AFTER {
             *self = Self::new(measured);
         }
         self.published
@@ -149,35 +168,38 @@ impl Damper {
 mod tests {
     use super::*;
 
-    fn detour(own: u32, others: &[Option<u32>]) -> Option<u32> {
-        Distances { own: Some(own), others: others.to_vec(), leads: false }.detour()
-    }
-
-    #[test]
-    fn a_detour_is_what_the_nearest_host_saves() {
-        assert_eq!(detour(71, &[Some(1), Some(200)]), Some(70));
-        assert_eq!(detour(1, &[Some(71)]), Some(0));
-        assert_eq!(detour(130, &[Some(100)]), Some(0));
-        assert_eq!(detour(71, &[Some(71), None]), None);
-    }
-
-    /// The figure after a measurement each second.
-    fn after(published: u32, measurements: &[u32]) -> u32 {
+    /// The figure after a measurement each second: this host's round trip, and those of the others.
+    fn after(published: u32, measurements: &[(u32, &[Option<u32>])]) -> u32 {
         let mut damper = Damper::new(published);
         let mut now = Instant::now();
-        for measured in measurements {
+        for (own, others) in measurements {
             now += INTERVAL;
-            damper.follow(Some(*measured), now);
+            let distances = Distances { own: Some(*own), others: others.to_vec(), leads: false };
+            damper.follow(&distances, now);
         }
         damper.published
     }
 
+    const HOME: &[Option<u32>] = &[Some(1)];
+
     #[test]
-    fn the_figure_falls_at_once_rises_late_and_ignores_noise() {
-        assert_eq!(after(70, &[0]), 0);
-        assert_eq!(after(0, &[70; 10]), 0);
-        assert_eq!(after(0, &[70; 11]), 70);
-        assert_eq!(after(0, &[70, 70, 70, 70, 70, 70, 1].repeat(9)), 0);
-        assert_eq!(after(70, &[50, 90].repeat(30)), 70);
+    fn a_host_is_near_at_once_and_far_only_after_a_while() {
+        assert_eq!(after(70, &[(1, &[None])]), 0);
+        assert_eq!(after(0, &[(71, HOME); 10]), 0);
+        assert_eq!(after(0, &[(71, HOME); 11]), 70);
+    }
+
+    #[test]
+    fn noise_busy_moments_and_a_slow_journal_change_nothing() {
+        assert_eq!(after(70, &[(50, HOME), (90, HOME)].repeat(30)), 70);
+        assert_eq!(after(0, &[(71, HOME), (71, HOME), (1, HOME)].repeat(30)), 0);
+        assert_eq!(after(70, &[(71, &[Some(60)][..]); 10]), 70);
+        assert_eq!(after(0, &[(130, &[Some(100)][..]); 30]), 0);
+    }
+
+    #[test]
+    fn an_unknown_distance_lets_the_figure_rise_and_not_fall() {
+        assert_eq!(after(0, &[(71, &[Some(1), None][..]); 11]), 70);
+        assert_eq!(after(70, &[(71, &[Some(71), None][..]); 30]), 70);
     }
 }

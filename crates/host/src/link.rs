@@ -66,10 +66,13 @@ pub(crate) enum Purpose {
 }
 
 /// The process of a host that forwards a client's connection.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entrance {
     pub(crate) name: String,
     pub(crate) process: u64,
+    /// The account has a copy in that host's region, and it is refused by it or cannot reach it.
+    #[serde(default)]
+    pub(crate) is_stranded: bool,
 }
 
 /// The second message.
@@ -212,33 +215,45 @@ pub(crate) struct StoreNetwork {
 
 impl StoreNetwork {
     async fn open(self, address: String, port: u16) -> io::Result<Stream> {
-        let has_address = |host: &Host| {
-            Url::parse(&host.peer_url).is_ok_and(|url| url.host() == address && url.port() == port)
-        };
-        let contents = self.catalogue.contents();
-        let mut hosts = contents.hosts.values().filter(|host| has_address(host));
-
         // The catalogue's members must find each other whatever the catalogue says.
         let Some(account) = self.account else {
             let request = Request { to: None, purpose: Purpose::CataloguePeer };
-            let round_trip = match hosts.next() {
-                Some(host) => self.neighbours.round_trip(host),
-                None => self.neighbours.own_detour(),
-            };
+            let round_trip = self.round_trip(&address, port);
             return Ok(dial(&*self.network, &address, port, round_trip, &request).await?);
         };
 
         // An account dials only hosts of the service. For one that is down it fails at once, so
         // that a member which takes over waits for no time-out.
-        let host = hosts.find(|host| host.presence != Presence::Down);
+        let host = self.host_at(&address, port);
         let host = host.ok_or_else(|| LinkError::Refused("its host is down".to_owned()))?;
-        Ok(open(&*self.network, &self.neighbours, host, Purpose::AccountPeer(account)).await?)
+        Ok(open(&*self.network, &self.neighbours, &host, Purpose::AccountPeer(account)).await?)
+    }
+
+    /// The host that has this peer address and is not down.
+    fn host_at(&self, address: &str, port: u16) -> Option<Arc<Host>> {
+        let has_address = |host: &Host| {
+            Url::parse(&host.peer_url).is_ok_and(|url| url.host() == address && url.port() == port)
+        };
+        let contents = self.catalogue.contents();
+        let mut hosts = contents.hosts.values();
+        hosts.find(|host| host.presence != Presence::Down && has_address(host)).cloned()
+    }
+
+    fn round_trip(&self, address: &str, port: u16) -> Duration {
+        match self.host_at(address, port) {
+            Some(host) => self.neighbours.round_trip(&host),
+            None => self.neighbours.own_detour(),
+        }
     }
 }
 
 impl Network for StoreNetwork {
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
         self.clone().open(host.to_owned(), port).boxed()
+    }
+
+    fn travel_time(&self, host: &str, port: u16) -> Duration {
+        ROUND_TRIPS * self.round_trip(host, port)
     }
 }
 

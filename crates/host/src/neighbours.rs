@@ -20,7 +20,7 @@ const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The other hosts by name.
 #[derive(Default)]
 pub(crate) struct Neighbours {
-    /// Notifies only when a host falls silent.
+    /// Notifies only when a host is lost.
     hosts: watch::Sender<BTreeMap<String, Neighbour>>,
     /// See [`Host::detour_ms`]. `None` until this host has first measured it.
     own_detour_ms: Mutex<Option<u32>>,
@@ -29,7 +29,8 @@ pub(crate) struct Neighbours {
 #[derive(Default)]
 struct Neighbour {
     round_trips: VecDeque<Duration>,
-    fell_silent: Option<Instant>,
+    /// It has not answered the last probe.
+    is_lost: bool,
     last_alert: Option<Alert>,
 }
 
@@ -69,25 +70,28 @@ impl Neighbours {
 
     pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration) {
         self.edit_quietly(host, |neighbour| {
+            neighbour.is_lost = false;
             neighbour.round_trips.push_front(round_trip);
             neighbour.round_trips.truncate(SAMPLES);
         });
     }
 
-    /// A host that has answered its probes has stopped doing so.
-    pub(crate) fn note_silence(&self, host: &Host) {
-        self.hosts.send_modify(|hosts| {
-            hosts.entry(host.name.clone()).or_default().fell_silent = Some(Instant::now());
+    pub(crate) fn note_no_answer(&self, host: &Host) {
+        self.hosts.send_if_modified(|hosts| {
+            !std::mem::replace(&mut hosts.entry(host.name.clone()).or_default().is_lost, true)
         });
     }
 
-    /// Completes when `host` next falls silent.
-    pub(crate) async fn silence(&self, host: &Host) {
-        let began = Instant::now();
-        let has_fallen_silent = |hosts: &BTreeMap<String, Neighbour>| {
-            hosts.get(&host.name).and_then(|it| it.fell_silent).is_some_and(|at| at > began)
-        };
-        drop(self.hosts.subscribe().wait_for(has_fallen_silent).await);
+    /// True if `host` has not answered the last probe.
+    pub(crate) fn is_lost(&self, host: &Host) -> bool {
+        self.hosts.borrow().get(&host.name).is_some_and(|it| it.is_lost)
+    }
+
+    /// Completes when `host` is lost. It waits for news first, because the caller has just reached
+    /// that host, which the probes may not have done yet.
+    pub(crate) async fn loss(&self, host: &Host) {
+        let mut changes = self.hosts.subscribe();
+        while changes.changed().await.is_ok() && !self.is_lost(host) {}
     }
 
     pub(crate) fn note_alert(&self, host: &Host) {

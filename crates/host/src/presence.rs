@@ -266,6 +266,7 @@ impl Prober {
                 Ok(Err(error)) => error.into(),
                 Err(late) => late.into(),
             };
+            self.context.neighbours.note_no_answer(&self.host);
 
             // A process that ends closes its links and its listener one after the other, so the
             // refusal may take a few attempts.
@@ -354,10 +355,7 @@ impl Prober {
             match timeout(PROBE_TIMEOUT + self.round_trip(), exchange).await {
                 Ok(Ok(_)) => neighbours.note_answer(&self.host, sent.elapsed()),
                 Ok(Err(error)) => return error,
-                Err(late) => {
-                    neighbours.note_silence(&self.host);
-                    return late.into();
-                }
+                Err(late) => return late.into(),
             }
 
             // The pause is a read, so that the end of the other process is noticed at once.

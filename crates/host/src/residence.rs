@@ -236,18 +236,18 @@ impl Residence {
             if !orders.defers {
                 return Some(Turn { _permit: None });
             }
-            let is_placed = self.context.is_placed_here(&orders);
-            if !is_placed && self.context.residents.close_if_unused(&self.entry) {
-                return None;
-            }
 
             let permit = tokio::select! {
                 biased;
                 () = self.orders_changed(&orders) => None,
-                permit = copies::await_first(&self.context, &orders) => permit,
+                permit = copies::await_leader(&self.context, &orders) => permit,
             };
             if permit.is_some() {
                 return Some(Turn { _permit: permit });
+            }
+            // The next client, or the next request of another copy, begins anew.
+            if self.context.residents.close_if_unused(&self.entry) {
+                return None;
             }
         }
     }

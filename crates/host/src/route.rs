@@ -40,6 +40,11 @@ const STAND_IN_AFTER: Duration = Duration::from_secs(6);
 /// The time that a region gets to accept a client, besides the round trips, before the next one is
 /// asked as well. A copy that serves takes much less, and one that must be loaded mostly more.
 const HEAD_START: Duration = Duration::from_millis(250);
+/// How long a host in another region must stay lost before its connections are cut. One that was
+/// only busy has answered again by then.
+const LOST_TIME: Duration = Duration::from_millis(1500);
+/// How long a client stays with a far copy if the one in its region has failed it.
+const STRANDED_TIME: Duration = Duration::from_secs(5 * 60);
 
 enum Destination {
     Here(Visit),
@@ -65,7 +70,13 @@ pub(crate) async fn serve_client(
         Ok(Some(Destination::Here(visit))) => {
             visit.serve_client(client, peer, pending()).await;
         }
-        Ok(Some(Destination::There(host, link))) => forward(context, id, &host, client, link).await,
+        Ok(Some(Destination::There(host, link))) => {
+            tokio::select! {
+                biased;
+                () = forward(context, &host, client, link) => {}
+                () = region_lost(context, id, &host, &peer) => {}
+            }
+        }
         Ok(None) | Err(_) => {}
     }
 }
@@ -120,13 +131,21 @@ async fn ask_regions(
     peer: &Peer,
 ) -> Result<Destination, Miss> {
     let mut miss = if orders.hosts.is_empty() { Miss::NotServing } else { Miss::Unreachable };
-    let mut regions = by_nearness(context, orders).into_iter();
+    let regions = by_nearness(context, orders);
+    let own = regions.first().filter(|first| first.hosts[0].region == context.region());
+    let has_own = own.is_some();
+    let mut is_stranded =
+        own.is_some_and(|own| own.hosts.iter().all(|host| context.neighbours.is_lost(host)));
+
+    let mut regions = regions.into_iter();
     let mut attempts = FuturesUnordered::new();
     loop {
         let mut patience = HEAD_START;
         if let Some(Region { round_trip, hosts }) = regions.next() {
             patience += link::ROUND_TRIPS * round_trip;
-            attempts.push(ask_hosts(context, orders, hosts, peer));
+            let process = context.parts.identity.process;
+            let entrance = Entrance { name: context.name().to_owned(), process, is_stranded };
+            attempts.push(ask_hosts(context, orders, hosts, entrance, peer));
         }
 
         let has_more = regions.len() > 0;
@@ -140,6 +159,7 @@ async fn ask_regions(
             },
             () = sleep(patience), if has_more => {}
         }
+        is_stranded |= has_own && attempts.is_empty();
     }
 }
 
@@ -152,8 +172,11 @@ struct Region {
 }
 
 fn by_nearness(context: &Context, orders: &Orders) -> Vec<Region> {
+    // A copy that defers may have to wait long, so it must not hide the others of its region.
+    let is_apart = |host: &Host| orders.defers && host.name == context.name();
+
     let mut regions: Vec<Region> = Vec::new();
-    for host in &orders.hosts {
+    for host in orders.hosts.iter().filter(|host| !is_apart(host)) {
         if let Some(region) = regions.iter_mut().find(|it| it.hosts[0].region == host.region) {
             region.hosts.push(Arc::clone(host));
             continue;
@@ -164,6 +187,9 @@ fn by_nearness(context: &Context, orders: &Orders) -> Vec<Region> {
     }
 
     regions.sort_by_key(|region| (region.hosts[0].region != context.region(), region.round_trip));
+    if let Some(own) = orders.hosts.iter().find(|host| is_apart(host)) {
+        regions.insert(0, Region { round_trip: Duration::ZERO, hosts: vec![Arc::clone(own)] });
+    }
     regions
 }
 
@@ -171,6 +197,7 @@ async fn ask_hosts(
     context: &Arc<Context>,
     orders: &Orders,
     hosts: Vec<Arc<Host>>,
+    entrance: Entrance,
     peer: &Peer,
 ) -> Result<Destination, Miss> {
     if hosts.iter().any(|host| host.name == context.name()) {
@@ -179,8 +206,7 @@ async fn ask_hosts(
 
     let mut miss = Miss::Unreachable;
     for host in &hosts {
-        let process = context.parts.identity.process;
-        let entrance = Entrance { name: context.name().to_owned(), process };
+        let entrance = entrance.clone();
         let purpose = Purpose::Client { account: orders.account.id, entrance, client: peer.into() };
         match context.link(host, purpose).await {
             Ok(link) => return Ok(Destination::There(Arc::clone(host), link)),
@@ -191,13 +217,7 @@ async fn ask_hosts(
     Err(miss)
 }
 
-async fn forward(
-    context: &Context,
-    id: AccountId,
-    host: &Host,
-    mut client: Stream,
-    mut link: Stream,
-) {
+async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: Stream) {
     let _counted = Counted::new(&context.counters.forwarded);
 
     // A machine that has lost its power closes no connection, and the client would wait for its
@@ -213,22 +233,28 @@ async fn forward(
         biased;
         _ = relay(&mut client, &mut link) => {}
         () = gone => {}
-        () = region_lost(context, id, host) => {}
     }
 }
 
-/// Completes when `host` is in another region and falls silent, and a third region or this one has
-/// a copy too. If the database was lost with that region, nobody can set the host down until the
-/// database is back, and the client should be with the other copy by then.
-async fn region_lost(context: &Context, id: AccountId, host: &Host) {
+/// Completes when `host` is in another region and is lost, and a copy in a third region or in this
+/// one would take the client. If the database was lost with that region, nobody can set the host
+/// down until the database is back, and the client should be with the other copy by then.
+async fn region_lost(context: &Arc<Context>, id: AccountId, host: &Host, peer: &Peer) {
     if host.region == context.region() {
         return pending().await;
     }
     loop {
-        context.neighbours.silence(host).await;
-        let orders = context.orders(&context.catalogue.contents(), id);
-        if orders.is_some_and(|orders| orders.hosts.iter().any(|it| it.region != host.region)) {
-            return;
+        context.neighbours.loss(host).await;
+        sleep(LOST_TIME).await;
+
+        while context.neighbours.is_lost(host) {
+            let Some(mut orders) = context.orders(&context.catalogue.contents(), id) else { break };
+            orders.hosts.retain(|other| other.region != host.region);
+            let found = Box::pin(timeout(HOLD_LIMIT, ask_regions(context, &orders, peer))).await;
+            if matches!(found, Ok(Ok(_))) && context.neighbours.is_lost(host) {
+                return;
+            }
+            sleep(LOST_TIME).await;
         }
     }
 }
@@ -246,7 +272,7 @@ pub(crate) async fn serve_forwarded(
         tokio::select! {
             biased;
             () = entrance_closing(context, &entrance.name) => {}
-            () = entrance_has_copy(context, &entry, &entrance.name) => {}
+            () = entrance_has_copy(context, &entry, entrance) => {}
         }
     };
     tokio::select! {
@@ -258,10 +284,14 @@ pub(crate) async fn serve_forwarded(
 
 /// Completes when the connection has come from another region, and a copy there has caught up.
 ///
-/// Only news from after the connection's start counts. The entrance may be unable to reach that
-/// copy, and its clients would then be sent away as fast as they come.
-async fn entrance_has_copy(context: &Context, entry: &Entry, entrance: &str) {
-    let host = context.catalogue.contents().hosts.get(entrance).cloned();
+/// Only news from after the connection's start counts, so that no client is sent away as fast as it
+/// comes.
+async fn entrance_has_copy(context: &Context, entry: &Entry, entrance: &Entrance) {
+    if entrance.is_stranded {
+        sleep(STRANDED_TIME).await;
+    }
+
+    let host = context.catalogue.contents().hosts.get(&entrance.name).cloned();
     match host {
         // A release that publishes no detour does not route by region either.
         Some(host) if host.region != context.region() && host.detour_ms.is_some() => {

@@ -170,7 +170,7 @@ async fn open(
     timing: Timing,
 ) -> Result<PeerConnection, ConnectError> {
     let url = Url::parse(url).map_err(failure)?;
-    let limit = timing.open_timeout();
+    let limit = timing.open_timeout() + dialer.travel_time(&url);
     let no_answer = |_| failure(format_args!("no answer within {limit:?}"));
 
     let began = tokio::time::Instant::now();

@@ -31,6 +31,11 @@ pub trait Network: fmt::Debug + Send + Sync {
     /// A connection to a host and port.
     fn connect(&self, host: &str, port: u16)
     -> BoxFuture<'static, io::Result<Box<dyn ByteStream>>>;
+
+    /// The time that the distance adds to such a connection, as far as it is known.
+    fn travel_time(&self, _host: &str, _port: u16) -> Duration {
+        Duration::ZERO
+    }
 }
 
 impl Dialer {
@@ -44,6 +49,14 @@ impl Dialer {
     #[must_use]
     pub fn on(network: Arc<dyn Network>) -> Self {
         Self { credentials: None, network: Some(network) }
+    }
+
+    /// See [`Network::travel_time`].
+    pub(super) fn travel_time(&self, url: &Url) -> Duration {
+        match &self.network {
+            Some(network) if url.is_tcp() => network.travel_time(url.host(), url.port()),
+            _ => Duration::ZERO,
+        }
     }
 
     pub(super) async fn dial(&self, url: &Url) -> Result<Box<dyn ByteStream>, String> {
