@@ -31,17 +31,30 @@ pub(crate) enum WaitFor {
     All,
 }
 
-/// Tries the known primary, and the other hosts only if that fails or is slow.
+/// Tries the known primary, and the other hosts only if that fails or is slow. A successor counts
+/// only if it has failed: being slow is no reason to leave a primary (`scouts.rs`).
 pub(crate) async fn in_turn(
     address: &Address,
     lookout: &Lookout,
     purpose: Purpose,
 ) -> SqlResult<Link> {
-    let known = lookout.primary().map(|primary| primary.position);
+    let known = lookout.primary();
+    let is_known = move |position: usize| known.is_some_and(|known| known.position == position);
     let mut positions = positions(address);
-    positions.sort_by_key(|position| Some(*position) != known);
-    first_of(positions.into_iter().map(|position| attempt(address, lookout, position, purpose)))
-        .await
+    positions.sort_by_key(|position| !is_known(*position));
+
+    let has_failed = &watch::Sender::new(false);
+    let ordered = |position: usize| async move {
+        let (host, opened) = attempt(address, lookout, position, purpose).await;
+        let lifetimes = opened.as_ref().ok().and_then(|link| link.lifetime).zip(known);
+        if is_known(position) {
+            has_failed.send_replace(opened.is_err());
+        } else if lifetimes.is_some_and(|(found, known)| found.succeeds(known.lifetime)) {
+            drop(has_failed.subscribe().wait_for(|has_failed| *has_failed).await);
+        }
+        (host, opened)
+    };
+    first_of(positions.into_iter().map(ordered)).await
 }
 
 /// Tries all hosts at once. Of the primaries that answer in time, takes the one with the highest
