@@ -102,6 +102,10 @@ pub(crate) async fn run(database: &Database, connections: usize) {
             () = lookout.promotion(primary.lifetime) => {}
             () = lookout.calm(LINGER) => {}
         }
+        drop(scouts);
+
+        // The requests to the old primary need a moment to end, and say nothing of the new one.
+        sleep(RETRY_PAUSE).await;
     }
 }
 

@@ -179,8 +179,11 @@ async fn a_silent_primary_is_left_over_waiting_connections_and_not_used_when_it_
 
     let outcomes = appends.await.expect("no panic");
     assert!(matches!(outcomes, (Append::Committed, Append::Committed)), "{outcomes:?}");
-    let newer = format!("SELECT count(*) {sessions} AND backend_start > '{before}'");
-    assert_eq!(pair.ask(1, &newer), "0", "no connection was opened after the promotion");
+    let used = format!(
+        "SELECT count(DISTINCT application_name) {sessions} AND backend_start < '{before}' \
+         AND query LIKE '%INSERT INTO meridian_journal%'"
+    );
+    assert_eq!(pair.ask(1, &used), "2", "both append over connections from before the promotion");
 
     // The old primary is first in the address, and even commits.
     proxy.set(Mode::Open);
