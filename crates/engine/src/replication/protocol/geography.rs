@@ -158,6 +158,13 @@ impl Geography {
         self.newest_distance
     }
 
+    /// This member's distance to the journal, once it rests on enough round trips to act on. The
+    /// first are taken while the member is busy starting.
+    pub(super) fn settled_distance(&self) -> Option<Duration> {
+        let is_settled = self.to_journal.0.len() == KEPT_ROUND_TRIPS;
+        if is_settled { self.to_journal.distance() } else { None }
+    }
+
     pub(super) fn journal_distance(&self, member: MemberId) -> Option<Duration> {
         if member == self.member {
             return self.to_journal.distance();

@@ -95,7 +95,7 @@ impl Placement {
         let max_lag = standing.leader_distance? + MAX_EXTRA_LAG;
         let is_fit = step.since(*at) < REPORT_LIFETIME && standing.lag? < max_lag;
 
-        let own = geography.journal_distance(step.config.member)?;
+        let own = geography.settled_distance()?;
         let distance = (*newest_distance)?;
         let is_better = !geography.is_own_region(&standing.place.region)
             && is_nearer(distance, own, self.margin);

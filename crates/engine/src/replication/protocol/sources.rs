@@ -124,7 +124,7 @@ impl Sources {
     pub(super) fn relay_failed(&mut self, step: &mut Step<'_>) {
         let pause = match self.relay {
             Relay::InUse(member) => {
-                tracing::info!(relay = %member, "taking entries from the leader instead of the relay");
+                tracing::info!(relay = %member, "leaving the relay for the leader");
                 AVOID_FOR
             }
             _ => RETRY_PAUSE,
