@@ -53,6 +53,8 @@ fn by_region(members: &[MemberRow<'_>], sheet: &mut Sheet) {
         let lag = match standing.lag_seconds {
             _ if row.role == "leader" => "0".to_owned(),
             Some(seconds) => latency(seconds),
+            // Without a leader, members can be compared only with one another.
+            None if !members.iter().any(|other| other.role == "leader") => "-".to_owned(),
             None => lag_in_entries(row),
         };
         rows.push([
