@@ -226,12 +226,11 @@ impl Parts {
         let continuity = Continuity::new(database, recorded, witness);
 
         // A member that restarts leaves another leader alone. If that one is dead, the protocol
-        // finds out and claims. An observer claims only to end an epoch of its own.
-        let claims = match (cluster, state.cluster().leader()) {
-            (None, _) => true,
-            (Some(cluster), None) => !cluster.local.place.is_observer,
-            (Some(_), Some(leader)) => leader == member,
-        };
+        // finds out and claims.
+        let claims = cluster.as_ref().is_none_or(|cluster| {
+            let is_vacant = state.cluster().leader().is_none_or(|leader| leader == member);
+            is_vacant && !cluster.local.place.is_observer
+        });
         if claims && !has_claimed && state.undecided().is_none() {
             recover::claim(state, provenance, journal, &**clock, member, own_level).await?;
         }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use basics::Backoff;
@@ -115,6 +116,7 @@ impl UpstreamConnection {
         self.sender = None;
         if self.upstream == Upstream::Leader {
             self.driver.confirmations.close();
+            self.driver.announced.store(0, Ordering::Release);
         }
     }
 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Record, Slot};
@@ -361,7 +362,12 @@ impl Driver {
                 self.handle.confirmations.answered(id, end);
                 return None;
             }
-            PeerNews::Message(message) => Event::Received(message),
+            PeerNews::Message(message) => {
+                if let Some(Slot(slot)) = message.committed() {
+                    self.handle.announced.fetch_max(slot, Ordering::AcqRel);
+                }
+                Event::Received(message)
+            }
             PeerNews::Closed => Event::Disconnected,
         })
     }

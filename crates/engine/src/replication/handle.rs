@@ -97,6 +97,8 @@ pub(crate) struct DriverHandle {
     pub(super) overview: Mutex<Vec<Standing>>,
     /// The newest published entry.
     pub(super) applied: watch::Sender<Slot>,
+    /// The newest entry that the leader has named on the present connection.
+    pub(super) announced: AtomicU64,
     /// The newest published entry that this member appended.
     pub(super) applied_own: watch::Sender<Slot>,
     /// True while streams that require a leader must end.
@@ -123,6 +125,7 @@ impl DriverHandle {
             nonces: Mutex::new(RecentNonces::new(applied)),
             overview: Mutex::default(),
             applied: watch::Sender::new(applied),
+            announced: AtomicU64::new(0),
             applied_own: watch::Sender::new(Slot::default()),
             leader_gone: watch::Sender::new(false),
         };
@@ -262,7 +265,11 @@ impl DriverHandle {
 
     /// Asks the journal, and has the driver fetch what is missing.
     async fn reach_end_by_journal(&self) -> Result<Slot, EngineError> {
-        let end = self.end_of_journal().await?;
+        // The journal has whatever the leader has announced, unless the two members use different
+        // primaries of the database. This one's would then make the read stale, so it fails
+        // instead.
+        let announced = Slot(self.announced.load(Ordering::Acquire));
+        let end = self.end_of_journal().await?.max(announced);
         if self.applied() < end {
             self.send(Input::Event(Event::ReadWaiting(end))).await?;
         }

@@ -174,6 +174,17 @@ pub enum LeaderMessage {
     },
 }
 
+impl LeaderMessage {
+    /// A slot that the message shows to be committed.
+    pub(super) fn committed(&self) -> Option<Slot> {
+        match self {
+            Self::Entry { slot, .. } => Some(*slot),
+            Self::Overview(overview) => Some(overview.applied),
+            _ => None,
+        }
+    }
+}
+
 /// A request about the deadlines of leases, which only the leader knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseRequest {

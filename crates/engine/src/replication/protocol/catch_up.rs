@@ -39,6 +39,8 @@ pub(super) const FAST_POLL: Duration = Duration::from_millis(50);
 const REACHABLE_FOR: Duration = SLOW_POLL.saturating_add(Duration::from_millis(500));
 /// How long a read waits for an entry before the member looks for it in the journal.
 const DELIVERY_DELAY: Duration = Duration::from_millis(10);
+/// A read may lag behind an entry that the leader has sent, but not for this long.
+const MAX_READ_LAG: Duration = Duration::from_secs(3);
 /// The limits for entries that wait behind a gap. The oldest go first, and are read from the
 /// journal.
 const MAX_EARLY_ENTRIES: usize = 256;
@@ -73,6 +75,10 @@ pub(super) struct CatchUp {
     deferred: Slot,
     /// An entry was deferred during the read in flight, which may have begun too early to find it.
     must_read_again: bool,
+    /// Since when reads have come back without the entry that is needed for a deferred one.
+    lacking_since: Option<Duration>,
+    /// That has lasted too long: the leader's journal is not the one that this member reads.
+    is_split: bool,
     /// Why reads fail, if they do. An outage is logged once for each cause, not for each read.
     logged_failure: Option<String>,
 }
@@ -145,6 +151,8 @@ impl CatchUp {
             last_relayed: None,
             deferred: Slot::default(),
             must_read_again: false,
+            lacking_since: None,
+            is_split: false,
             logged_failure: None,
         }
     }
@@ -226,6 +234,31 @@ impl CatchUp {
     /// True if the leader has sent an entry that this member cannot apply without the journal.
     pub(super) fn needs_journal(&self, step: &Step<'_>) -> bool {
         self.deferred > step.applied()
+    }
+
+    /// True if the leader has entries that this member's journal lacks and does not get.
+    pub(super) fn is_split(&self, step: &Step<'_>) -> bool {
+        self.is_split && self.needs_journal(step)
+    }
+
+    /// Notices reads that keep ending before an entry that the leader has committed. Each member's
+    /// client sees a sound journal then, so only the two together can tell.
+    fn watch_for_split(&mut self, step: &Step<'_>, is_at_end: bool) {
+        if !is_at_end || !self.needs_journal(step) {
+            self.lacking_since = None;
+            self.is_split = false;
+            return;
+        }
+
+        let since = *self.lacking_since.get_or_insert(step.now);
+        if step.since(since) >= MAX_READ_LAG && !std::mem::replace(&mut self.is_split, true) {
+            tracing::error!(
+                leader_has = %self.deferred,
+                journal_ends = %step.applied(),
+                "the leader uses another database than this member; if there are two primaries, \
+                 stop the wrong one"
+            );
+        }
     }
 
     /// Takes an entry that the leader has sent.
@@ -355,6 +388,7 @@ impl CatchUp {
             tracing::info!("the journal can be read again");
         }
 
+        self.watch_for_split(step, matches!(result, Ok(false)));
         match result {
             // A read is limited in size, so only one that brings nothing shows the end.
             Ok(true) => return self.read(step),

@@ -133,7 +133,8 @@ impl Follower {
         } else {
             self.detector.silence(step.now)
         };
-        since_sign > 2 * step.config.election_timeout
+        let has_resigned = step.cluster().leader() == Some(step.config.member);
+        has_resigned || since_sign > 2 * step.config.election_timeout
     }
 
     /// True if the leader cannot be found at fault before `until`, unless the connection breaks.
@@ -359,6 +360,9 @@ impl Follower {
             return;
         }
         let Some(leader) = step.cluster().leader() else { return };
+        if leader == step.config.member {
+            return;
+        }
 
         let wants = self.sources.first_wish(step, geography);
         let mut dial =

@@ -158,8 +158,8 @@ impl Leader {
     }
 
     /// Begins a transfer if another member should lead: one that is nearer to the journal, or any
-    /// in place of an observer. An observer leads only if it was restarted as one in its own epoch,
-    /// or if a leader of an earlier version has handed over to it.
+    /// in place of an observer. An observer leads only if a leader of an earlier version has
+    /// handed over to it.
     pub(super) fn place(
         &mut self,
         step: &Step<'_>,

@@ -4,9 +4,9 @@
 //! files in `transcripts/` are such replays, and the quickest way to see the protocol at work.
 //!
 //! A member's role follows from its applied state alone: it leads if the last granted claim names
-//! it. No message and no time-out makes a leader. A follower that finds the leader dead merely
-//! *asks* for the next epoch, by appending a claim, and learns the answer like everybody else, by
-//! applying the entry that got the slot.
+//! it, unless it has since become an observer. No message and no time-out makes a leader. A
+//! follower that finds the leader dead merely *asks* for the next epoch, by appending a claim, and
+//! learns the answer like everybody else, by applying the entry that got the slot.
 //!
 //! * `event` lists the inputs and outputs.
 //! * `leader` and `follower` are the two roles. Their data lasts for one epoch. A follower keeps
@@ -119,7 +119,9 @@ enum RoleState {
 impl RoleState {
     /// `epoch_began` is `None` if the member starts within an epoch.
     fn new(config: &Config, state: &State, now: Duration, epoch_began: Option<Duration>) -> Self {
-        if state.cluster().leader() == Some(config.member) {
+        // A leader that is restarted as an observer leaves its epoch for another member to end.
+        let has_resigned = config.is_observer && epoch_began.is_none();
+        if state.cluster().leader() == Some(config.member) && !has_resigned {
             Self::Leader(Leader::new(epoch_began))
         } else {
             Self::Follower(Box::new(Follower::new(now, epoch_began)))
@@ -305,7 +307,8 @@ impl Protocol {
                 // A follower can do without the journal for as long as it can apply what its leader
                 // sends.
                 let is_supplied = follower.is_connected() && !self.catch_up.needs_journal(step);
-                is_cut_off = self.contact.is_cut_off() && !is_supplied;
+                is_cut_off =
+                    (self.contact.is_cut_off() && !is_supplied) || self.catch_up.is_split(step);
                 is_missing = follower.has_lost_leader(step, &self.geography);
             }
         }

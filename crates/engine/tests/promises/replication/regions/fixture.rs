@@ -40,7 +40,7 @@ pub(super) struct Regions {
     pub(super) atlas: Arc<Atlas>,
     pub(super) journal: MemoryJournal,
     cluster: Cluster,
-    seats: Vec<Seat>,
+    pub(super) seats: Vec<Seat>,
     running: BTreeMap<u64, TestMember>,
     /// Each member's newest client of the journal.
     pub(super) clients: BTreeMap<u64, Arc<FarJournal>>,

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use engine::StopReason;
-use journal::{Journal, Nonce, Slot};
+use journal::{Journal, MemoryJournal, Nonce, Slot};
 use tokio::time::sleep;
 
 use super::atlas::Party;
-use super::fixture::{FAR, HOME, ROUND_TRIPS, Regions, party};
+use super::fixture::{FAR, HOME, HOME_OBSERVER, ROUND_TRIPS, Regions, SETTLING, party};
 use crate::support::put;
 
 /// Has the leader commit `count` entries, and gives the far members time to receive them.
@@ -93,4 +93,22 @@ async fn a_far_member_is_not_supplied_with_the_history_of_a_restarted_leader() {
         regions.atlas.heal();
         assert_diverges(&regions, 2).await;
     }
+}
+
+/// A standby was promoted while its primary works, and a member that restarts has found it.
+#[tokio::test(start_paused = true)]
+async fn a_member_on_a_second_primary_serves_no_stale_read() {
+    let mut regions = Regions::settled(ROUND_TRIPS[0], &[HOME, HOME_OBSERVER]).await;
+    regions.kill(2).await;
+    let promoted = MemoryJournal::default();
+    for record in regions.journal.read(Slot(1), usize::MAX).await.unwrap() {
+        promoted.append(record.slot, record.nonce, record.body).await;
+    }
+    regions.journal = promoted;
+    regions.start(2).await;
+
+    sleep(SETTLING).await;
+    commit_entries(&regions, 1).await;
+    assert!(regions.engine(2).linearizable_view().await.is_err());
+    assert!(!regions.engine(2).cluster().has_leader());
 }

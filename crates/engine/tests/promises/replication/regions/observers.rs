@@ -78,3 +78,19 @@ async fn a_member_that_can_neither_forward_nor_append_reports_no_leader() {
         assert!(regions.engine(2).cluster().has_leader());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_restarted_as_an_observer_leads_no_more() {
+    let mut regions = Regions::settled(ROUND_TRIPS[0], &[HOME, HOME]).await;
+    regions.kill(2).await;
+    regions.kill(1).await;
+    regions.seats[0] = HOME_OBSERVER;
+    regions.start(1).await;
+    assert!(regions.engine(1).commit(put("key", "")).await.is_err());
+    assert!(regions.leaders().is_empty() && !regions.engine(1).cluster().has_leader());
+
+    regions.start(2).await;
+    sleep(SETTLING).await;
+    assert_eq!(regions.leaders(), [2]);
+    regions.time_put(1).await;
+}
