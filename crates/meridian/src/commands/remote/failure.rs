@@ -68,6 +68,8 @@ pub(in crate::commands) enum Port {
     Pages,
     Peers,
     Dashboard,
+    /// A host's `--listen-admin-urls`.
+    Admin,
     /// A program other than Meridian or etcd.
     Foreign,
 }
@@ -176,6 +178,7 @@ impl Failure {
                 "It goes on by itself. If that takes too long, read its log, or run \
                  `meridian doctor --local SERVER_FLAGS` on its machine."
             }
+            Self::WrongPort(Port::Admin) => "Give it with --admin to examine the service.",
             Self::WrongPort(_) => {
                 "Give one of the member's --listen-client-urls, whose port is usually 2379."
             }
@@ -229,6 +232,7 @@ impl Port {
             Self::Pages => "This address serves only a member's health pages and metrics.",
             Self::Peers => "This is a member's peer port, which is for the other members.",
             Self::Dashboard => "This is the port of a member's dashboard, which is for browsers.",
+            Self::Admin => "This is the admin API of a host.",
             Self::Foreign => "What answers at this address is neither Meridian nor etcd.",
         }
     }

@@ -36,6 +36,8 @@ pub(in crate::commands) async fn identify(dialer: &Dialer<'_>, url: &Url) -> Fai
         Port::Pages
     } else if has(version, "\"etcdserver\":") {
         Port::Peers
+    } else if has(dialer.page(url, "/openapi.json").await, "Meridian admin API") {
+        Port::Admin
     } else {
         Port::Foreign
     })
