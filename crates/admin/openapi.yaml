@@ -415,7 +415,8 @@ components:
     Verdict: {type: string, enum: [healthy, warning, critical]}
     AccountState:
       type: string
-      enum: [new, unloaded, loading, serving, failed, unplaced, filling, deleted, erasing, unknown]
+      enum: [new, unloaded, loading, serving, leaderless, failed, unplaced, filling, deleted,
+             erasing, unknown]
 
     Distance:
       description: The round trip to the journal. Null if it is not known, as with a single host.

@@ -116,6 +116,8 @@ pub enum AccountState {
     Loading,
     /// A host serves it.
     Serving,
+    /// Only observers are known to serve it, so it takes no writes.
+    Leaderless,
     /// Its member has stopped or could not start, or its store is missing.
     Failed,
     /// No host of its regions runs.
@@ -140,6 +142,7 @@ impl AccountState {
             Self::Unloaded => "unloaded",
             Self::Loading => "loading",
             Self::Serving => "serving",
+            Self::Leaderless => "leaderless",
             Self::Failed => "failed",
             Self::Unplaced => "unplaced",
             Self::Filling => "filling",

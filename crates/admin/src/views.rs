@@ -63,16 +63,28 @@ pub(crate) enum Hosts {
     Answered,
 }
 
-/// The state of an account whose members are in the states `members`.
-pub(crate) fn state(account: &Account, hosts: Hosts, members: &[ResidentState]) -> AccountState {
+/// The state of an account, from what its hosts have said of its `members`.
+pub(crate) fn state(
+    contents: &Contents,
+    account: &Account,
+    hosts: Hosts,
+    members: &[Member<'_>],
+) -> AccountState {
+    let has = |state| members.iter().any(|member| member.state == state);
+    let may_lead = |member: &Member<'_>| {
+        member.state == ResidentState::Serving
+            && contents.hosts.get(member.host).is_none_or(|host| !host.is_observer)
+    };
+
     match account.phase {
         Phase::Filling => AccountState::Filling,
         Phase::Deleted { .. } => AccountState::Deleted,
         Phase::Erasing => AccountState::Erasing,
-        Phase::Active if members.contains(&ResidentState::Serving) => AccountState::Serving,
+        Phase::Active if members.iter().any(may_lead) => AccountState::Serving,
+        Phase::Active if has(ResidentState::Serving) => AccountState::Leaderless,
         // A host tries a failed account again, which must not hide the failure on another.
-        Phase::Active if members.contains(&ResidentState::Failed) => AccountState::Failed,
-        Phase::Active if members.contains(&ResidentState::Loading) => AccountState::Loading,
+        Phase::Active if has(ResidentState::Failed) => AccountState::Failed,
+        Phase::Active if has(ResidentState::Loading) => AccountState::Loading,
         Phase::Active if hosts == Hosts::None => AccountState::Unplaced,
         Phase::Active if !account.is_founded => AccountState::New,
         Phase::Active if hosts == Hosts::Silent => AccountState::Unknown,
@@ -111,23 +123,22 @@ impl Survey {
         let mut warnings: Vec<String> = silences.cloned().collect();
         let members = self.members.remove(&account.id).unwrap_or_default();
 
-        let states: Vec<_> = members.values().map(|member| member.state).collect();
         let hosts = match (placement.is_empty(), warnings.is_empty()) {
             (true, _) => Hosts::None,
             (false, false) => Hosts::Silent,
             (false, true) => Hosts::Answered,
         };
-        let state = state(account, hosts, &states);
         warnings.extend(self.erasures.remove(&account.id));
 
-        let in_regions = members.iter().map(|(host, member)| Member {
+        let briefs = members.iter().map(|(host, member)| Member {
             host,
             state: member.state,
             is_leader: member.store.as_ref().is_some_and(|store| store.is_leader),
             lag_seconds: member.store.as_ref().and_then(|store| store.lag_seconds),
         });
-        let in_regions: Vec<_> = in_regions.collect();
-        let regions = regions::describe(contents, account, &in_regions, &self.answered);
+        let briefs: Vec<_> = briefs.collect();
+        let state = state(contents, account, hosts, &briefs);
+        let regions = regions::describe(contents, account, &briefs, &self.answered);
 
         AccountView {
             name: account.name().to_string(),

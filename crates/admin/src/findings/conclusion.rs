@@ -177,21 +177,20 @@ fn account_row(
     } else {
         Hosts::Answered
     };
-    let states: Vec<_> = members.iter().map(|placed| placed.member.state).collect();
-    let in_regions = members.iter().map(|Placed { host, member }| Member {
+    let briefs = members.iter().map(|Placed { host, member }| Member {
         host,
         state: member.state,
         is_leader: member.is_leader,
         lag_seconds: member.lag_seconds,
     });
-    let in_regions: Vec<_> = in_regions.collect();
+    let briefs: Vec<_> = briefs.collect();
 
     AccountRow {
         name: account.name().to_string(),
-        state: views::state(account, answers, &states),
+        state: views::state(&facts.contents, account, answers, &briefs),
         verdict: Verdict::Healthy,
         hosts: hosts.into_iter().collect(),
-        regions: regions::describe(&facts.contents, account, &in_regions, answered),
+        regions: regions::describe(&facts.contents, account, &briefs, answered),
         quota_bytes: account.document.quota_bytes,
         usage: members.iter().filter_map(|placed| placed.member.usage).reduce(combine),
     }

@@ -243,6 +243,17 @@ fn the_regions_of_an_account_need_hosts_and_one_that_leads_near_the_journal() {
 }
 
 #[test]
+fn an_account_that_only_observers_serve_is_leaderless() {
+    let mut facts = service();
+    host(&mut facts, "h3").is_observer = true;
+    load(&mut facts, "shop", "h3");
+    assert_eq!(conclude(&facts, None).accounts[0].state.as_str(), "leaderless");
+
+    load(&mut facts, "shop", "h2");
+    assert_eq!(conclude(&facts, None).accounts[0].state.as_str(), "serving");
+}
+
+#[test]
 fn a_trusted_certificate_that_expires_is_only_a_notice_beside_its_successor() {
     let ca = authority::of_account(AccountId(1)).unwrap();
     let issue = |days: u64| {

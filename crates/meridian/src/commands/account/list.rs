@@ -71,7 +71,7 @@ fn state(account: &AccountView) -> Cell {
     }
     let style = match account.state {
         AccountState::Serving => GOOD,
-        AccountState::Failed | AccountState::Unplaced => BAD,
+        AccountState::Leaderless | AccountState::Failed | AccountState::Unplaced => BAD,
         AccountState::Unknown => DOUBTFUL,
         _ => PLAIN,
     };

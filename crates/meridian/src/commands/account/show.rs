@@ -62,6 +62,11 @@ fn state(account: &AccountView) -> String {
     let name = &account.name;
     let meaning = match account.state {
         AccountState::Serving | AccountState::Loading => return account.state.as_str().into(),
+        AccountState::Leaderless => {
+            "Only observers have it, so it takes no writes. Start a host without --observer in one \
+             of its regions."
+                .into()
+        }
         AccountState::New => "Its first client makes its store.".into(),
         AccountState::Unloaded => {
             "Its size, keys and revision are not known until a client makes a host load it.".into()
