@@ -98,7 +98,7 @@ async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_la
     says(&host, "status --endpoints=127.0.0.1:1", 2, "no effect with --admin");
 
     let mut status = Command::new(env!("CARGO_BIN_EXE_meridian"));
-    let without_flag = status.arg("status").arg(&host.setup.admin).output().unwrap();
+    let without_flag = status.arg("status").arg(host.setup.admin.to_string()).output().unwrap();
     let text = String::from_utf8([without_flag.stdout, without_flag.stderr].concat()).unwrap();
     assert!(text.contains("Give it with --admin"), "{text}");
 
