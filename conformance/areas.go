@@ -69,7 +69,7 @@ var areas = []area{
 		with(etcd), nil, onCosmos},
 
 	{"accounts", "1 min", "20 s", "accounts on three hosts and PostgreSQL lose and mix nothing while hosts come, drain, stop and die", nil, nil, accounts.Main},
-	{"regions", "2 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
+	{"regions", "5 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
 		with(database), with(apiServer), regions.Main},
 	{"etcdctl", "2 min", "2 min", "every command and flag of etcdctl prints what it prints on etcd, in every format", with(tools), nil, etcdctl.Main},
 	{"client", "3 min", "3 min", "the official Go client and its recipes work", nil, nil, client.Main},
@@ -111,7 +111,7 @@ var areas = []area{
 	{"bench-cluster", "18 min", "4 min", "the load of a Kubernetes cluster of 1,000 nodes, on etcd and on Meridian", with(etcd, controllers, kwok), nil, controlplane.Main},
 	{"bench-members", "36 min", "6 min", "the same on three etcds, and on three members with each journal", with(etcd, controllers, kwok, database, seaweedFS), nil, controlplane.Members},
 	{"accounts-bench", "8 min", "2 min", "a service beside etcd: moves, failures, cost, creation, API servers, fairness; -parts selects", with(etcd), with(apiServer, seaweedFS), service.Main},
-	{"regions-bench", "5 min", "2 min", "a far member beside a far etcd: round trips for each request, healing, joining, leadership, bytes, observers", with(etcd, database), nil, regions.Bench},
+	{"regions-bench", "9 min", "4 min", "a far member beside a far etcd: round trips for each request, healing, joining, leadership, bytes, observers", with(etcd, database), nil, regions.Bench},
 	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database), nil, bench.OnPostgres},
 	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
 	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},

@@ -137,6 +137,10 @@ func (t *trial) addLater(through client) *cluster.Member {
 	m.Add(t.initialCluster())
 	if t.isEtcd() {
 		must.Get(pb.NewClusterClient(through.conn).MemberAdd(t.ctx, &pb.MemberAddRequest{PeerURLs: []string{t.peerURLs[m]}}))
+		// The newcomer asks any member for the list, and ends if that one has not applied the change yet.
+		for _, other := range t.members.Others(m) {
+			must.Do(t.connect(other).get(t.ctx))
+		}
 	}
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"strings"
 	"time"
 
 	"conformance/cluster"
@@ -34,8 +35,8 @@ func Main(ctx context.Context) error {
 	roundTrip := flag.Duration("round-trip", 70*time.Millisecond, "between any two regions")
 	undetected := flag.Duration("undetected", 10*time.Second, "the time from the loss of the region to the database's failover")
 	calm := flag.Duration("calm", 5*time.Second, "how long the load runs before the loss and after the return")
-	withKubernetes := flag.Bool("kubernetes", true, "rehearse once more, with API servers as the clients")
-	common := options.Parse(map[string]string{"undetected": "6s", "calm": "1s", "kubernetes": "false"})
+	clients := flag.String("clients", "etcd,kubernetes", "who uses the store, in one rehearsal each")
+	common := options.Parse(map[string]string{"undetected": "6s", "calm": "1s", "clients": "etcd"})
 	if *backend != "postgres" && *backend != "cosmos" {
 		return fmt.Errorf("there is no backend %q, only postgres and cosmos", *backend)
 	}
@@ -55,11 +56,21 @@ func Main(ctx context.Context) error {
 			under(&rehearsal{s, *undetected, *calm})
 		})
 	}
-	err := rehearse("etcd's clients", func(r *rehearsal) { r.underLoad(common.Seed) })
-	if err != nil || !*withKubernetes {
-		return err
+	for name := range strings.SplitSeq(*clients, ",") {
+		var err error
+		switch name {
+		case "etcd":
+			err = rehearse("etcd's clients", func(r *rehearsal) { r.underLoad(common.Seed) })
+		case "kubernetes":
+			err = rehearse("API servers", (*rehearsal).underAPIServers)
+		default:
+			err = fmt.Errorf("there are no clients %q, only etcd and kubernetes", name)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return rehearse("API servers", (*rehearsal).underAPIServers)
+	return nil
 }
 
 // underLoad has every answer of every member checked against one history.

@@ -11,7 +11,9 @@ package wan
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log"
 	"net"
 	"slices"
 	"sync"
@@ -133,8 +135,14 @@ func (n *Network) listen(target string, identify func(accepted net.Conn) (direct
 	go func() {
 		for {
 			accepted, err := listener.Accept()
-			if err != nil {
+			if errors.Is(err, net.ErrClosed) {
 				return
+			}
+			if err != nil {
+				// Descriptors may be short for a moment. A listener that nobody accepts on would be a black hole that never heals.
+				log.Printf("a proxy to %s cannot accept: %v", target, err)
+				process.Pause(n.ctx, time.Second)
+				continue
 			}
 			go func() {
 				defer accepted.Close()
