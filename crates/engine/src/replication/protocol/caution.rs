@@ -6,7 +6,8 @@
 //! itself, and then gives its connection to the leader the time to open.
 //!
 //! If entries still appear, somebody works beside the journal. A far member would serve everybody
-//! worse, so it then claims only after a long quiet.
+//! worse, so it then claims only after a long quiet. A member beside the journal needs none of
+//! this: it is the better leader in any case.
 
 use std::time::Duration;
 
@@ -56,9 +57,17 @@ impl Caution {
         self.quiet_since.map(|since| step.since(since))
     }
 
-    /// True if a follower that is further from the journal than its leader may claim.
-    pub(super) fn is_over_if_far(&self, step: &Step<'_>, distance: Duration) -> bool {
-        let mut needed = CONNECT_ROUND_TRIPS * distance;
+    /// True if a follower that is further from the journal than its leader may claim. `read` is the
+    /// time that its last read took.
+    pub(super) fn is_over_if_far(
+        &self,
+        step: &Step<'_>,
+        distance: Duration,
+        read: Duration,
+    ) -> bool {
+        // A nearer member may be claiming. To see that takes a read, and a claim that loses takes
+        // much longer. The limit is for a read that has waited out an outage.
+        let mut needed = CONNECT_ROUND_TRIPS * distance + read.min(CONNECT_ROUND_TRIPS * distance);
         if self.has_seen_work {
             needed += QUIET_TIMEOUTS * step.config.election_timeout;
         }

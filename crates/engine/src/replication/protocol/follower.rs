@@ -328,10 +328,11 @@ impl Follower {
         let is_far = parts.geography.is_far(step.config.member);
         if matches!(failure, Failure::Silent | Failure::Unreachable)
             && let Some(distance) = parts.geography.distance_to_remote_leader()
+            && !parts.geography.is_beside_journal(distance)
         {
             let caution = self.caution.get_or_insert(Caution::new(step.now));
             let is_over = if is_far {
-                caution.is_over_if_far(step, distance)
+                caution.is_over_if_far(step, distance, parts.catch_up.latency())
             } else {
                 caution.is_over_if_near(step, distance)
             };

@@ -106,6 +106,13 @@ impl Geography {
         }
     }
 
+    /// The journal answers after a time in which it did not. It may be in another place now.
+    pub(super) fn measure_soon(&mut self) {
+        if self.newest_distance.is_none() && self.next_ping.is_some() {
+            self.next_ping = Some(Duration::ZERO);
+        }
+    }
+
     pub(super) fn leader_answered(&mut self, round_trip: Duration) {
         self.to_leader.note(round_trip);
     }
@@ -194,6 +201,12 @@ impl Geography {
         let of_leader = self.leader.and_then(|leader| self.journal_distance(leader));
         let distances = of_leader.zip(self.journal_distance(member));
         distances.is_some_and(|(of_leader, own)| is_nearer(of_leader, own, MARGIN))
+    }
+
+    /// True if the journal has just answered from much nearer than the leader is. This member would
+    /// then be given the lead anyway.
+    pub(super) fn is_beside_journal(&self, leader_distance: Duration) -> bool {
+        self.newest_distance.is_some_and(|own| is_nearer(3 * own, leader_distance, MARGIN))
     }
 
     /// The distance to the leader, if that is in another place. Until it is measured, the two

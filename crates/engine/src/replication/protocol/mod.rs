@@ -354,6 +354,9 @@ impl Protocol {
                     let found = result.as_ref().ok().copied();
                     follower.journal_read(step.now, self.catch_up.read_began(), found);
                 }
+                if result.is_ok() {
+                    self.geography.measure_soon();
+                }
                 self.catch_up.read_finished(step, result);
             }
             Event::JournalProbed(end) => self.catch_up.probe_ended(step, *end),
