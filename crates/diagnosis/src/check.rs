@@ -65,7 +65,7 @@ checks! {
     OnlyObservers "only-observers" "No member that can lead is running, so writes wait."
     FarLeader "far-leader" "The leader is further from the journal than another member."
     UnnamedRegion "unnamed-region"
-        "Far members seem to be in one place, but each gets its own copy of every entry."
+        "Far members without a region of their own seem to be in one place."
 
     // The store.
     Quota "quota" "The quota is nearly used up, or the NOSPACE alarm is raised."
