@@ -426,8 +426,14 @@ impl Joiner<'_> {
         &mut self,
         mut wanted: impl FnMut(&Entry, &[Outcome]) -> Result<bool, OpenError>,
     ) -> Result<Read, OpenError> {
+        // From far away, every read of a busy journal brings new entries, and none finds its end.
+        let deadline = Instant::now() + self.options.election_timeout;
         let mut found = false;
         while !found {
+            if Instant::now() >= deadline {
+                return Ok(Read::Ended);
+            }
+
             let next = self.state.slot().next();
             let records = match self.journal.read(next, READ_BYTES).await {
                 Ok(records) if records.is_empty() => return Ok(Read::Ended),
@@ -454,7 +460,7 @@ impl Joiner<'_> {
 enum Read {
     /// The wanted entry is applied.
     Found,
-    /// The journal has no further entry.
+    /// The journal has no further entry, or has had some for an election time-out.
     Ended,
     /// The journal did not answer.
     Unavailable,
