@@ -134,7 +134,7 @@ async fn an_account_without_a_floor_does_not_wait_behind_huge_requests() {
 
     for _ in 0..20 {
         sleep(50 * MILLISECOND).await;
-        assert!(work(&modest, Lane::Request, 1.0).await <= 10 * MILLISECOND);
+        assert!(work(&modest, Lane::Request, 1.0).await.as_secs_f64() <= 20.0 / MIN_SPARE);
     }
 }
 

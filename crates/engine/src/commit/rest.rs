@@ -89,11 +89,19 @@ impl Rest {
         Some(if coordinator.is_idle(node) { waking } else { Waking::Duty })
     }
 
-    fn next_duty(&self, node: &mut Node, coordinator: &impl Coordinator, now: Duration) -> Duty {
+    fn next_duty(
+        &self,
+        node: &mut Node,
+        coordinator: &mut impl Coordinator,
+        now: Duration,
+    ) -> Duty {
         if !*self.allowed.borrow() || !node.is_idle() {
             return Duty::Busy;
         }
 
+        // The coordinator's last tick may be older than the last entry. What this one starts shows
+        // in the two questions after it.
+        coordinator.tick(node);
         if !coordinator.is_idle(node) {
             return Duty::Busy;
         }

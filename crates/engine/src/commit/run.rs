@@ -243,7 +243,7 @@ impl<C: Coordinator> CommitLoop<C> {
     fn tick(&mut self) {
         let now = self.node.shared.clock.monotonic();
         self.node.tick(now);
-        if !self.node.stopped {
+        if !self.node.stopped && self.coordinator.is_calm(&self.node) {
             self.coordinator.tick(&mut self.node);
         }
 

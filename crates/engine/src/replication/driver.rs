@@ -23,7 +23,7 @@ use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
 use super::roster::{Roster, Situation};
-use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal};
+use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal, TICK};
 use crate::entries::{Stored, decode};
 use crate::error::EngineError;
 use crate::spawner::Spawner;
@@ -595,10 +595,17 @@ impl Coordinator for Driver {
     }
 
     fn is_calm(&self, node: &Node) -> bool {
-        node.pipeline.is_empty()
-            && node.backlog.pending() == 0
-            && self.lease_requests.is_empty()
-            && self.protocol.is_calm(node.state().cluster(), node.shared.clock.monotonic())
+        let has_work = !node.pipeline.is_empty()
+            || node.backlog.pending() > 0
+            || !self.lease_requests.is_empty();
+        if has_work {
+            return false;
+        }
+
+        // The journal must be asked as soon as a lease's deadline has passed.
+        let now = node.shared.clock.monotonic();
+        let awaits_expiry = || node.role == Role::Leader && node.shared.leases.is_due(now + TICK);
+        self.protocol.is_calm(node.state().cluster(), now) && !awaits_expiry()
     }
 
     fn is_idle(&self, node: &Node) -> bool {

@@ -53,7 +53,7 @@ use super::place::{Place, Standing};
 use crate::commit::JournalAnswers;
 use crate::entries::Stored;
 use crate::error::EngineError;
-use crate::level::held_back;
+use crate::level::{held_back, next_level};
 use crate::status::{Role, StopReason};
 
 /// The interval of [`Event::Tick`].
@@ -209,7 +209,11 @@ impl Protocol {
             return false;
         }
         match &self.role {
-            RoleState::Leader(leader) => leader.has_no_plans() && self.is_followed_by_all(cluster),
+            RoleState::Leader(leader) => {
+                leader.has_no_plans()
+                    && self.is_followed_by_all(cluster)
+                    && next_level(cluster, self.config.level).is_none()
+            }
             RoleState::Follower(follower) => follower.is_calm(&self.config, now + SLOW_TICK),
         }
     }

@@ -137,7 +137,7 @@ async fn a_journal_that_was_slow_before_gets_more_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_member_makes_one_request_a_second() {
+async fn an_idle_member_reads_every_second_and_pings_every_other() {
     let (_cluster, links, members) = three().await;
     grant(&members[0], 7, 3600).await;
     sleep(SECOND).await;
@@ -145,7 +145,8 @@ async fn an_idle_member_makes_one_request_a_second() {
     links.iter().for_each(|link| link.requests.store(0, Ordering::Relaxed));
     sleep(50 * SECOND).await;
     for link in &links {
-        assert!((45..=50).contains(&link.requests.load(Ordering::Relaxed)));
+        let requests = link.requests.load(Ordering::Relaxed);
+        assert!((66..=75).contains(&requests), "{requests}");
     }
 }
 
