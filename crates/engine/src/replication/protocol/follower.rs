@@ -45,6 +45,8 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// An idle detached member appends an empty entry this often, so that the leader keeps pausing for
 /// it.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
+/// That entry is offered again after this time if it has not got a slot.
+const ANNOUNCE_RETRY: Duration = Duration::from_millis(250);
 
 /// A member's data for an epoch that another member leads.
 pub(super) struct Follower {
@@ -289,7 +291,7 @@ impl Follower {
             Mode::Candidate => step.push(Action::Append(vec![step.claim(step.config.member)])),
             Mode::Detached { .. } if step.local.has_backlog => step.push(Action::AppendOneBatch),
             Mode::Detached { announce_at } if *announce_at <= step.now => {
-                *announce_at = step.now + ANNOUNCE_INTERVAL;
+                *announce_at = step.now + ANNOUNCE_RETRY;
                 step.push(Action::Append(Vec::new()));
             }
             Mode::Detached { .. } => {}
@@ -426,7 +428,10 @@ impl Follower {
                 self.mode = Mode::Forwarding;
                 self.behind = false;
             }
-            Mode::Candidate | Mode::Detached { .. } => self.behind |= !is_own,
+            Mode::Detached { .. } if is_own => {
+                self.mode = Mode::Detached { announce_at: step.now + ANNOUNCE_INTERVAL };
+            }
+            Mode::Candidate | Mode::Detached { .. } => self.behind = true,
             Mode::Forwarding => {}
         }
     }

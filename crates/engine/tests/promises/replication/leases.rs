@@ -91,14 +91,12 @@ async fn leader_renews_a_lease_granted_by_a_detached_member() {
     let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
     let [first, second, third] = cluster.three().await;
     cluster.network.cut(MemberId(1), MemberId(3), true);
-    for n in 0..200 {
+    let roles = || (first.engine.cluster().role(), third.engine.cluster().role());
+    for n in 0..100 {
         tokio::time::sleep(Duration::from_millis(50)).await;
         second.engine.commit(crate::support::put("key", &n.to_string())).await.unwrap();
     }
-    assert_eq!(
-        (first.engine.cluster().role(), third.engine.cluster().role()),
-        (Role::Detached, Role::Leader)
-    );
+    assert_eq!(roles(), (Role::Detached, Role::Leader));
     for id in 1..20 {
         grant(&first, id, 10).await;
         assert_eq!(third.engine.leases().keep_alive(LeaseId(id)).await, Ok(10), "lease {id}");
