@@ -28,6 +28,9 @@ pub(in crate::commands) async fn identify(dialer: &Dialer<'_>, url: &Url) -> Fai
     if page.body.contains("serves the dashboard") {
         return Failure::WrongPort(Port::Dashboard);
     }
+    if page.body.contains("the admin API of Meridian") {
+        return Failure::WrongPort(Port::Admin);
+    }
 
     // Older releases of etcd have no /readyz, but /health. A peer port has only /version.
     let (health, version) = tokio::join!(dialer.page(url, "/health"), dialer.page(url, "/version"));
@@ -36,8 +39,6 @@ pub(in crate::commands) async fn identify(dialer: &Dialer<'_>, url: &Url) -> Fai
         Port::Pages
     } else if has(version, "\"etcdserver\":") {
         Port::Peers
-    } else if has(dialer.page(url, "/openapi.json").await, "Meridian admin API") {
-        Port::Admin
     } else {
         Port::Foreign
     })
