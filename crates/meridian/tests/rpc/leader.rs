@@ -62,6 +62,9 @@ async fn hasleader_requests_fail_without_a_leader() {
     other.paused.send_replace(false);
     eventually("it is the leader", || engine.status().leader == engine.status().member).await;
     soon(strict.put("key", "again")).await;
+    // The first member would be reported under the same check, as cut off from the new leader.
+    let remove = state::Command::MemberRemove { member: MemberId(1) };
+    engine.commit_internal(remove).await.unwrap().result.unwrap();
     clears(second.address, "leader").await;
     let event = soon(watched.message()).await.unwrap().unwrap();
     assert_eq!(event.events.len(), 1);
