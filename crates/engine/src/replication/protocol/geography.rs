@@ -40,6 +40,12 @@ impl RoundTrips {
     fn distance(&self) -> Option<Duration> {
         self.0.iter().min().copied()
     }
+
+    /// The distance, once it rests on enough round trips. The first are taken while the member is
+    /// busy starting.
+    fn settled_distance(&self) -> Option<Duration> {
+        if self.0.len() == KEPT_ROUND_TRIPS { self.distance() } else { None }
+    }
 }
 
 /// The last that is known of another member.
@@ -113,8 +119,10 @@ impl Geography {
         }
     }
 
-    pub(super) fn leader_answered(&mut self, round_trip: Duration) {
+    /// Notes a round trip to the leader, and returns the distance.
+    pub(super) fn leader_answered(&mut self, round_trip: Duration) -> Duration {
         self.to_leader.note(round_trip);
+        self.to_leader.distance().unwrap_or(round_trip)
     }
 
     /// A follower is connecting to this member.
@@ -165,11 +173,9 @@ impl Geography {
         self.newest_distance
     }
 
-    /// This member's distance to the journal, once it rests on enough round trips to act on. The
-    /// first are taken while the member is busy starting.
+    /// This member's distance to the journal, once it is sure enough to give up the lead for.
     pub(super) fn settled_distance(&self) -> Option<Duration> {
-        let is_settled = self.to_journal.0.len() == KEPT_ROUND_TRIPS;
-        if is_settled { self.to_journal.distance() } else { None }
+        self.to_journal.settled_distance()
     }
 
     pub(super) fn journal_distance(&self, member: MemberId) -> Option<Duration> {
@@ -246,7 +252,7 @@ impl Geography {
             place: self.place.clone(),
             is_connected: true,
             journal_distance: self.to_journal.distance(),
-            leader_distance: self.to_leader.distance(),
+            leader_distance: self.to_leader.settled_distance(),
             lag: None,
             relay: None,
         }

@@ -92,7 +92,7 @@ impl Placement {
         follower: &Heard,
     ) -> Option<Duration> {
         let Heard { standing, newest_distance, at } = follower;
-        let max_lag = standing.leader_distance? + MAX_EXTRA_LAG;
+        let max_lag = standing.leader_distance.unwrap_or_default() + MAX_EXTRA_LAG;
         let is_fit = step.since(*at) < REPORT_LIFETIME && standing.lag? < max_lag;
 
         let own = geography.settled_distance()?;

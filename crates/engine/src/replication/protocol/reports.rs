@@ -32,8 +32,7 @@ impl Reports {
     ) {
         if let Some(sent_at) = overview.report_sent_at {
             let round_trip = step.since(sent_at);
-            geography.leader_answered(round_trip);
-            let distance = geography.own_standing().leader_distance.unwrap_or_default();
+            let distance = geography.leader_answered(round_trip);
             self.transit = Some(round_trip.saturating_sub(distance / 2));
         }
 
