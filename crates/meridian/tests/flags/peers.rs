@@ -132,6 +132,7 @@ async fn an_observer_serves_in_its_region_and_never_leads() {
     let text = status(address, &[]).await;
     assert!(text.contains("west a leader") && text.contains("east b observer"), "{text}");
 
+    until(async || far.server.metrics().await.contains("\nmeridian_leader_distance")).await;
     let metrics = far.server.metrics().await;
     for series in ["member_region{region=\"east\"} 1", "member_is_observer 1", "leader_distance"] {
         assert!(metrics.contains(&format!("\nmeridian_{series}")), "{series}");
