@@ -215,12 +215,27 @@ impl Database {
         };
         match timeout(SETUP_TIMEOUT, join(set_up, begin)).await {
             Ok((_, Err(failure))) if failure.kind == FailureKind::Pooler => Err(failure),
+            Ok((set_up, Err(failure))) if failure.kind == FailureKind::Ambiguous => {
+                let refusal = self.refusal_of_transaction(second.position).await;
+                Err(refusal.or(set_up.err()).unwrap_or(failure))
+            }
             Ok((set_up, begun)) => set_up.and(begun),
             Err(_) => {
                 let why = format!("a second connection is not ready within {SETUP_TIMEOUT:?}");
                 Err(Failure::new(FailureKind::Unreachable, why))
             }
         }
+    }
+
+    /// Asks for a transaction with nothing else in flight. PgBouncer in statement mode closes the
+    /// connection at `BEGIN`, and among other requests its reason can get lost.
+    async fn refusal_of_transaction(&self, position: usize) -> Option<Failure> {
+        let begin = async {
+            let link = Link::open_host(&self.address, position, Purpose::Unchecked).await?;
+            Link::begin(&link.client()).await
+        };
+        let failure = timeout(SETUP_TIMEOUT, begin).await.ok()?.err()?;
+        (failure.kind == FailureKind::Pooler).then_some(failure)
     }
 
     /// The first connection, as soon as the server can be reached. `question` must limit its time.
