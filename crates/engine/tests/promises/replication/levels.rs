@@ -260,6 +260,8 @@ async fn unknown_entry_stops_only_the_member_that_cannot_apply_it() {
     let altered = || Arc::new(AlteredJournal(journal.clone(), with_unknown_command));
     let third = cluster.try_start_on(altered(), 3).await.unwrap();
     wait_for_level(&third, NEW).await;
+    // The members register once the level allows it, and the put must be the last entry.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     // The third member reads the journal while it waits for its own command.
     cluster.network.cut(MemberId(1), MemberId(3), true);
     second.engine.commit(put("unknown", "to some")).await.unwrap();
