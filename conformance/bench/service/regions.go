@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
+	"os/exec"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	storedKeys = 5000
 	// writePause leaves the processors to both regions, which would have their own.
 	writePause = 2 * time.Millisecond
+	// statusPause keeps the benchmark's own questions from slowing down the host that it measures.
+	statusPause = 250 * time.Millisecond
 )
 
 // regions adds a far region to an account and removes it, while a client in each region writes, reads and watches.
@@ -30,6 +33,7 @@ func (b *bench) regions() {
 	b.atEnd(network.Close)
 	service := b.startRegions(network)
 	homeHost, farHost := service.Hosts[0], service.Hosts[1]
+	yieldProcessors(farHost)
 	document := hosts.Document{Name: accountName(0), Regions: []string{home}}
 	config := must.Get(service.Admin().Create(b.ctx, document))
 	clients := b.connect([]*tls.Config{config, config}, toOne(service.Endpoints()...))
@@ -41,6 +45,7 @@ func (b *bench) regions() {
 		document.Regions = regions
 		must.Do(homeHost.Admin.Apply(b.ctx, document))
 		must.Do(process.Await(b.ctx, time.Minute, "the far client to move", func(ctx context.Context) (bool, string) {
+			process.Pause(ctx, statusPause)
 			status, err := homeHost.Admin.Show(ctx, document.Name)
 			return err == nil && status.IsSettled() && status.Members[server.Name].Connections > 0, fmt.Sprint(status, err)
 		}))
@@ -113,6 +118,12 @@ func (b *bench) startRegions(network *wan.Network) *hosts.Service {
 		must.Do(must.Get(service.Add("--region=" + region)).Start(b.ctx))
 	}
 	return service
+}
+
+// yieldProcessors lets a host run only when nothing else wants to. A far host would have its own machine, so the
+// time that it takes from the processors of this one is not a cost of the region.
+func yieldProcessors(host *hosts.Host) {
+	must.Do(exec.Command("chrt", "--all-tasks", "--idle", "--pid", "0", fmt.Sprint(host.Process.PID())).Run())
 }
 
 // traffic is a client that watches, and writes and reads in turn.
