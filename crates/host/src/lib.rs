@@ -17,6 +17,7 @@
 mod catalogue;
 mod context;
 mod copies;
+mod copy;
 mod detour;
 mod door;
 mod host;
@@ -26,7 +27,6 @@ mod link_shares;
 mod members;
 mod neighbours;
 mod presence;
-mod relay;
 mod residence;
 mod residents;
 mod route;

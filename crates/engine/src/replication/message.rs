@@ -30,7 +30,7 @@ pub struct Hello {
     /// The nonce of that entry, from a process that wants to join. Only the journal and members
     /// know nonces, so it proves that the caller could as well add itself through the journal.
     pub proof: Option<Nonce>,
-    /// `None` from a process that joins, and from a member of an earlier version.
+    /// `None` from a process that joins and is no observer, and from an earlier version.
     pub reach: Option<Reach>,
 }
 

@@ -22,7 +22,7 @@
 
 use std::time::Duration;
 
-use journal::Slot;
+use journal::{JournalError, Slot};
 use state::{Entry, Outcome};
 
 use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
@@ -222,14 +222,20 @@ impl Follower {
         }
     }
 
-    /// Shows a suspicion the result of a read, before another read begins.
-    pub(super) fn journal_read(&mut self, now: Duration, began: Duration, found: Option<bool>) {
+    /// Takes the result of [`Event::JournalRead`]. It must come before the next read begins,
+    /// because `began` is the start of the read that has ended.
+    pub(super) fn journal_read(
+        &mut self,
+        now: Duration,
+        began: Duration,
+        result: &Result<bool, JournalError>,
+    ) {
         let Some(caution) = &mut self.caution else { return };
         let was_quiet = caution.is_quiet();
-        match found {
-            Some(true) => caution.entries_found(),
-            Some(false) => caution.end_found(now, began),
-            None => caution.read_failed(),
+        match result {
+            Ok(true) => caution.entries_found(),
+            Ok(false) => caution.end_found(now, began),
+            Err(_) => caution.read_failed(),
         }
 
         // A lone try that began while the link was cut would end only by its time-out.

@@ -268,7 +268,8 @@ impl Leader {
         geography: &Geography,
     ) -> Option<MemberId> {
         let voters = self.voters(cluster, geography);
-        let distance_if_far = |id| geography.journal_distance(id).filter(|_| geography.is_far(id));
+        let distance_if_far =
+            |id| if geography.is_far(id) { geography.journal_distance(id) } else { None };
         voters
             .filter(|id| wanted.is_none_or(|wanted| *id == wanted))
             .min_by_key(|id| (distance_if_far(*id), *id))

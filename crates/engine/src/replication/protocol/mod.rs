@@ -355,8 +355,7 @@ impl Protocol {
             }
             Event::JournalRead(result) => {
                 if let RoleState::Follower(follower) = &mut self.role {
-                    let found = result.as_ref().ok().copied();
-                    follower.journal_read(step.now, self.catch_up.read_began(), found);
+                    follower.journal_read(step.now, self.catch_up.read_began(), result);
                 }
                 if result.is_ok() {
                     self.geography.measure_soon();

@@ -50,45 +50,47 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
     sheet.finish()
 }
 
+/// With regions, the table has the distance instead of the client URL, so that a row fits a line.
 fn hosts(hosts: &[HostRow], sheet: &mut Sheet) {
-    let name = |host: &HostRow| Cell::new(&host.name, PLAIN);
-    let placed = |host: &HostRow| Cell::new(&host.placed.to_string(), PLAIN);
-    let loaded = |host: &HostRow| if_known(host.loaded.map(|loaded| loaded.to_string()));
-    let version = |host: &HostRow| Cell::new(&host.version, PLAIN);
-
     if hosts.iter().all(|host| host.region.is_empty()) {
-        let headings = ["HOST", "STATE", "REGION", "ACCOUNTS", "LOADED", "VERSION", "CLIENT URL"];
-        let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
-        for host in hosts {
-            let url = if_known(host.client_urls.first().cloned());
-            rows.push([
-                name(host),
-                state(host),
-                if_known(None),
-                placed(host),
-                loaded(host),
-                version(host),
-                url,
-            ]);
-        }
-        return sheet.table(&rows);
+        hosts_with_urls(hosts, sheet);
+    } else {
+        hosts_by_region(hosts, sheet);
     }
+}
 
+fn hosts_with_urls(hosts: &[HostRow], sheet: &mut Sheet) {
+    let headings = ["HOST", "STATE", "REGION", "ACCOUNTS", "LOADED", "VERSION", "CLIENT URL"];
+    let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
+    for host in hosts {
+        rows.push([
+            Cell::new(&host.name, PLAIN),
+            state(host),
+            if_known(None),
+            Cell::new(&host.placed.to_string(), PLAIN),
+            if_known(host.loaded.map(|loaded| loaded.to_string())),
+            Cell::new(&host.version, PLAIN),
+            if_known(host.client_urls.first().cloned()),
+        ]);
+    }
+    sheet.table(&rows);
+}
+
+fn hosts_by_region(hosts: &[HostRow], sheet: &mut Sheet) {
     let mut by_region: Vec<_> = hosts.iter().collect();
     by_region.sort_by_key(|host| (host.region.is_empty(), &host.region));
+
     let headings = ["HOST", "STATE", "REGION", "TO JOURNAL", "ACCOUNTS", "LOADED", "VERSION"];
     let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
     for host in by_region {
-        let region = if_known(Some(host.region.clone()));
-        let distance = if_known(host.journal_distance_seconds.map(latency));
         rows.push([
-            name(host),
+            Cell::new(&host.name, PLAIN),
             state(host),
-            region,
-            distance,
-            placed(host),
-            loaded(host),
-            version(host),
+            if_known(Some(host.region.clone())),
+            if_known(host.journal_distance_seconds.map(latency)),
+            Cell::new(&host.placed.to_string(), PLAIN),
+            if_known(host.loaded.map(|loaded| loaded.to_string())),
+            Cell::new(&host.version, PLAIN),
         ]);
     }
     sheet.table(&rows);
