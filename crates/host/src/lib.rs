@@ -17,7 +17,6 @@
 mod catalogue;
 mod context;
 mod copies;
-mod copy;
 mod detour;
 mod door;
 mod host;
@@ -26,6 +25,7 @@ mod link;
 mod link_shares;
 mod members;
 mod neighbours;
+mod pass_through;
 mod presence;
 mod residence;
 mod residents;

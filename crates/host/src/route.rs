@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
-use crate::copy::copy_both_ways;
 use crate::link::{self, Entrance, LinkError, Purpose, Stream};
+use crate::pass_through::pass_through;
 use crate::residence;
 use crate::residents::{Entry, Orders, Visit};
 
@@ -231,7 +231,7 @@ async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: S
 
     tokio::select! {
         biased;
-        _ = copy_both_ways(&mut client, &mut link) => {}
+        _ = pass_through(&mut client, &mut link) => {}
         () = gone => {}
     }
 }

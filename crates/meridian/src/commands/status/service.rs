@@ -50,6 +50,29 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
     sheet.finish()
 }
 
+/// The cells that both tables of hosts have.
+struct HostCells {
+    name: Cell,
+    state: Cell,
+    region: Cell,
+    accounts: Cell,
+    loaded: Cell,
+    version: Cell,
+}
+
+impl HostCells {
+    fn of(host: &HostRow) -> Self {
+        Self {
+            name: Cell::new(&host.name, PLAIN),
+            state: state(host),
+            region: if_known(Some(host.region.clone())),
+            accounts: Cell::new(&host.placed.to_string(), PLAIN),
+            loaded: if_known(host.loaded.map(|loaded| loaded.to_string())),
+            version: Cell::new(&host.version, PLAIN),
+        }
+    }
+}
+
 /// With regions, the table has the distance instead of the client URL, so that a row fits a line.
 fn hosts(hosts: &[HostRow], sheet: &mut Sheet) {
     if hosts.iter().all(|host| host.region.is_empty()) {
@@ -63,15 +86,9 @@ fn hosts_with_urls(hosts: &[HostRow], sheet: &mut Sheet) {
     let headings = ["HOST", "STATE", "REGION", "ACCOUNTS", "LOADED", "VERSION", "CLIENT URL"];
     let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
     for host in hosts {
-        rows.push([
-            Cell::new(&host.name, PLAIN),
-            state(host),
-            if_known(None),
-            Cell::new(&host.placed.to_string(), PLAIN),
-            if_known(host.loaded.map(|loaded| loaded.to_string())),
-            Cell::new(&host.version, PLAIN),
-            if_known(host.client_urls.first().cloned()),
-        ]);
+        let HostCells { name, state, region, accounts, loaded, version } = HostCells::of(host);
+        let url = if_known(host.client_urls.first().cloned());
+        rows.push([name, state, region, accounts, loaded, version, url]);
     }
     sheet.table(&rows);
 }
@@ -83,15 +100,9 @@ fn hosts_by_region(hosts: &[HostRow], sheet: &mut Sheet) {
     let headings = ["HOST", "STATE", "REGION", "TO JOURNAL", "ACCOUNTS", "LOADED", "VERSION"];
     let mut rows = vec![headings.map(|heading| Cell::new(heading, HEADING))];
     for host in by_region {
-        rows.push([
-            Cell::new(&host.name, PLAIN),
-            state(host),
-            if_known(Some(host.region.clone())),
-            if_known(host.journal_distance_seconds.map(latency)),
-            Cell::new(&host.placed.to_string(), PLAIN),
-            if_known(host.loaded.map(|loaded| loaded.to_string())),
-            Cell::new(&host.version, PLAIN),
-        ]);
+        let HostCells { name, state, region, accounts, loaded, version } = HostCells::of(host);
+        let distance = if_known(host.journal_distance_seconds.map(latency));
+        rows.push([name, state, region, distance, accounts, loaded, version]);
     }
     sheet.table(&rows);
 }

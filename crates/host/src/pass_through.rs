@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const CHUNK: usize = 16 << 10;
 
 /// Copies until both streams have ended. The end of one is passed on as a shutdown of the other.
-pub(crate) async fn copy_both_ways<S>(one: &mut S, other: &mut S) -> io::Result<()>
+pub(crate) async fn pass_through<S>(one: &mut S, other: &mut S) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -130,7 +130,7 @@ mod tests {
             received
         };
         let (copied, answer, received) =
-            tokio::join!(copy_both_ways(&mut entrance, &mut link), ask, respond);
+            tokio::join!(pass_through(&mut entrance, &mut link), ask, respond);
 
         copied.unwrap();
         assert_eq!(answer, "done");
@@ -146,7 +146,7 @@ mod tests {
 
         client.write_u8(7).await.unwrap();
         tokio::select! {
-            ended = copy_both_ways(&mut entrance, &mut link) => panic!("{ended:?}"),
+            ended = pass_through(&mut entrance, &mut link) => panic!("{ended:?}"),
             byte = member.read_u8() => assert_eq!(byte.unwrap(), 7),
         }
     }
