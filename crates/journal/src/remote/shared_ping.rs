@@ -16,7 +16,9 @@ pub struct SharedPing(Mutex<Option<Measurement>>);
 struct Measurement {
     target: u64,
     at: Instant,
-    took: Duration,
+    /// `None` for the first of a target, which may have had to open a connection and so is not
+    /// given to others.
+    took: Option<Duration>,
 }
 
 impl SharedPing {
@@ -31,15 +33,16 @@ impl SharedPing {
         measure: impl Future<Output = Result<Duration, E>>,
     ) -> Result<Duration, E> {
         let mut last = self.0.lock().await;
-        if let Some(last) = *last
-            && last.target == target
-            && last.at.elapsed() < VALID_FOR
+        let of_target = last.filter(|last| last.target == target);
+        if let Some(Measurement { at, took: Some(took), .. }) = of_target
+            && at.elapsed() < VALID_FOR
         {
-            return Ok(last.took);
+            return Ok(took);
         }
 
         let took = measure.await?;
-        *last = Some(Measurement { target, at: Instant::now(), took });
+        let shared = of_target.is_some().then_some(took);
+        *last = Some(Measurement { target, at: Instant::now(), took: shared });
         Ok(took)
     }
 }
@@ -56,10 +59,14 @@ mod tests {
             shared.get(target, measure).await.expect("measured").as_millis()
         };
 
-        assert_eq!(ping(1, 70).await, 70);
+        assert_eq!(ping(1, 280).await, 280);
+        assert_eq!(ping(1, 70).await, 70, "the first of a server is not repeated");
         assert_eq!(ping(1, 71).await, 70);
+
+        assert_eq!(ping(2, 60).await, 60);
         assert_eq!(ping(2, 1).await, 1);
         tokio::time::advance(VALID_FOR).await;
         assert_eq!(ping(2, 2).await, 2);
+        assert_eq!(ping(2, 3).await, 2);
     }
 }

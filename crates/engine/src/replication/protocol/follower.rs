@@ -345,6 +345,7 @@ impl Follower {
                 caution.is_over_if_near(step, distance)
             };
             if !is_over {
+                parts.geography.measure_urgently(step.now);
                 return;
             }
         }

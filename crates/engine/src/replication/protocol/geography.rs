@@ -18,6 +18,8 @@ use crate::replication::place::{Place, Standing};
 /// Two distances that differ by less count as the same. Zones of one region are within 2 ms.
 pub(super) const MARGIN: Duration = Duration::from_millis(10);
 const PING_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause between pings while a claim waits for their result.
+const URGENT_PING_INTERVAL: Duration = Duration::from_millis(100);
 const KEPT_ROUND_TRIPS: usize = 3;
 
 /// True if `near` is less than `far` by `margin`, and by more than the noise of a slow journal.
@@ -119,6 +121,14 @@ impl Geography {
         }
     }
 
+    /// The member holds back a claim because it seems to be far from the journal. One slow ping must
+    /// not decide that, and the first ones after a failover of the database are often slow.
+    pub(super) fn measure_urgently(&mut self, now: Duration) {
+        if let Some(at) = &mut self.next_ping {
+            *at = (*at).min(now + URGENT_PING_INTERVAL);
+        }
+    }
+
     /// Notes a round trip to the leader, and returns the distance.
     pub(super) fn leader_answered(&mut self, round_trip: Duration) -> Duration {
         self.to_leader.note(round_trip);
@@ -212,7 +222,9 @@ impl Geography {
     /// True if the journal has just answered from much nearer than the leader is. This member would
     /// then be given the lead anyway.
     pub(super) fn is_beside_journal(&self, leader_distance: Duration) -> bool {
-        self.newest_distance.is_some_and(|own| is_nearer(3 * own, leader_distance, MARGIN))
+        self.newest_distance.is_some_and(|own| {
+            3 * own <= leader_distance && is_nearer(own, leader_distance, MARGIN)
+        })
     }
 
     /// The distance to the leader, if that is in another place. Until it is measured, the two

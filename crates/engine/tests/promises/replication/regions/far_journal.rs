@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::atlas::{Atlas, Party};
 
@@ -22,6 +22,8 @@ pub(super) struct FarJournal {
     member: Party,
     /// Delays that are added to the requests, each in turn.
     pub(super) noise: Mutex<Vec<Duration>>,
+    /// A delay that is added to the next ping only.
+    pub(super) slow_ping: Mutex<Option<Duration>>,
     requests: AtomicUsize,
     pub(super) appends: AtomicUsize,
 }
@@ -33,6 +35,7 @@ impl FarJournal {
             atlas: Arc::clone(atlas),
             member,
             noise: Mutex::default(),
+            slow_ping: Mutex::default(),
             requests: AtomicUsize::default(),
             appends: AtomicUsize::default(),
         }
@@ -85,6 +88,18 @@ impl Journal for FarJournal {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         self.call(async move { self.journal.tail().await })
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        Box::pin(async {
+            let began = Instant::now();
+            self.tail().await?;
+            let delay = self.slow_ping.lock().take();
+            if let Some(delay) = delay {
+                sleep(delay).await;
+            }
+            Ok(began.elapsed())
+        })
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {

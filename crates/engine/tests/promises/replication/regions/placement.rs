@@ -6,7 +6,7 @@ use state::Epoch;
 use tokio::time::sleep;
 
 use super::atlas::{Party, Region};
-use super::fixture::{FAR, HOME, ROUND_TRIPS, Regions, SETTLING};
+use super::fixture::{FAR, HOME, ROUND_TRIPS, Regions, SETTLING, party};
 
 /// A put at home takes no longer than this, unless it goes to the far region.
 const HOME_PUT: Duration = Duration::from_millis(10);
@@ -79,6 +79,25 @@ async fn the_leadership_follows_a_journal_that_moves() {
             assert_eq!(regions.epoch(), Epoch(epoch.0 + 1));
         }
     }
+}
+
+/// A member that took itself for far would wait five round trips before it claims.
+#[tokio::test(start_paused = true)]
+async fn one_slow_ping_does_not_delay_the_member_beside_a_promoted_journal() {
+    let round_trip = ROUND_TRIPS[1];
+    let mut regions = Regions::settled(round_trip, &[HOME, FAR]).await;
+    regions.atlas.cut_regions_apart();
+    regions.kill(1).await;
+    sleep(SETTLING).await;
+
+    *regions.clients[&2].slow_ping.lock() = Some(round_trip / 2);
+    regions.atlas.put(Party::Journal, Region::Far);
+    regions.atlas.heal();
+    regions.atlas.cut(party(1), party(2));
+
+    let took = regions.time_put(2).await;
+    assert!(took <= 3 * round_trip, "{took:?}");
+    assert_eq!(regions.leaders(), [2]);
 }
 
 /// Many requests take longer than the way to the far region, as on a database that is busy.
