@@ -11,6 +11,7 @@ use std::time::Duration;
 use journal::Slot;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::SendError;
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
 use super::handle::DriverHandle;
@@ -80,6 +81,9 @@ impl<'a> Feed<'a> {
                 }
                 self.fill_up_to(Slot(slot.0 - 1)).await?;
                 self.wants = Wants::EntriesAfter(*slot);
+                // The clients of this entry have just been woken too. They are answered first,
+                // because microseconds count for them and not on the long way.
+                yield_now().await;
             }
             // An entry is announced just before it counts as applied. A wish that came in between
             // has missed it both ways.
