@@ -72,6 +72,7 @@ checks! {
     History "history" "Old revisions take most of the space, because they are not compacted."
     Memory "memory" "The memory limit holds writes back or refuses them."
     Corruption "corruption" "The CORRUPT alarm is raised."
+    Import "import" "The store is being imported, and serves no clients yet."
     Damage "damage" "Values are damaged on disk, or have been."
     PrefixGrowth "prefix-growth" "The keys under a prefix keep growing."
 

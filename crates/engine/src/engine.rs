@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use journal::{FailureSignal, Objects};
-use state::{Auth, Command, Epoch, Outcome, Revision, State, View};
+use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
 use tokio::sync::watch;
 
 use crate::commit::{self, Committed, Shared};
@@ -89,6 +89,18 @@ impl Engine {
     #[must_use]
     pub fn auth_changes(&self) -> watch::Receiver<Arc<Auth>> {
         self.shared.auth.subscribe()
+    }
+
+    /// True while the store is the partial copy of a live import, which no client may see.
+    #[must_use]
+    pub fn is_importing(&self) -> bool {
+        self.shared.is_importing.load(Ordering::Acquire)
+    }
+
+    /// The import in progress, and its changes.
+    #[must_use]
+    pub fn intake(&self) -> watch::Receiver<Option<Arc<Intake>>> {
+        self.shared.intake.subscribe()
     }
 
     /// Makes a command durable, applies it and returns its outcome. Dropping the future cancels the

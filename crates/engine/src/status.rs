@@ -88,6 +88,8 @@ pub struct Status {
     pub cluster: Cluster,
     /// How many leases there are.
     pub leases: usize,
+    /// The live import that has not finished.
+    pub intake: Option<std::sync::Arc<state::Intake>>,
     /// Commands waiting for or on their way to the journal.
     pub pending: usize,
     /// When the oldest append in flight was sent, on the engine's monotonic clock.
@@ -134,6 +136,7 @@ impl Status {
         self.pending = activity.pending;
         self.oldest_append = activity.oldest_append;
         self.leases = state.leases().count();
+        self.intake = state.intake().cloned();
 
         // The id 0 tells clients that there is no leader.
         let standalone = state.cluster().members().is_empty();

@@ -107,6 +107,9 @@ pub fn of_command(command: &Command) -> String {
         Command::Timeline(timeline) => {
             put_text(&mut out, format_args!("timeline:<revision:{}>", timeline.first));
         }
+        Command::Import(import) => {
+            put_text(&mut out, format_args!("import:<session:{}>", import.session));
+        }
         Command::DigestDue => put_text(&mut out, format_args!("digest_due:<>")),
         Command::DigestIs { slot, digest } => {
             put_text(&mut out, format_args!("digest:<position:{slot} digest:{digest}>"));

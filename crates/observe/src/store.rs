@@ -320,6 +320,7 @@ impl StoreMetrics {
                 | Command::Presence(_)
                 | Command::LeaseRenew { .. }
                 | Command::Timeline(_)
+                | Command::Import(_)
                 | Command::DigestDue
                 | Command::DigestIs { .. }
                 | Command::Authenticated(_),

@@ -55,6 +55,7 @@ const fn required_access(method: Method) -> Access {
         | Method::Defragment
         | Method::Diagnose
         | Method::Rollback
+        | Method::ImportStep
         | Method::Hash
         | Method::HashKv
         | Method::Snapshot
@@ -83,6 +84,8 @@ const fn required_access(method: Method) -> Access {
         | Method::Leader
         | Method::Observe
         | Method::Resign
+        // An importer must be able to learn that its last step has enabled authentication.
+        | Method::ImportPosition
         | Method::HealthCheck
         | Method::HealthList
         | Method::HealthWatch => Access::PerRequest,

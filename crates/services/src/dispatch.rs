@@ -9,7 +9,7 @@ use bytes::Bytes;
 use diagnosis::{Asker, Examiner, Surroundings};
 use engine::Engine;
 use engine::timeline::Bases;
-use futures::FutureExt;
+use futures::{FutureExt, TryStreamExt, stream};
 use grpc::{Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service, Status};
 use http2::Fields;
 use observe::metrics::{Meter, Metrics, Settings};
@@ -27,8 +27,8 @@ use super::server::{Authentication, Identity, Limits, PacerSlot, ServerState};
 use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
 use super::{
-    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, keep_alive, kv,
-    leader, lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
+    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, import,
+    keep_alive, kv, leader, lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
 };
 
 /// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
@@ -216,6 +216,9 @@ impl Services {
         message: Bytes,
     ) -> Result<Payload, Status> {
         self.check_learner(method, &message)?;
+        if self.engine.is_importing() {
+            Box::pin(self.wait_for_import(method, context)).await?;
+        }
         self.intercept(method, context)?;
         usage::count(self, method, context, message.len());
 
@@ -249,6 +252,9 @@ impl Services {
         message: Bytes,
     ) -> Result<Messages, Status> {
         self.check_learner(method, &message)?;
+        if self.engine.is_importing() {
+            Box::pin(self.wait_for_import(method, context)).await?;
+        }
         self.intercept(method, context)?;
         usage::count(self, method, context, message.len());
         self.pacing().admit_request(method, &message).await?;
@@ -288,6 +294,29 @@ impl Services {
         requests: Requests,
     ) -> Result<Messages, Status> {
         self.check_learner(method, &Bytes::new())?;
+        if !self.engine.is_importing() {
+            return self.open_bidirectional(method, context, requests);
+        }
+
+        let services = self.clone();
+        let context = context.clone();
+        let opening = async move {
+            services.wait_for_import(method, &context).await?;
+            services.open_bidirectional(method, &context, requests)
+        };
+        Ok(Box::pin(stream::once(opening).try_flatten()))
+    }
+
+    async fn wait_for_import(&self, method: Method, context: &Context) -> Result<(), Status> {
+        self.shutdown.interrupt(import::admit(self, method, context)).await
+    }
+
+    fn open_bidirectional(
+        &self,
+        method: Method,
+        context: &Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
         self.intercept(method, context)?;
         usage::count(self, method, context, 0);
         let responses = match method {
@@ -386,6 +415,8 @@ impl Services {
                 let user = dashboard::user(self, context);
                 dashboard::call(self.dashboard.as_deref(), user, context, message).await
             }
+            Method::ImportPosition => reply(&import::position(self).await?),
+            Method::ImportStep => reply(&import::step(self, decode(message)?).await?),
             Method::HealthCheck => reply(&health::check(&decode(message)?)?),
             Method::HealthList => reply(&health::list()),
             other if other.name().service == "etcdserverpb.Auth" => {

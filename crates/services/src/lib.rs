@@ -22,6 +22,7 @@ mod downgrade;
 mod election;
 mod fields;
 mod health;
+mod import;
 mod keep_alive;
 mod kv;
 mod leader;

@@ -126,6 +126,10 @@ methods! {
         DashboardPage "Page" Unary,
         DashboardCall "Call" Unary,
     }
+    "meridian.import.v1.Import" {
+        ImportPosition "Position" Unary,
+        ImportStep "Step" Unary,
+    }
 }
 
 enum Missing {
@@ -161,6 +165,8 @@ impl Method {
             Self::HealthWatch => "HealthWatch",
             Self::DashboardPage => "DashboardPage",
             Self::DashboardCall => "DashboardCall",
+            Self::ImportPosition => "ImportPosition",
+            Self::ImportStep => "ImportStep",
             other => other.name().method,
         }
     }

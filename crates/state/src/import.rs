@@ -5,9 +5,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::auth::{Auth, Tokens, UsersAndRoles};
-use crate::command::{PasswordHash, Permission};
-use crate::ids::{AuthRevision, Epoch, LeaseId, ModRevision, Revision};
+use crate::command::ImportedAuth;
+use crate::ids::{Epoch, LeaseId, ModRevision, Revision};
+use crate::intake::auth_of;
 use crate::mvcc::{KeyHash, KvRef, Layout, LoadError, Loader, Sizes};
 use crate::outcome::Alarm;
 use crate::state::{RevisionOverflow, State};
@@ -42,32 +42,6 @@ impl From<LoadError> for ImportError {
     fn from(error: LoadError) -> Self {
         Self::Record(error)
     }
-}
-
-/// A user of the other store.
-#[derive(Clone, Debug, Default)]
-pub struct ImportedUser {
-    /// The name.
-    pub name: String,
-    /// The hash of the password; empty if there is none.
-    pub password: PasswordHash,
-    /// True if it was created without a password.
-    pub no_password: bool,
-    /// The names of its roles.
-    pub roles: Vec<String>,
-}
-
-/// Users and roles of the other store.
-#[derive(Clone, Debug, Default)]
-pub struct ImportedAuth {
-    /// True if authentication is enabled.
-    pub enabled: bool,
-    /// The auth revision.
-    pub revision: AuthRevision,
-    /// The roles and their permissions.
-    pub roles: Vec<(String, Vec<Permission>)>,
-    /// The users.
-    pub users: Vec<ImportedUser>,
 }
 
 /// Receives the contents. Records, leases and the rest may be added in any order.
@@ -125,20 +99,7 @@ impl Import {
 
     /// Sets users and roles. Clients have to authenticate again, since tokens are not taken over.
     pub fn auth(&mut self, imported: ImportedAuth) {
-        let roles = imported.roles.into_iter().map(|(name, mut permissions)| {
-            permissions.sort_by(|a, b| a.range.key.cmp(&b.range.key));
-            (Arc::from(name), permissions)
-        });
-        let mut users_and_roles = UsersAndRoles::with_roles(roles);
-        for user in imported.users {
-            let ImportedUser { name, password, no_password, roles } = user;
-            let mut roles: Vec<Arc<str>> = roles.into_iter().map(Arc::from).collect();
-            roles.sort();
-            users_and_roles.restore_user(Arc::from(name), password, no_password, roles);
-        }
-        let revision = imported.revision.max(AuthRevision(1));
-        let auth = Auth::new(imported.enabled, revision, users_and_roles, Tokens::default());
-        self.state.auth = Arc::new(auth);
+        self.state.auth = Arc::new(auth_of(imported));
     }
 
     /// The state before the first entry of a journal, with the current epoch `epoch`, and the

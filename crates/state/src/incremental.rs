@@ -53,7 +53,7 @@ impl IncrementalCheckpoint {
         put_unsigned(&mut files, self.full_due_in);
         self.image.encode_files(&mut files);
         let digest = Digest { keys: 0, rest: self.checkpoint.digest_of_rest() };
-        std::iter::once(self.checkpoint.header(INCREMENTAL_FORMAT))
+        std::iter::once(self.checkpoint.header(self.checkpoint.format().max(INCREMENTAL_FORMAT)))
             .chain(self.checkpoint.blocks_before_records().skip(1))
             .chain([framed(BlockKind::Files, &files)])
             .chain(self.image.segments().map(|segment| framed(BlockKind::Segment, &segment)))

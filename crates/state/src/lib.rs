@@ -10,7 +10,7 @@
 //!    `outcome`; `allowance`
 //! 2. `check` for requests; `codec` and `entry` for the journal's encoding
 //! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys
-//!    and leases), `txn`
+//!    and leases), `txn`, `intake` (a live import)
 //! 4. `checkpoint`, a pinned state and its encoding; `state`, which applies entries; `incremental`
 //! 5. `load` and `import`, which build a state from a checkpoint or from the contents of another
 //!    store
@@ -28,6 +28,7 @@ mod entry;
 mod ids;
 mod import;
 mod incremental;
+mod intake;
 mod keyspace;
 mod lease;
 mod load;
@@ -50,14 +51,16 @@ pub use cluster::{Cluster, Member};
 pub use codec::DecodeError;
 pub use command::{
     AlarmAction, AlarmType, AuthChange, Authenticated, Command, Compare, CompareResult,
-    CompareTarget, DeleteRange, Entry, Identity, MAX_TXN_DEPTH, Op, Origin, PasswordHash,
-    Permission, PermissionType, Presence, Put, Start, TokenDigest, Txn,
+    CompareTarget, DeleteRange, Entry, Handover, Identity, ImportCommand, ImportPhase, ImportStep,
+    ImportedAuth, ImportedRecord, ImportedUser, ImportedVersion, MAX_TXN_DEPTH, Op, Origin,
+    PasswordHash, Permission, PermissionType, Presence, Put, Start, TokenDigest, Txn,
 };
 pub use digest::Digest;
 pub use entry::EntryWriter;
 pub use ids::{AuthRevision, Epoch, LeaseId, MemberId, ModRevision, Revision, Slot, Timestamp};
-pub use import::{Import, ImportError, ImportedAuth, ImportedUser};
+pub use import::{Import, ImportError};
 pub use incremental::{IncrementalCheckpoint, Manifest};
+pub use intake::Intake;
 pub use lease::{Lease, Leases, MAX_LEASE_TTL};
 pub use load::{CheckpointError, CheckpointLoader, RecentHash, RecentRecords};
 pub use mvcc::{
@@ -65,7 +68,7 @@ pub use mvcc::{
     Mvcc, Pause, RangePage, Records, Retained, SegmentUsage, Sizes, StoredValues, Totals, Turn,
     Value, ValueFile, ValueReadError, Values, View,
 };
-pub use outcome::{Alarm, KeyValue, OpReply, Outcome, Refusal, Reply, TxnReply};
+pub use outcome::{Alarm, KeyValue, Misfit, OpReply, Outcome, Refusal, Reply, TxnReply};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
 pub use state::{RevisionOverflow, State, Superseded};

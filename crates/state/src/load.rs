@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 
 use crate::checkpoint::block::{self, BlockKind};
-use crate::checkpoint::{INCREMENTAL_FORMAT, MAGIC, auth, cluster, record};
+use crate::checkpoint::{IMPORT_FORMAT, MAGIC, auth, cluster, intake, record};
 use crate::codec::{DecodeError, Reader, fields};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, MemberId, ModRevision, Revision, Slot, Timestamp};
@@ -218,6 +218,7 @@ impl CheckpointLoader {
             BlockKind::Header => self.header(&mut reader)?,
             BlockKind::Auth => self.state.auth = Arc::new(auth::decode(&mut reader)?),
             BlockKind::Cluster => self.state.cluster = cluster::decode(&mut reader)?,
+            BlockKind::Import => self.state.intake = Some(Arc::new(intake::decode(&mut reader)?)),
             BlockKind::Leases => self.leases(&mut reader)?,
             BlockKind::Records => self.records(&mut reader)?,
             BlockKind::Files | BlockKind::Segment | BlockKind::Index => {
@@ -243,9 +244,9 @@ impl CheckpointLoader {
         if found == 0 {
             return reader.damaged("format 0");
         }
-        if found > INCREMENTAL_FORMAT {
+        if found > IMPORT_FORMAT {
             let what = "checkpoint format";
-            let understood = INCREMENTAL_FORMAT;
+            let understood = IMPORT_FORMAT;
             return Err(DecodeError::Newer { what, found, understood, offset });
         }
 

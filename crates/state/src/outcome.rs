@@ -97,6 +97,8 @@ pub enum Reply {
         /// The last revision of the timeline that has ended.
         last: Revision,
     },
+    /// To a step of a live import.
+    Import,
     /// To every command of an entry whose epoch is not the current one: none took effect. The
     /// sender may append them again.
     Void,
@@ -269,4 +271,23 @@ pub enum Refusal {
     DowngradeInProgress,
     /// No downgrade is in progress.
     NoDowngrade,
+    /// The store is being imported, and takes no other change meanwhile.
+    Importing,
+    /// A step of an import does not fit the store.
+    ImportStep(Misfit),
+}
+
+/// Why a step of an import is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Misfit {
+    /// The first step has found keys, history, leases or users.
+    NotEmpty,
+    /// The import in progress has another source.
+    OtherSource,
+    /// Its session is not the present one, or the import has ended.
+    Session,
+    /// It is not allowed in this phase.
+    Phase,
+    /// Its records or leases are out of order or invalid.
+    Content,
 }

@@ -18,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::command::{AuthChange, Command, Entry, Identity};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, Revision, Slot, Timestamp};
+use crate::intake::{self, Importing, Intake};
 use crate::keyspace::{Deleted, Keyspace};
 use crate::lease::Leases;
 use crate::mvcc::{Layout, Sizes, StoredValues, View};
@@ -34,6 +35,8 @@ pub struct State {
     pub(crate) alarms: Alarms,
     pub(crate) auth: Arc<Auth>,
     pub(crate) cluster: Cluster,
+    /// Set while the store is the partial copy of another.
+    pub(crate) intake: Option<Arc<Intake>>,
     pub(crate) slot: Slot,
     pub(crate) epoch: Epoch,
     pub(crate) clock: Timestamp,
@@ -112,8 +115,8 @@ impl State {
             result = self.execute(command);
         }
 
-        // A timeline is the one command that may move the revision by more than one.
-        if let Ok(Reply::Timeline { .. }) = result {
+        // Only a timeline and an import may move the revision by more than one.
+        if let Ok(Reply::Timeline { .. } | Reply::Import) = result {
             return Outcome { revision: self.revision(), result };
         }
 
@@ -126,6 +129,10 @@ impl State {
     }
 
     fn execute(&mut self, command: &Command) -> Result<Reply, Refusal> {
+        if self.intake.is_some() && intake::changes_content(command) {
+            return Err(Refusal::Importing);
+        }
+
         match command {
             Command::Put(put) => {
                 self.keyspace.check_put(put)?;
@@ -178,6 +185,10 @@ impl State {
             // The caller computes and compares digests, because that takes long.
             Command::DigestDue | Command::DigestIs { .. } => Ok(Reply::Digest),
             Command::Timeline(timeline) => self.begin_timeline(*timeline),
+            Command::Import(command) => {
+                let Self { intake, keyspace, auth, .. } = self;
+                Importing { intake, keyspace, auth }.apply(command).map(|()| Reply::Import)
+            }
         }
     }
 
@@ -203,6 +214,9 @@ impl State {
         // Loading a base takes I/O, so that is left to the caller.
         match timeline.base {
             Some(_) => self.superseded = Some(timeline),
+            // No client has seen the revisions of an import, and its importer sends again what the
+            // journal has lost. During a cut-over, what was lost may include the import's end.
+            None if self.intake.as_ref().is_some_and(|intake| !intake.is_cutting_over()) => {}
             None => self.jump(timeline.first),
         }
         Ok(Reply::Timeline { last })
@@ -324,6 +338,18 @@ impl State {
         self.alarms.iter()
     }
 
+    /// The import in progress.
+    #[must_use]
+    pub const fn intake(&self) -> Option<&Arc<Intake>> {
+        self.intake.as_ref()
+    }
+
+    /// True if no key was ever written, and there are no leases, users or roles.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        intake::is_empty(&self.keyspace, &self.auth)
+    }
+
     /// Members, leader, version and level.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
@@ -375,6 +401,7 @@ impl State {
             leases: self.keyspace.leases.iter().collect(),
             view: self.view(),
             auth: Some(Arc::clone(&self.auth)).filter(|auth| **auth != Auth::default()),
+            intake: self.intake.clone(),
         }
     }
 
@@ -454,6 +481,7 @@ impl Superseded {
         if self.timeline.base == Some(Base::Everything) {
             state.auth = base.auth;
             state.alarms = base.alarms;
+            state.intake = base.intake;
         }
 
         // The leader may have had further entries in flight. They were meant for the old keys, and

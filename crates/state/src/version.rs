@@ -27,7 +27,7 @@ impl Level {
     /// The level of programs that were released before levels existed.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self(3);
+    pub const NEWEST: Self = Self(4);
 }
 
 impl Default for Level {

@@ -56,6 +56,15 @@ pub mod timeline {
     include!(concat!(env!("OUT_DIR"), "/meridian.timeline.v1.rs"));
 }
 
+/// The service behind `meridian import`.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod import {
+    /// The metadata with which an importer reads the store that clients may not see yet.
+    pub const IMPORTER: &str = "meridian-importer";
+
+    include!(concat!(env!("OUT_DIR"), "/meridian.import.v1.rs"));
+}
+
 /// User options and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod authpb {

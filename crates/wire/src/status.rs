@@ -132,6 +132,8 @@ impl From<Refusal> for Status {
             Refusal::LevelHeldBack => {
                 (FailedPrecondition, "meridian: not all members support that cluster level")
             }
+            Refusal::Importing => return IMPORTING,
+            Refusal::ImportStep(misfit) => return of_misfit(misfit),
             Refusal::Corrupt => (DataLoss, "etcdserver: corrupt cluster"),
             Refusal::Unreadable(at) => {
                 let why = format!(
@@ -204,12 +206,36 @@ fn auth(refusal: Refusal) -> Status {
         | Refusal::LevelHeldBack
         | Refusal::DowngradeInProgress
         | Refusal::NoDowngrade
+        | Refusal::Importing
+        | Refusal::ImportStep(_)
         | Refusal::LeaseNotFound
         | Refusal::LeaseExists
         | Refusal::LeaseTtlTooLarge
         | Refusal::NoSpace
         | Refusal::Unreadable(_)
         | Refusal::Corrupt => return refusal.into(),
+    };
+    Status::fixed(code, message)
+}
+
+/// The store is the partial copy of a live import.
+pub const IMPORTING: Status = Status::fixed(
+    Code::Unavailable,
+    "meridian: this store is being imported, and serves clients after `meridian import --cut-over`",
+);
+
+/// An importer that gets ABORTED reads where the import stands, and goes on from there.
+const fn of_misfit(misfit: state::Misfit) -> Status {
+    use state::Misfit;
+
+    let (code, message) = match misfit {
+        Misfit::NotEmpty => (Code::Aborted, "meridian: an import needs an empty store"),
+        Misfit::OtherSource => (Code::Aborted, "meridian: the import has another source"),
+        Misfit::Session => (Code::Aborted, "meridian: another importer has taken over"),
+        Misfit::Phase => (Code::FailedPrecondition, "meridian: the import is in another phase"),
+        Misfit::Content => {
+            (Code::InvalidArgument, "meridian: the imported records are out of order")
+        }
     };
     Status::fixed(code, message)
 }

@@ -5,7 +5,7 @@
 use audit::WhenFull;
 use basics::human_size;
 use engine::{Pressure, StopReason, WritesRefused};
-use state::AlarmType;
+use state::{AlarmType, ImportPhase};
 use wire::doctor::Severity::{Critical, Warning};
 
 use crate::check::Check;
@@ -74,9 +74,32 @@ pub(super) fn check(runtime: &Runtime, out: &mut Findings) {
             "Stop the member that `etcdctl alarm list` names and run `meridian check DATA_DIR`.",
         );
     }
+    check_import(runtime, out);
     check_quota(runtime, out);
     check_history(runtime, out);
     check_memory(runtime, out);
+}
+
+fn check_import(runtime: &Runtime, out: &mut Findings) {
+    let Some(intake) = &runtime.status.intake else { return };
+    let (clients, remedy) = match intake.phase {
+        ImportPhase::Copying => {
+            ("refused", "Keep `meridian import` running until the first copy is complete.")
+        }
+        ImportPhase::Following => {
+            ("refused", "Keep `meridian import` running, and end it with `--cut-over`.")
+        }
+        ImportPhase::Fencing | ImportPhase::Verified(_) => (
+            "held, and the source may be fenced",
+            "Finish with `meridian import --cut-over`. Without that flag, the command lifts the \
+             fence and follows again.",
+        ),
+    };
+    let problem = format!(
+        "The store is being imported from {}, and is at revision {}. Clients are {clients}.",
+        intake.source, runtime.status.revision
+    );
+    out.add(Critical, Check::Import, problem, remedy);
 }
 
 fn check_quota(runtime: &Runtime, out: &mut Findings) {

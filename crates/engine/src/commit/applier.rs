@@ -137,6 +137,7 @@ impl Applier {
         if !Arc::ptr_eq(self.state.auth(), &self.shared.auth.borrow()) {
             self.shared.auth.send_replace(Arc::clone(self.state.auth()));
         }
+        self.publish_intake();
         self.hub.publish(&self.shared.published, self.state.view());
 
         let ended = self.shared.clock.monotonic();
@@ -149,6 +150,15 @@ impl Applier {
             apply: ended.saturating_sub(started),
         });
         outcomes
+    }
+
+    /// Runs before the view is published, so that no client gets a view of a partial copy.
+    fn publish_intake(&self) {
+        let intake = self.state.intake();
+        if intake.is_some() || self.shared.is_importing.load(Ordering::Relaxed) {
+            self.shared.is_importing.store(intake.is_some(), Ordering::Release);
+            self.shared.intake.send_replace(intake.cloned());
+        }
     }
 
     /// Acts on the entry of a timeline. Runs before anything of it is published.
@@ -192,6 +202,11 @@ impl Applier {
                 (Command::LeaseRevoke { id }, _) => leases.postpone(*id, now()),
                 (Command::LeaseRenew { ids }, Ok(Reply::LeaseRenew(_))) => {
                     ids.iter().for_each(|id| leases.renewed(*id, now()));
+                }
+                (Command::Import(import), Ok(Reply::Import))
+                    if import.step == state::ImportStep::Finish =>
+                {
+                    self.state.leases().iter().for_each(|(id, ttl)| leases.start(id, ttl, now()));
                 }
                 _ => {}
             }

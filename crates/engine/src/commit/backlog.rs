@@ -283,5 +283,9 @@ fn forwarded_ids(origin: Origin) -> impl Iterator<Item = (usize, ForwardedId)> {
 
 /// True if the command compacts the history, which a new timeline does too.
 pub(super) fn is_compaction(command: &Command) -> bool {
-    matches!(command.bare(), Command::Compact { .. } | Command::Timeline(_))
+    match command.bare() {
+        Command::Compact { .. } | Command::Timeline(_) => true,
+        Command::Import(import) => matches!(import.step, state::ImportStep::Compact(_)),
+        _ => false,
+    }
 }

@@ -32,6 +32,10 @@ pub(crate) struct Shared {
     pub(crate) published: watch::Sender<Arc<View>>,
     /// Users and roles. Sent before the view, so they are never older than it.
     pub(crate) auth: watch::Sender<Arc<Auth>>,
+    /// The import in progress. Its end is sent after the users and leases that it brings.
+    pub(crate) intake: watch::Sender<Option<Arc<state::Intake>>>,
+    /// True while `intake` has one, for the check that every request makes.
+    pub(crate) is_importing: AtomicBool,
     /// The slot after the newest append. Any append to it or beyond starts after the value was
     /// read.
     pub(crate) next_append: AtomicU64,
@@ -93,6 +97,8 @@ impl Shared {
             status: Mutex::new(status),
             published: watch::Sender::new(Arc::new(state.view())),
             auth: watch::Sender::new(Arc::clone(state.auth())),
+            intake: watch::Sender::new(state.intake().cloned()),
+            is_importing: AtomicBool::new(state.intake().is_some()),
             next_append: AtomicU64::new(state.slot().0 + 1),
             alarm_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),

@@ -205,6 +205,10 @@ async fn reason(services: &Services, query: &Query<'_>) -> Option<String> {
 async fn read(services: &Services, serializable: bool) -> Result<(), String> {
     let message = |error| services.audience().tell(Status::from(error)).message.into_owned();
     services.engine.serializable_view().map_err(message)?;
+    // The member is alive meanwhile, and its liveness is a serializable read.
+    if !serializable && services.engine.is_importing() {
+        return Err(wire::status::IMPORTING.message.into_owned());
+    }
     if services.engine.stopping() {
         return Err(message(engine::EngineError::Stopped));
     }

@@ -191,6 +191,7 @@ impl Auth {
             | Command::MemberPromote { .. }
             | Command::MemberUpdate { .. }
             | Command::Timeline(_)
+            | Command::Import(_)
             | Command::Downgrade { .. } => self.may_administer(identity),
             Command::Auth(change) if change.is_of_tokens() => Ok(()),
             Command::Auth(_) => self.may_administer(identity),

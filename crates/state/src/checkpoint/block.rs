@@ -3,7 +3,7 @@
 //! ```text
 //! byte   size
 //! 0      1      kind: 1 header, 2 leases, 3 records, 4 trailer, 5 users and roles, 16 cluster,
-//!               17 files, 18 segment, 19 index
+//!               17 files, 18 segment, 19 index, 20 import
 //! 1      4      length of the payload, little-endian, at most 1 GiB
 //! 5      4      CRC-32C of bytes 0..5 and the payload, little-endian
 //! 9      …      payload
@@ -30,14 +30,16 @@ pub(crate) enum BlockKind {
     Files = 17,
     Segment = 18,
     Index = 19,
+    Import = 20,
 }
 
 impl BlockKind {
     /// In the order of the blocks.
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Header,
         Self::Auth,
         Self::Cluster,
+        Self::Import,
         Self::Leases,
         Self::Records,
         Self::Files,

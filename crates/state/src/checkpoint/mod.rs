@@ -9,7 +9,8 @@
 //! The blocks come in this order; numbers are as in entries.
 //!
 //! * **header** (one): `MERIDIAN`, u format version (1; 2 if there is a block *users and roles* or
-//!   *cluster*; 3 if the latter lists members; 4 if it names a level), u slot, u epoch, u clock, s
+//!   *cluster*; 3 if the latter lists members; 4 if it names a level; 6 if there is a block
+//!   *import*), u slot, u epoch, u clock, s
 //!   revision, s compacted revision, u count of alarms and for each: u member, byte alarm
 //! * **users and roles** (one, or none if there never were any): byte 1 if authentication is on, u
 //!   auth revision; u count of roles, by name, and for each: string name, u count, permissions by
@@ -26,6 +27,8 @@
 //!   cluster's level, u, if it is 2 or more. A member's version holds its level as in command 37.
 //!   From level 3 on there follow, for each member: u number of its newest start, u process, byte 1
 //!   if it is permanent; and u count of the removals since that level, oldest first, each u member
+//! * **import** (one while a live import is unfinished): string source, u id, u session, phase,
+//!   users, u count of the pieces of an incomplete revision, each records (see `codec/import.rs`)
 //! * **leases** (any): for each lease, by id: s id, s time to live
 //! * **records** (any): for each retained version of a key, in revision order: a record
 //! * **trailer** (one): u count of records, u count of leases, 4 bytes HashKV, 4 bytes digest of
@@ -34,6 +37,7 @@
 pub(crate) mod auth;
 pub(crate) mod block;
 pub(crate) mod cluster;
+pub(crate) mod intake;
 pub(crate) mod record;
 mod streamed;
 
@@ -49,6 +53,7 @@ use crate::cluster::Cluster;
 use crate::codec::{fields, put_signed, put_unsigned};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, ModRevision, Revision, Slot, Timestamp};
+use crate::intake::Intake;
 use crate::mvcc::{DamagedValue, KvRef, StoredValues, View};
 use crate::outcome::{Alarm, Refusal};
 use crate::version::Level;
@@ -65,6 +70,8 @@ const THIRD_FORMAT: u64 = 3;
 const FOURTH_FORMAT: u64 = 4;
 /// With references to value files. Only the member that wrote it reads it.
 pub(crate) const INCREMENTAL_FORMAT: u64 = 5;
+/// With a block for an unfinished import, whether or not it refers to value files.
+pub(crate) const IMPORT_FORMAT: u64 = 6;
 /// A block ends as soon as it has this size.
 pub(crate) const BLOCK: usize = 1 << 20;
 
@@ -80,6 +87,7 @@ pub struct Checkpoint {
     pub(crate) view: View,
     /// `None` if there never were any users or roles.
     pub(crate) auth: Option<Arc<Auth>>,
+    pub(crate) intake: Option<Arc<Intake>>,
 }
 
 impl Checkpoint {
@@ -125,6 +133,12 @@ impl Checkpoint {
         self.auth.as_deref()
     }
 
+    /// True if the state is the partial copy of an import that has not finished.
+    #[must_use]
+    pub const fn is_importing(&self) -> bool {
+        self.intake.is_some()
+    }
+
     /// The digest of the state. Reads all records.
     ///
     /// # Errors
@@ -161,6 +175,9 @@ impl Checkpoint {
         }
         if !self.cluster.is_default() {
             cluster::encode(&mut bytes, &self.cluster);
+        }
+        if let Some(intake) = &self.intake {
+            intake::encode(&mut bytes, intake);
         }
         crc32c::crc32c(&bytes)
     }
@@ -204,8 +221,10 @@ impl Checkpoint {
 
     /// The lowest format that can hold this state, so that older programs can read as much as
     /// possible.
-    fn format(&self) -> u64 {
-        if self.cluster.level() > Level::FIRST {
+    pub(crate) fn format(&self) -> u64 {
+        if self.intake.is_some() {
+            IMPORT_FORMAT
+        } else if self.cluster.level() > Level::FIRST {
             FOURTH_FORMAT
         } else if !self.cluster.members().is_empty() {
             THIRD_FORMAT
@@ -242,6 +261,12 @@ impl Checkpoint {
         (!self.cluster.is_default()).then(|| block::finish(out, BlockKind::Cluster))
     }
 
+    fn intake_block(&self) -> Option<Bytes> {
+        let mut out = block::begin(256);
+        intake::encode(&mut out, self.intake.as_ref()?);
+        Some(block::finish(out, BlockKind::Import))
+    }
+
     /// One block of the leases from the index `from` on, and the index of the first that is left.
     fn lease_block(&self, from: usize) -> (Bytes, usize) {
         let mut out = block::begin(BLOCK.min(16 + 20 * (self.leases.len() - from)));
@@ -265,8 +290,8 @@ impl Checkpoint {
     }
 }
 
-/// An iterator over the blocks in their order: header, users and roles, cluster, leases, records,
-/// trailer.
+/// An iterator over the blocks in their order: header, users and roles, cluster, import, leases,
+/// records, trailer.
 struct Chunks<'a> {
     checkpoint: &'a Checkpoint,
     stage: Stage<'a>,
@@ -277,6 +302,7 @@ enum Stage<'a> {
     Header,
     Auth,
     Cluster,
+    Import,
     Leases { next: usize },
     Records { rest: Peekable<Box<dyn Iterator<Item = KvRef<'a>> + 'a>>, count: u64 },
     Done,
@@ -296,8 +322,12 @@ impl Chunks<'_> {
                 checkpoint.auth_block().or_else(|| self.next_before_records())
             }
             Stage::Cluster => {
-                self.stage = Stage::Leases { next: 0 };
+                self.stage = Stage::Import;
                 checkpoint.cluster_block().or_else(|| self.next_before_records())
+            }
+            Stage::Import => {
+                self.stage = Stage::Leases { next: 0 };
+                checkpoint.intake_block().or_else(|| self.next_before_records())
             }
             Stage::Leases { next } if *next < checkpoint.leases.len() => {
                 let block;
@@ -318,7 +348,7 @@ impl Iterator for Chunks<'_> {
         }
         let checkpoint = self.checkpoint;
         match &mut self.stage {
-            Stage::Header | Stage::Auth | Stage::Cluster => None,
+            Stage::Header | Stage::Auth | Stage::Cluster | Stage::Import => None,
             Stage::Leases { .. } => {
                 let rest: Box<dyn Iterator<Item = _>> = Box::new(checkpoint.view.records());
                 self.stage = Stage::Records { rest: rest.peekable(), count: 0 };

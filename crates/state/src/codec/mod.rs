@@ -4,6 +4,7 @@
 //! Reading never panics, and allocates memory only in proportion to the input.
 
 pub(crate) mod fields;
+pub(crate) mod import;
 
 use std::fmt;
 use std::sync::Arc;

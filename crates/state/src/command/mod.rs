@@ -5,6 +5,7 @@
 
 mod auth;
 mod identity;
+mod import;
 mod kv;
 mod level;
 mod permission;
@@ -14,6 +15,10 @@ mod size;
 
 pub use auth::AuthChange;
 pub use identity::{Authenticated, Identity};
+pub use import::{
+    Handover, ImportCommand, ImportPhase, ImportStep, ImportedAuth, ImportedRecord, ImportedUser,
+    ImportedVersion,
+};
 pub use kv::{Compare, CompareResult, CompareTarget, DeleteRange, MAX_TXN_DEPTH, Op, Put, Txn};
 pub use permission::{Permission, PermissionType};
 pub use presence::{Presence, Start};
@@ -151,6 +156,8 @@ pub enum Command {
     },
     /// Begin a new timeline. With a base, it is the only command of its entry.
     Timeline(Timeline),
+    /// Take a step of a live import.
+    Import(Box<ImportCommand>),
 }
 
 impl Command {

@@ -1,7 +1,8 @@
 //! The space that a command needs: in the store, as etcd counts it for the quota, and in an entry.
 
 use super::{
-    AuthChange, Authenticated, Command, CompareTarget, DeleteRange, Op, Permission, Put, Txn,
+    AuthChange, Authenticated, Command, CompareTarget, DeleteRange, ImportPhase, ImportStep, Op,
+    Permission, Put, Txn,
 };
 use crate::range::RangeQuery;
 
@@ -15,6 +16,7 @@ pub(super) fn cost(command: &Command) -> u64 {
         Command::Txn(txn) => txn_cost(txn),
         Command::LeaseGrant { .. } => LEASE_OVERHEAD,
         Command::Authenticated(by) => by.command.cost(),
+        Command::Import(import) => import_cost(&import.step),
         _ => 0,
     }
 }
@@ -31,6 +33,7 @@ pub(super) fn size(command: &Command) -> usize {
         | Command::MemberUpdate { peer_urls: urls, .. } => urls_size(urls),
         Command::MemberPublish { name, client_urls: urls, .. } => name.len() + urls_size(urls),
         Command::LeaseRenew { ids } => size_of_val(ids.as_slice()),
+        Command::Import(import) => import_size(&import.step),
         _ => 0,
     };
     ENTRY_OVERHEAD + bytes
@@ -53,6 +56,27 @@ fn branch_cost(ops: &[Op]) -> u64 {
             Op::Range(_) | Op::DeleteRange(_) => 0,
         })
         .sum()
+}
+
+/// As for other commands, deletions are free.
+fn import_cost(step: &ImportStep) -> u64 {
+    let ImportStep::Records { records, .. } = step else { return 0 };
+    let puts = records.iter().filter(|record| record.version.is_some());
+    puts.map(|record| KEY_OVERHEAD + record.bytes() as u64).sum()
+}
+
+fn import_size(step: &ImportStep) -> usize {
+    match step {
+        ImportStep::Records { records, .. } => {
+            records.iter().map(|record| ENTRY_OVERHEAD + record.bytes()).sum()
+        }
+        ImportStep::Enter(ImportPhase::Verified(handover)) => {
+            urls_size(&handover.addresses) + size_of_val(handover.leases.as_slice())
+        }
+        ImportStep::Users(auth) => (auth.users.len() + auth.roles.len()) * KEY_OVERHEAD as usize,
+        ImportStep::Begin { source, .. } => source.len(),
+        ImportStep::Compact(_) | ImportStep::Enter(_) | ImportStep::Finish => 0,
+    }
 }
 
 fn urls_size(urls: &[String]) -> usize {

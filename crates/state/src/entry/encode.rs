@@ -55,6 +55,7 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
             ids.iter().for_each(|id| put_signed(out, id.0));
         }
         Command::Timeline(timeline) => self::timeline(out, *timeline),
+        Command::Import(command) => super::import::encode(out, command),
         Command::Presence(command) => presence::encode(out, *command),
         Command::DigestDue => out.put_u8(tag::DIGEST_COMPUTE),
         Command::DigestIs { slot, digest } => {

@@ -63,6 +63,7 @@
 //!   permanent, else 0
 //! * `45` **member call**: u member
 //! * `46` **member retire**: u member, u number of the start, u process
+//! * `47` **step of an import**: see `import`
 //!
 //! A command without 11 or 12 comes from an anonymous client; while authentication is off, every
 //! client is. Neither may precede itself, the other, a 13, or a claim.
@@ -91,6 +92,7 @@ mod auth;
 mod compare;
 mod decode;
 mod encode;
+mod import;
 mod presence;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -138,7 +140,8 @@ mod tag {
     pub(super) const MEMBER_REGISTER: u8 = 44;
     pub(super) const MEMBER_CALL: u8 = 45;
     pub(super) const MEMBER_RETIRE: u8 = 46;
-    pub(super) const GREATEST: u8 = MEMBER_RETIRE;
+    pub(super) const IMPORT: u8 = 47;
+    pub(super) const GREATEST: u8 = IMPORT;
 
     /// True if this version knows the tag. 14 to 31 are reserved.
     pub(super) fn is_known(tag: u8) -> bool {

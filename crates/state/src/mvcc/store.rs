@@ -102,6 +102,21 @@ impl Mvcc {
 
     /// Writes `key`. Returns the revision of the new version.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: LeaseId) -> ModRevision {
+        self.put_numbered(key, value, lease, |at, live| match live {
+            Some(old) => (old.create_revision, old.version + 1),
+            None => (at.main, 1),
+        })
+    }
+
+    /// As [`Mvcc::put`]. `numbers` gives the create revision and the version, from the revision of
+    /// the change and the version that it replaces.
+    pub(crate) fn put_numbered(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        lease: LeaseId,
+        numbers: impl FnOnce(ModRevision, Option<KvRef<'_>>) -> (Revision, i64),
+    ) -> ModRevision {
         let at = self.next_change();
         let value = Value::InMemory(value);
         let old = self.index.set(key, IndexEntry { at, tombstone: false }, self.history.segments());
@@ -110,8 +125,7 @@ impl Mvcc {
         // a read in the past can find the versions before it.
         let live = old.filter(|old| !old.tombstone);
         let live = live.map(|old| self.history.segments().indexed(old.at));
-        let create_revision = live.map_or(at.main, |old| old.create_revision);
-        let version = live.map_or(1, |old| old.version + 1);
+        let (create_revision, version) = numbers(at, live);
         let freed = live.map_or(0, |old| live_size(old.key, old.value));
 
         self.live_bytes = self.live_bytes + live_size(key, value) - freed;
@@ -212,6 +226,14 @@ impl Mvcc {
         assert!(!self.changed(), "changes are committed before a revision is skipped");
         assert!(revision > self.revision, "revisions only grow");
         self.revision = revision;
+    }
+
+    /// Makes `at` the revision of the next change, and commits the changes of earlier revisions. It
+    /// must not be before [`Mvcc::upcoming_change`].
+    pub(crate) fn skip_to_change(&mut self, at: ModRevision) {
+        assert!(at >= self.upcoming_change(), "revisions only grow");
+        self.revision = Revision(at.main.0 - 1);
+        self.changes = at.sub;
     }
 
     /// Pins the current revision.
