@@ -118,6 +118,8 @@ pub struct Config {
     pub listen_client_urls: Vec<Listen>,
     /// HTTP-only listeners.
     pub listen_client_http_urls: Vec<Listen>,
+    /// Listeners for clients that are bound only once an import has fenced the etcd that has them.
+    pub take_over_client_urls: Vec<Listen>,
     /// Additional listeners for metrics and health endpoints.
     pub listen_metrics_urls: Vec<Listen>,
     /// Listeners for the dashboard.

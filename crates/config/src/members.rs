@@ -179,7 +179,8 @@ fn single_member_urls(
         return Err(format!(
             "--initial-cluster names {} members ({}), but a file journal supports only one; set \
              --initial-cluster={name}={} to run one member, or share a journal with \
-             --journal=postgres://USER@HOST/DATABASE or cosmos://ACCOUNT/DATABASE/CONTAINER",
+             --journal=postgres://USER@HOST/DATABASE or cosmos://ACCOUNT/DATABASE/CONTAINER. \
+             To take over from an etcd cluster, see `meridian import --help`",
             members.len(),
             members.keys().cloned().collect::<Vec<_>>().join(", "),
             join(&advertised),

@@ -76,6 +76,7 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         data_dir: data_dir(flags),
         listen_client_urls: listeners.client,
         listen_client_http_urls: listeners.http_only,
+        take_over_client_urls: listen_addresses(flags.urls("take-over-client-urls"))?,
         listen_metrics_urls: listeners.metrics,
         listen_dashboard_urls: listen_addresses(dashboard::urls(flags)?)?,
         tls: listeners.tls,
@@ -138,6 +139,7 @@ fn listeners(
     // For TLS, the dashboard counts as an HTTP-only listener.
     let mut with_dashboard = urls.clone();
     with_dashboard[1].extend(dashboard::urls(flags)?);
+    with_dashboard[0].extend(flags.urls("take-over-client-urls"));
     let tls = tls::resolve(flags, from_file, &with_dashboard, &data_dir(flags), notices)?;
 
     let [client, http_only, metrics] = urls;

@@ -165,6 +165,12 @@ declare_flags! {
             "Take a member that added itself off the list after this silence; 0 is never.",
         ),
         used(
+            "take-over-client-urls",
+            Urls,
+            "",
+            "URLs of an etcd that is being imported, to listen on once it has left them.",
+        ),
+        used(
             "hold-level",
             Uint,
             "0",
@@ -198,7 +204,8 @@ declare_flags! {
     MEMBER {
         used("name", Text, "default", "Name of this member.") => name: String,
         used("data-dir", Path, "", "Data directory; ${name}.etcd if empty."),
-        ignored("wal-dir", Path, "", "the journal and checkpoints are both in --data-dir"),
+        used("wal-dir", Path, "", "Where the etcd whose --data-dir is converted had its log.")
+            => wal_dir: Option<PathBuf>,
         ignored("snapshot-count", Uint, "10000", "journal size triggers checkpoints"),
         used(
             "heartbeat-interval",
@@ -506,7 +513,13 @@ declare_flags! {
     }
 
     UNSAFE {
-        ignored("force-new-cluster", Bool, "false", "there is no quorum to lose"),
+        used(
+            "force-new-cluster",
+            Bool,
+            "false",
+            "Convert the --data-dir of one etcd member although its cluster has others.",
+        )
+            => force_new_cluster: bool,
         used("unsafe-no-fsync", Bool, "false", "Never sync the journal: a system crash loses data.")
             => unsafe_no_fsync: bool,
     }

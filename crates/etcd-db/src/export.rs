@@ -10,13 +10,12 @@ use bolt::{PAGE_SIZE, Plan, Planner, Writer};
 use state::{Auth, Checkpoint, ClusterVersion, KvRef};
 
 use super::key::{Message, RevisionKey};
-use super::meta::Meta;
-use super::{Member, Pair, STORAGE_VERSION, alarm, auth, bucket, lease, member};
+use super::{Member, Pair, STORAGE_VERSION, Surroundings, alarm, auth, bucket, lease};
 
 /// A checkpoint and the page layout of its etcd database.
 pub struct Export {
     checkpoint: Checkpoint,
-    member: Member,
+    surroundings: Surroundings,
     plan: Plan,
 }
 
@@ -25,12 +24,26 @@ impl Export {
     /// the checkpoint lists none.
     ///
     /// # Errors
-    /// If the data exceeds a size limit of bbolt.
+    /// If the data exceeds a size limit of bbolt, or is that of an unfinished import.
     pub fn new(checkpoint: Checkpoint, member: Member) -> io::Result<Self> {
+        let surroundings = Surroundings::of(&checkpoint, &member, version(&checkpoint));
+        Self::replacing(checkpoint, surroundings)
+    }
+
+    /// As [`Export::new`], for a database that replaces the one which has these `surroundings`.
+    ///
+    /// # Errors
+    /// As [`Export::new`].
+    pub fn replacing(checkpoint: Checkpoint, surroundings: Surroundings) -> io::Result<Self> {
+        // etcd would serve the partial copy.
+        if checkpoint.is_importing() {
+            return Err(io::Error::other("the state is that of an import before its cut-over"));
+        }
+
         let mut planner = Planner::new(PAGE_SIZE);
-        visit(&checkpoint, &member, &mut planner)?;
+        visit(&checkpoint, &surroundings, &mut planner)?;
         let plan = planner.finish()?;
-        Ok(Self { checkpoint, member, plan })
+        Ok(Self { checkpoint, surroundings, plan })
     }
 
     /// The size of the database.
@@ -52,7 +65,7 @@ impl Export {
     /// error.
     pub fn write<W: Write>(&self, sink: W) -> io::Result<W> {
         let mut writer = Writer::new(self.plan, sink)?;
-        visit(&self.checkpoint, &self.member, &mut writer)?;
+        visit(&self.checkpoint, &self.surroundings, &mut writer)?;
         writer.finish()
     }
 }
@@ -108,7 +121,7 @@ impl<W: Write> Pass for Writer<W> {
 
 /// Feeds all buckets and entries to `pass` in key order. Both passes go through here, so they
 /// cannot disagree about the layout.
-fn visit(checkpoint: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::Result<()> {
+fn visit(checkpoint: &Checkpoint, around: &Surroundings, pass: &mut impl Pass) -> io::Result<()> {
     let mut alarms: Vec<Pair> =
         checkpoint.alarms().iter().map(|active| (alarm::encode(active), Vec::new())).collect();
     alarms.sort_unstable();
@@ -117,21 +130,14 @@ fn visit(checkpoint: &Checkpoint, member: &Member, pass: &mut impl Pass) -> io::
     let empty = Auth::default();
     visit_auth(checkpoint.auth().unwrap_or(&empty), pass)?;
 
-    pass.pairs(bucket::CLUSTER, member::encode_cluster(checkpoint.cluster()))?;
+    pass.pairs(bucket::CLUSTER, around.cluster.clone())?;
     visit_keys(checkpoint, pass)?;
     let leases = lease::in_order(checkpoint.leases());
     pass.pairs(bucket::LEASE, leases.map(|(id, ttl)| lease::encode(id, ttl)))?;
 
-    let members = member::members(checkpoint.cluster(), member);
-    pass.pairs(bucket::MEMBERS, member::encode_members(&members))?;
-    pass.pairs(bucket::MEMBERS_REMOVED, member::encode_removed(checkpoint.cluster()))?;
-
-    let compacted = checkpoint.view().compact_revision();
-    // A compaction is always exported as finished: records that it has yet to remove are omitted.
-    let slot = checkpoint.slot();
-    let epoch = checkpoint.epoch();
-    let meta = Meta { slot, epoch, compacted, scheduled: compacted };
-    pass.pairs(bucket::META, meta.encode(&members, version(checkpoint)))
+    pass.pairs(bucket::MEMBERS, around.members.clone())?;
+    pass.pairs(bucket::MEMBERS_REMOVED, around.removed.clone())?;
+    pass.pairs(bucket::META, around.meta_for(checkpoint))
 }
 
 fn visit_auth(auth: &Auth, pass: &mut impl Pass) -> io::Result<()> {

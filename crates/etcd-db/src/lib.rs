@@ -14,12 +14,14 @@ pub mod lease;
 pub mod member;
 pub mod meta;
 pub mod protobuf;
+mod surroundings;
 
 use std::fmt;
 
 pub use export::Export;
 pub use member::Member;
 use state::ClusterVersion;
+pub use surroundings::Surroundings;
 
 /// The schema version, and the cluster version unless a downgrade is in progress.
 pub const STORAGE_VERSION: ClusterVersion = ClusterVersion { major: 3, minor: 7 };
@@ -34,14 +36,16 @@ pub mod bucket {
     pub const AUTH_ROLES: &[u8] = b"authRoles";
     /// The users, by name.
     pub const AUTH_USERS: &[u8] = b"authUsers";
-    pub(crate) const CLUSTER: &[u8] = b"cluster";
+    /// The version of the cluster.
+    pub const CLUSTER: &[u8] = b"cluster";
     /// All versions of all keys, by revision.
     pub const KEY: &[u8] = b"key";
     /// The leases, by id.
     pub const LEASE: &[u8] = b"lease";
     /// The members, by id.
     pub const MEMBERS: &[u8] = b"members";
-    pub(crate) const MEMBERS_REMOVED: &[u8] = b"members_removed";
+    /// The ids of removed members.
+    pub const MEMBERS_REMOVED: &[u8] = b"members_removed";
     /// The Raft index, the compacted revision and the version of the schema.
     pub const META: &[u8] = b"meta";
 }
@@ -70,7 +74,7 @@ fn number(bytes: &[u8], error: &'static str) -> Result<u64, Malformed> {
 }
 
 /// A key and a value of a small bucket.
-pub(crate) type Pair = (Vec<u8>, Vec<u8>);
+pub type Pair = (Vec<u8>, Vec<u8>);
 
 #[cfg(test)]
 mod tests;

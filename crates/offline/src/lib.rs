@@ -1,9 +1,10 @@
-//! The work on a store at rest: check, restore, repair and salvage.
+//! The work on a store at rest: check, restore, repair, salvage, and the conversion from etcd.
 //!
 //! Nothing here runs a commit loop. It reads checkpoints and entries with the engine's own code, so
 //! that it sees exactly the state that a member would start with.
 
 pub mod check;
+pub mod conversion;
 pub mod repair;
 pub mod restore;
 pub mod salvage;

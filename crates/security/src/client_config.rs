@@ -13,7 +13,7 @@ use super::files::Source;
 use super::{material, sources};
 
 /// The TLS settings of a client.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientTls {
     /// `None` trusts the system's CAs.
     pub authorities: Option<PathBuf>,

@@ -4,6 +4,7 @@
 pub mod announce;
 pub mod archive;
 pub mod descriptors;
+pub mod etcd_log;
 pub mod hosted;
 pub mod http;
 pub mod keys;

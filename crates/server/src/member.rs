@@ -32,7 +32,7 @@ pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
 pub(crate) use self::thread::{CommitThread, Committer};
 use crate::announce::Arrival;
 use crate::http::Access;
-use crate::serve::{self, DRAIN, Door, Doorway, Listener, Lobby};
+use crate::serve::{self, DRAIN, Door, Doorway, LateListener, Listener, Lobby};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -95,6 +95,7 @@ pub(crate) struct Extras {
     pub(crate) lock: Option<DirectoryLock>,
     /// Has the listeners, and answers probes until the member runs.
     pub(crate) lobby: Option<Lobby>,
+    pub(crate) late_listeners: Vec<LateListener>,
     pub(crate) arrival: Option<Arrival>,
     /// Who comes through the door.
     pub(crate) audience: Audience,
@@ -260,8 +261,10 @@ impl Member {
                 transfer_leadership(engine, patience).await;
             }
         };
+        let late = extras.late_listeners;
         let served =
-            serve::serve_after_lobby(serving, listeners, extras.lobby, doorway, shutdown).await;
+            serve::serve_after_lobby(serving, listeners, late, extras.lobby, doorway, shutdown)
+                .await;
 
         // The key rotation commits, so it ends before the engine; the archiver copies the engine's
         // last entries.

@@ -9,6 +9,7 @@ mod door;
 mod entrance;
 mod gate;
 mod handshake;
+mod late;
 mod lobby;
 mod pages;
 mod rejections;
@@ -27,6 +28,7 @@ pub(crate) use door::Doorway;
 use entrance::Entrance;
 pub use gate::{Caller, Connection, Gate};
 pub use handshake::Terms;
+pub(crate) use late::LateListener;
 use lobby::Handover;
 pub(crate) use lobby::Lobby;
 use peers::PeerService;
@@ -110,7 +112,7 @@ pub async fn serve(
     listeners: Vec<Listener>,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
-    serve_after_lobby(parts, listeners, None, Doorway::default(), shutdown).await
+    serve_after_lobby(parts, listeners, Vec::new(), None, Doorway::default(), shutdown).await
 }
 
 /// As [`serve`], and also takes over the listeners and the waiting connections of `lobby`, and
@@ -118,6 +120,7 @@ pub async fn serve(
 pub(crate) async fn serve_after_lobby(
     parts: Parts,
     listeners: Vec<Listener>,
+    late: Vec<LateListener>,
     lobby: Option<Lobby>,
     doorway: Doorway,
     shutdown: impl Future<Output = ()>,
@@ -142,11 +145,17 @@ pub(crate) async fn serve_after_lobby(
     }
     let handlers = Arc::new(Handlers::of(&parts, parts.services.audience()));
     let mut acceptors = JoinSet::new();
+    let drain_of = |traffic| match traffic {
+        Traffic::All | Traffic::Grpc | Traffic::Http => drain,
+        Traffic::Metrics | Traffic::Dashboard | Traffic::Peers => drain.min(SHORT_DRAIN),
+    };
+    for listener in late {
+        let drain = drain_of(listener.traffic);
+        let run = listener.run(Arc::clone(&handlers), Arc::clone(&limits), stopping.clone(), drain);
+        acceptors.spawn(failure.guard_task("a listener", run));
+    }
     for listener in all {
-        let drain = match listener.entrance.traffic {
-            Traffic::All | Traffic::Grpc | Traffic::Http => drain,
-            Traffic::Metrics | Traffic::Dashboard | Traffic::Peers => drain.min(SHORT_DRAIN),
-        };
+        let drain = drain_of(listener.entrance.traffic);
         let acceptor = Acceptor::run(Arc::clone(&handlers), listener, stopping.clone(), drain);
         acceptors.spawn(failure.guard_task("a listener", acceptor));
     }

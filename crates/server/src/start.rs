@@ -8,6 +8,7 @@ mod behind;
 mod bucket;
 mod clients;
 mod cluster;
+mod conversion;
 mod cosmos;
 pub(crate) mod directory;
 mod hosting;
@@ -30,7 +31,7 @@ use config::{Config, Url};
 use encryption::{Encryption, unblock};
 use futures::FutureExt;
 use observe::store::StoreMetrics;
-use offline::restore::EmptyJournal;
+use offline::restore::{EmptyJournal, StoreError};
 use peers::Dialer;
 use security::{Passwords, Tokens};
 use services::Authentication;
@@ -78,6 +79,12 @@ impl StartError {
     #[must_use]
     pub fn of_log(error: &std::io::Error) -> Self {
         Self(format!("cannot open the log: {error}; see --log-outputs"))
+    }
+}
+
+impl From<StoreError> for StartError {
+    fn from(error: StoreError) -> Self {
+        Self(error.0)
     }
 }
 
@@ -188,13 +195,17 @@ async fn assemble(
     lobby.waits_for(WaitsFor::Archive);
     archive::check(config, &Clients::default()).await?;
 
+    if conversion::is_due(config)? {
+        lobby.waits_for(WaitsFor::Conversion);
+        conversion::convert(config, keys).await?;
+    }
     lobby.waits_for(WaitsFor::DataDirectory);
     let directory = directory::open_any(config)?;
     // --auto-tls writes to the data directory, so this comes after the directory is opened.
     let peer_credentials = cluster::credentials(config)?;
     let failure = FailureSignal::default();
     let audit_log = audit::open(audit_policy, &failure)?;
-    sockets.finish(peer_credentials.as_ref(), lobby)?;
+    let client_credentials = sockets.finish(peer_credentials.as_ref(), lobby)?;
 
     let commit_thread = CommitThread::start()
         .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
@@ -210,7 +221,10 @@ async fn assemble(
         committer: Committer::Own(commit_thread),
         hosting: None,
     };
-    assembly.finish(&|what| lobby.waits_for(what), on_recovery).await
+    let mut member = assembly.finish(&|what| lobby.waits_for(what), on_recovery).await?;
+    let taken_over = listen::taken_over(config, client_credentials.as_ref(), member.engine())?;
+    member.extras.late_listeners.extend(taken_over);
+    Ok(member)
 }
 
 pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {

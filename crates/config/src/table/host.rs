@@ -71,6 +71,7 @@ pub(crate) fn refusal(name: &str) -> Option<&'static str> {
             "the service adds and removes the members of accounts; remove the flag"
         }
         "listen-client-http-urls" => "--listen-client-urls serves gRPC and HTTP; remove the flag",
+        "take-over-client-urls" => "an account has its own address; remove the flag",
         "listen-dashboard-urls" => "remove the flag, and run 'meridian dashboard'",
         "auth-token" => {
             "all accounts would share the key that signs tokens; remove the flag, which gives each \

@@ -476,10 +476,8 @@ pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
     }
     refuse_mixed(disk, dir)?;
     Err(JournalError::Occupied(format!(
-        "{} is the data directory of an etcd; it was left untouched. To migrate the data, stop \
-         that etcd, run `meridian restore {} --data-dir DIR`, and start this server with \
-         --data-dir DIR",
-        dir.display(),
+        "{} is the data directory of an etcd; it was left untouched. A single server converts \
+         it: start that here without --journal, or use `meridian import` while etcd runs",
         dir.display()
     )))
 }

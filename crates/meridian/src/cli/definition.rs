@@ -8,13 +8,13 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, ValueHint};
 use config::{FlagHelp, Placeholder};
 
-use self::Group::{Backups, Other, Running, Service, Stopped};
+use self::Group::{Backups, Migration, Other, Running, Service, Stopped};
 use crate::commands::contract::{Job, Purpose, Sources, Subcommand, UsageError, parse_switch};
 use crate::commands::output::OutputFlags;
 use crate::commands::remote::RemoteFlags;
 use crate::commands::{
-    account, backup, check, completion, cosmos, dashboard, doctor, hosts, man, probe, repair,
-    restore, rollback, salvage, status, version,
+    account, backup, check, completion, cosmos, dashboard, doctor, hosts, import, man, probe,
+    repair, restore, revert, rollback, salvage, status, version,
 };
 
 /// Every subcommand, in the order of `meridian -h`. A new one needs a line here, and nothing else
@@ -30,6 +30,8 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<check::CheckFlags>("check", Stopped),
     Entry::new::<salvage::SalvageFlags>("salvage", Stopped),
     Entry::new::<repair::RepairFlags>("repair", Stopped).with_server_flags(),
+    Entry::new::<import::ImportFlags>("import", Migration),
+    Entry::new::<revert::RevertFlags>("revert", Migration),
     Entry::new::<hosts::HostFlags>("host", Service),
     Entry::new::<account::AccountFlags>("account", Service),
     Entry::new::<cosmos::CosmosFlags>("cosmos", Other),
@@ -44,6 +46,7 @@ pub(super) enum Group {
     Running,
     Backups,
     Stopped,
+    Migration,
     Service,
     /// Listed by name alone, so that the help fits a screen.
     Other,
@@ -55,6 +58,7 @@ impl Group {
             Running => "Look at a running cluster",
             Backups => "Use backups",
             Stopped => "Examine and mend a stopped member",
+            Migration => "Move in and out",
             Service => "Serve many stores",
             Other => "Other commands",
         }

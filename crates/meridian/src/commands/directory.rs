@@ -1,4 +1,5 @@
-//! The flags that name the data directory of a stopped server: shared by `check` and `salvage`.
+//! The flags that name the data directory of a stopped server: shared by `check`, `salvage` and
+//! `revert`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use basics::human_size;
 use config::Listen;
 use dashboard::CommandPage;
-use observe::jobs::{Estimate, Jobs, Unit};
+use observe::jobs::{Estimate, Job, Jobs, Unit};
 
 use super::contract::UsageError;
 
@@ -79,6 +79,11 @@ impl<'a> Lines<'a> {
     /// The warnings so far.
     pub(super) fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// Begins a job that is shown on the dashboard only.
+    pub(super) fn job(&self, what: &'static str, unit: Unit) -> Job {
+        self.jobs.start(what, unit)
     }
 
     /// Runs a part of the work, which reports how many bytes of how many are done.

@@ -83,8 +83,17 @@ impl fmt::Display for Finding {
 }
 
 /// The names in a data directory besides segments.
-const KNOWN: [&str; 8] =
-    ["LOCK", "identity", "member", "store", "checkpoints", "archive", "reserve", "lost+found"];
+const KNOWN: [&str; 9] = [
+    crate::conversion::ORIGINAL,
+    "LOCK",
+    "identity",
+    "member",
+    "store",
+    "checkpoints",
+    "archive",
+    "reserve",
+    "lost+found",
+];
 /// Temporary files that the next start removes or replaces.
 const TEMPORARY: [&str; 3] = ["spare.tmp", "identity.unfinished", "checkpoints.healing"];
 

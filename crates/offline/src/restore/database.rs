@@ -12,12 +12,16 @@ use bytes::BytesMut;
 use engine::checkpoint::unforeseeable_hash;
 use engine::values::ValueFolder;
 use etcd_db::meta::{self, Meta};
-use etcd_db::{Malformed, STORAGE_VERSION, alarm, auth, bucket, key, lease, member};
-use state::{Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, State};
+use etcd_db::{Malformed, Pair, Surroundings, alarm, auth, bucket, key, lease, member};
+use state::{
+    ClusterVersion, Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, State,
+};
 pub use transcribe::Transcribed;
 
 use super::{Destination, Progress, StoreError};
 
+/// The newest schema that is understood. It is that of 3.7 under another number.
+const NEWEST_VERSION: ClusterVersion = ClusterVersion { major: 3, minor: 8 };
 /// The limits of a batch of records.
 const BATCH_RECORDS: usize = 256;
 const BATCH_BYTES: usize = 1 << 20;
@@ -46,7 +50,7 @@ impl Database {
     /// Opens the database in `path`.
     ///
     /// # Errors
-    /// [`StoreError`] if an etcd runs on it, or it is no database of an etcd up to 3.7.
+    /// [`StoreError`] if an etcd runs on it, or it is no database of an etcd up to 3.8.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let io = |error| StoreError::io(path, &error);
         let file = File::open(path).map_err(io)?;
@@ -92,6 +96,59 @@ impl Database {
     #[must_use]
     pub const fn voters(&self) -> &BTreeSet<u64> {
         &self.voters
+    }
+
+    /// The revision of the newest compaction, finished or not.
+    #[must_use]
+    pub fn compact_revision(&self) -> Revision {
+        self.meta.compacted.max(self.meta.scheduled)
+    }
+
+    /// Shows every record to `each`, in the order of their revisions. Returns the store's revision.
+    ///
+    /// # Errors
+    /// A page or a record is damaged, or `each` fails.
+    pub fn records<E: From<StoreError>>(
+        &self,
+        progress: Progress<'_>,
+        mut each: impl FnMut(&KvRef<'_>) -> Result<(), E>,
+    ) -> Result<Revision, E> {
+        let mut last = Revision::FIRST;
+        let mut done = 0;
+        self.each_until(bucket::KEY, |key, value, page| {
+            let malformed = |why| self.malformed(page, "a record", why);
+            let key::RecordKey { at, tombstone } = key::decode_revision(key).map_err(malformed)?;
+            last = at.main;
+            done += (key.len() + value.len()) as u64;
+            progress(done, self.reader.bytes());
+
+            // As in `load_records`.
+            if value.is_empty() {
+                return Ok(());
+            }
+            each(&key::decode(at, tombstone, value).map_err(malformed)?)
+        })?;
+        Ok(last.max(self.compact_revision()))
+    }
+
+    /// What this database says about its etcd and that one's cluster, as of entry `index`.
+    pub(super) fn surroundings(&self, index: u64) -> Result<Surroundings, StoreError> {
+        Ok(Surroundings {
+            index,
+            meta: self.pairs(bucket::META)?,
+            cluster: self.pairs(bucket::CLUSTER)?,
+            members: self.pairs(bucket::MEMBERS)?,
+            removed: self.pairs(bucket::MEMBERS_REMOVED)?,
+        })
+    }
+
+    fn pairs(&self, bucket: &[u8]) -> Result<Vec<Pair>, StoreError> {
+        let mut pairs = Vec::new();
+        self.each(bucket, |key, value, _| {
+            pairs.push((key.to_vec(), value.to_vec()));
+            Ok(())
+        })?;
+        Ok(pairs)
     }
 
     fn read_meta(&mut self) -> Result<(), StoreError> {
@@ -233,7 +290,11 @@ impl Database {
         })
     }
 
-    fn load_auth(&self) -> Result<ImportedAuth, StoreError> {
+    /// Reads the users and roles.
+    ///
+    /// # Errors
+    /// A page or an entry is damaged.
+    pub fn load_auth(&self) -> Result<ImportedAuth, StoreError> {
         let mut rights = ImportedAuth::default();
         self.each(bucket::AUTH, |key, value, page| {
             let read = auth::decode(key, value, &mut rights);
@@ -367,7 +428,7 @@ fn note_missing_leases(keys: u64, notes: &mut Vec<String>) {
 }
 
 fn check_version(path: &Path, version: &[u8]) -> Result<(), StoreError> {
-    if meta::decode_version(version) <= STORAGE_VERSION {
+    if meta::decode_version(version) <= NEWEST_VERSION {
         return Ok(());
     }
     Err(StoreError(format!(
@@ -375,8 +436,8 @@ fn check_version(path: &Path, version: &[u8]) -> Result<(), StoreError> {
          downgrade its storage first (`etcdutl migrate`), or use a newer Meridian",
         path.display(),
         String::from_utf8_lossy(version),
-        STORAGE_VERSION.major,
-        STORAGE_VERSION.minor
+        NEWEST_VERSION.major,
+        NEWEST_VERSION.minor
     )))
 }
 

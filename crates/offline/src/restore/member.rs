@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use etcd_db::Surroundings;
 use state::{Command, Entry, Epoch, MemberId, State, Timestamp};
 
 use super::database::{Database, Loaded};
@@ -129,21 +130,7 @@ impl Member {
         let last = self.wal.last();
         let committed = self.wal.committed();
 
-        // The voters are those of the database, with the committed changes since.
-        let mut voters: BTreeSet<u64> = self.database.voters().clone();
-        self.wal.replay(committed, |entry| {
-            match entry.proposal {
-                Proposal::Membership(Some(VoterChange::Joins(member))) => {
-                    voters.insert(member);
-                }
-                Proposal::Membership(Some(VoterChange::Leaves(member))) => {
-                    voters.remove(&member);
-                }
-                _ => {}
-            }
-            Ok(())
-        })?;
-
+        let voters = self.voters(committed)?;
         if voters.iter().eq([&self.owner().member]) {
             return Ok(last);
         }
@@ -157,6 +144,41 @@ impl Member {
             ));
         }
         Ok(upto)
+    }
+
+    /// The voters of the database, with the changes of the log up to entry `upto`.
+    fn voters(&self, upto: u64) -> Result<BTreeSet<u64>, StoreError> {
+        let mut voters = self.database.voters().clone();
+        self.wal.replay(upto, |entry| {
+            match entry.proposal {
+                Proposal::Membership(Some(VoterChange::Joins(member))) => {
+                    voters.insert(member);
+                }
+                Proposal::Membership(Some(VoterChange::Leaves(member))) => {
+                    voters.remove(&member);
+                }
+                _ => {}
+            }
+            Ok(())
+        })?;
+        Ok(voters)
+    }
+
+    /// The number of voters besides this member. One whose entry or removal may not be committed
+    /// counts too.
+    ///
+    /// # Errors
+    /// The log has changed since it was opened.
+    pub fn other_voters(&self) -> Result<usize, StoreError> {
+        let mut voters = self.voters(self.wal.committed())?;
+        voters.extend(self.voters(self.wal.last())?);
+        voters.remove(&self.owner().member);
+        Ok(voters.len())
+    }
+
+    /// What a database needs in order to take the place of this one, after the whole log.
+    pub(crate) fn surroundings(&self) -> Result<Surroundings, StoreError> {
+        self.database.surroundings(self.wal.last())
     }
 
     /// Applies the entries of the log up to `upto`, and returns their number.

@@ -78,6 +78,12 @@ impl Directory {
         Ok(Self { journal, state, values, checkpoint })
     }
 
+    /// Keeps the directory locked for as long as the result lives.
+    #[must_use]
+    pub fn lock(&self) -> impl Sized + use<> {
+        Arc::clone(&self.journal)
+    }
+
     /// Applies the entries after the checkpoint. The total of `progress` is estimated from those
     /// read so far.
     ///

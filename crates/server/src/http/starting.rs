@@ -18,6 +18,7 @@ pub(crate) enum WaitsFor {
     DataDirectory,
     Database,
     Bucket,
+    Conversion,
     Recovery,
 }
 
@@ -29,6 +30,7 @@ impl WaitsFor {
             Self::DataDirectory => "opening the data directory",
             Self::Database => "waiting for the journal's database",
             Self::Bucket => "waiting for the journal's bucket",
+            Self::Conversion => "converting the data directory of etcd",
             Self::Recovery => "loading the checkpoint and reading the journal",
         }
     }

@@ -8,15 +8,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use config::{Config, Listen, ListenAddress};
+use engine::Engine;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use observe::logs::SUMMARIZED;
 use observe::writable::{self, MissingFolders};
 use rustix::io::Errno;
 use security::Credentials;
+use state::Revision;
 use tokio::net::TcpSocket;
 
 use super::StartError;
 use super::directory::{self, IDENTITY};
-use crate::serve::{Encryption, Listener, Lobby, Socket, Traffic, UnixSocket};
+use crate::serve::{Encryption, LateListener, Listener, Lobby, Socket, Traffic, UnixSocket};
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 4096;
@@ -80,12 +84,13 @@ impl<'a> Sockets<'a> {
         Ok(sockets)
     }
 
-    /// Adds the remaining listeners to `lobby`. The data directory must be open.
+    /// Adds the remaining listeners to `lobby`, and returns the credentials for clients. The data
+    /// directory must be open.
     pub(super) fn finish(
         mut self,
         peer_credentials: Option<&Arc<Credentials>>,
         lobby: &mut Lobby,
-    ) -> Result<(), StartError> {
+    ) -> Result<Option<Arc<Credentials>>, StartError> {
         self.load_credentials()?;
         for one in self.bound {
             let is_for_peers = one.endpoint.traffic == Traffic::Peers;
@@ -95,7 +100,7 @@ impl<'a> Sockets<'a> {
         }
 
         endpoints(self.config)?.iter().for_each(log_listener);
-        Ok(())
+        Ok(self.credentials)
     }
 
     fn load_credentials(&mut self) -> Result<(), StartError> {
@@ -105,6 +110,52 @@ impl<'a> Sockets<'a> {
         }
         Ok(())
     }
+}
+
+/// The listeners of `--take-over-client-urls`.
+pub(super) fn taken_over(
+    config: &Config,
+    credentials: Option<&Arc<Credentials>>,
+    engine: &Engine,
+) -> Result<Vec<LateListener>, StartError> {
+    let late = |listen| late(config, listen, Traffic::All, credentials, is_source_fenced(engine));
+    config.take_over_client_urls.iter().map(late).collect()
+}
+
+/// Says whether the etcd that is imported has been given up. Before that, its address is left alone
+/// even when it is free, because that etcd may only be restarting.
+fn is_source_fenced(engine: &Engine) -> BoxStream<'static, bool> {
+    // An empty store is still waiting for its import.
+    let had_content = engine.view().revision() > Revision::FIRST;
+    let mut intake = engine.intake();
+    intake.mark_changed();
+
+    // An import ends only by its cut-over, so any later lack of one means that.
+    let next = stream::unfold((intake, had_content), |(mut intake, is_over)| async move {
+        intake.changed().await.ok()?;
+        let is_wanted =
+            intake.borrow_and_update().as_ref().map_or(is_over, |it| it.is_cutting_over());
+        Some((is_wanted, (intake, true)))
+    });
+    next.boxed()
+}
+
+pub(super) fn late(
+    config: &Config,
+    listen: &Listen,
+    traffic: Traffic,
+    credentials: Option<&Arc<Credentials>>,
+    wanted: BoxStream<'static, bool>,
+) -> Result<LateListener, StartError> {
+    let tls = listen.url.scheme().is_secure();
+    let encryption = encryption(&Endpoint { listen, traffic, plaintext: !tls, tls }, credentials)?;
+
+    // SO_REUSEPORT would share the address with its present owner.
+    let mut config = config.clone();
+    config.flags.socket_reuse_port = false;
+    let address = listen.address.clone();
+    let bind = Box::new(move || bind_address(&config, &address));
+    Ok(LateListener { url: listen.url.as_str().to_owned(), bind, traffic, encryption, wanted })
 }
 
 /// Refuses what [`Sockets::bind`] would refuse, without listening anywhere. An address that is in
@@ -230,11 +281,14 @@ fn log_listener(endpoint: &Endpoint<'_>) {
 /// # Errors
 /// The address is in use, or is not one of this machine.
 pub fn bind_listener(config: &Config, listen: &Listen) -> Result<Socket, StartError> {
-    let bound = match &listen.address {
+    bind_address(config, &listen.address).map_err(|error| cannot_listen(listen, &error))
+}
+
+fn bind_address(config: &Config, address: &ListenAddress) -> io::Result<Socket> {
+    match address {
         ListenAddress::Tcp(address) => bind_tcp(config, *address),
         ListenAddress::Unix(path) => bind_unix(path),
-    };
-    bound.map_err(|error| cannot_listen(listen, &error))
+    }
 }
 
 fn cannot_listen(listen: &Listen, error: &io::Error) -> StartError {

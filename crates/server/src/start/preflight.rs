@@ -18,7 +18,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::{
-    StartError, archive, audit, authentication, check_request_limit, directory, listen, store,
+    StartError, archive, audit, authentication, check_request_limit, conversion, directory, listen,
+    store,
 };
 use crate::keys;
 use crate::member::MemberError;
@@ -69,6 +70,9 @@ async fn check(config: &Config, stored: Option<Stored>) -> Result<(), StartError
 
     let member = if config.journal.is_shared() {
         directory::examine_shared(config)?
+    } else if conversion::is_due(config)? {
+        conversion::foresee(config)?;
+        None
     } else {
         directory::foresee(config)?;
         None

@@ -226,7 +226,7 @@ impl RemoteFlags {
     }
 }
 
-fn duration(
+pub(in crate::commands) fn duration(
     flag: &str,
     given: Option<&str>,
     sources: &Sources<'_>,
@@ -239,7 +239,7 @@ fn duration(
     }
 }
 
-fn endpoint(text: &str, default_scheme: &str) -> Result<Url, UsageError> {
+pub(in crate::commands) fn endpoint(text: &str, default_scheme: &str) -> Result<Url, UsageError> {
     let text = text.trim().trim_end_matches('/');
     let is_unix = text.starts_with("unix:") || text.starts_with("unixs:");
     if text.contains('@') && !is_unix {

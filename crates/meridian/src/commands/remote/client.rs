@@ -1,10 +1,13 @@
 //! Connects to a member as etcdctl does, logs in, and makes unary and server-streaming calls.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
 use config::Url;
-use http_body_util::Full;
+use futures::{StreamExt, stream};
+use http_body::Frame;
+use http_body_util::{Full, StreamBody};
 use prost::Message;
 use tokio::time::{sleep, timeout};
 use wire::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
@@ -17,6 +20,14 @@ use super::identify::identify;
 
 /// The dashboard has the largest responses.
 const MAX_RESPONSE_BYTES: usize = wire::dashboard::MAX_RESPONSE_BYTES;
+/// The limit of gRPC's clients in Go.
+const MAX_BULK_BYTES: usize = i32::MAX as usize;
+/// etcd closes a connection that pings more often than every five seconds.
+const LONG_CALL: client::Tuning = client::Tuning {
+    window: 8 << 20,
+    ping_interval: Duration::from_secs(15),
+    ping_timeout: Duration::from_secs(20),
+};
 /// A server that has said nothing for this long counts as silent, unless `--dial-timeout` is longer
 /// or `--command-timeout` shorter.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -64,14 +75,32 @@ impl<'a> Client<'a> {
         Ok(channel)
     }
 
+    /// Makes a call that stays open for long, on a connection of its own with the user of `channel`.
+    /// The request is not ended, because kine ends a watch with it. A server that stops answering
+    /// is noticed by pings.
+    pub(in crate::commands) async fn open_stream(
+        &self,
+        url: &Url,
+        channel: &Channel,
+        method: &str,
+        message: &impl Message,
+    ) -> Result<Responses, Failure> {
+        let stream = self.dialer.connect(url, Protocol::Grpc).await?;
+        let mut connection = client::Channel::open_tuned(stream, origin(url), LONG_CALL).await?;
+
+        let first = Ok::<_, Infallible>(Frame::data(frame(message)));
+        let request = StreamBody::new(stream::iter([first]).chain(stream::pending()));
+        let path = format!("/{method}");
+        let metadata = channel.metadata();
+        Ok(Responses(connection.call(&path, &metadata, request, MAX_BULK_BYTES).await?))
+    }
+
     /// Connects and makes a call that needs neither a user nor a leader. HTTP/2's handshake does
     /// not wait for the server, so only an answer shows that there is one.
     async fn greet(&self, url: &Url) -> Result<Channel, Failure> {
         let stream = self.dialer.connect(url, Protocol::Grpc).await?;
-        let scheme = if url.scheme().is_secure() { "https" } else { "http" };
-        let origin = format!("{scheme}://{}", authority(url));
-        let connection = client::Channel::open(stream, origin).await?;
-        let mut channel = Channel { connection, token: None };
+        let connection = client::Channel::open(stream, origin(url)).await?;
+        let mut channel = Channel { connection, token: None, is_importer: false };
 
         let limit = self.dialer.limits.answer;
         let answer = timeout(limit, channel.unary::<()>("grpc.health.v1.Health/Check", &())).await;
@@ -99,14 +128,37 @@ impl<'a> Client<'a> {
     }
 }
 
+fn origin(url: &Url) -> String {
+    let scheme = if url.scheme().is_secure() { "https" } else { "http" };
+    format!("{scheme}://{}", authority(url))
+}
+
 /// A connection to one member, with the token that its calls carry. Clones share it.
 #[derive(Clone)]
 pub(in crate::commands) struct Channel {
     connection: client::Channel,
     token: Option<String>,
+    is_importer: bool,
 }
 
 impl Channel {
+    /// The same connection for an importer, which may read a store that is being imported, and
+    /// takes responses of any size that a list can have.
+    pub(in crate::commands) fn for_importer(self) -> Self {
+        Self { is_importer: true, ..self }
+    }
+
+    fn metadata(&self) -> Vec<(&str, &str)> {
+        let mut metadata = vec![("user-agent", "meridian")];
+        if let Some(token) = &self.token {
+            metadata.push(("token", token));
+        }
+        if self.is_importer {
+            metadata.push((wire::import::IMPORTER, "true"));
+        }
+        metadata
+    }
+
     async fn authenticate(&mut self, login: &Login) -> Result<(), Failure> {
         self.token = match login {
             Login::Token(token) => Some(token.clone()),
@@ -137,13 +189,11 @@ impl Channel {
         method: &str,
         message: &impl Message,
     ) -> Result<Responses, Failure> {
-        let mut metadata = vec![("user-agent", "meridian")];
-        if let Some(token) = &self.token {
-            metadata.push(("token", token));
-        }
         let path = format!("/{method}");
         let request = Full::new(frame(message));
-        Ok(Responses(self.connection.call(&path, &metadata, request, MAX_RESPONSE_BYTES).await?))
+        let limit = if self.is_importer { MAX_BULK_BYTES } else { MAX_RESPONSE_BYTES };
+        let mut connection = self.connection.clone();
+        Ok(Responses(connection.call(&path, &self.metadata(), request, limit).await?))
     }
 }
 

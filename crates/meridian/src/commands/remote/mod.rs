@@ -8,9 +8,9 @@ mod failure;
 mod identify;
 mod page;
 
-pub(super) use self::arguments::Remote;
 pub(crate) use self::arguments::RemoteFlags;
-pub(super) use self::client::{Channel, Client};
+pub(super) use self::arguments::{Remote, duration, endpoint};
+pub(super) use self::client::{Channel, Client, Responses};
 pub(super) use self::dial::{Dialer, Limits, Protocol, authority};
 pub(super) use self::failure::{Failure, Port, Refusal};
 pub(super) use self::identify::identify;

@@ -11,12 +11,12 @@ use offline::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
     is_directory_of_ours,
 };
-use server::start;
+use server::{etcd_log, start};
 use tokio::runtime::Runtime;
 
+use super::CHECKPOINT;
 use super::checksum::Checksum;
 use super::options::{Jump, Options};
-use super::{CHECKPOINT, request};
 use crate::commands::progress::Lines;
 
 /// An uncompressed source on the local file system.
@@ -89,8 +89,8 @@ impl LocalSource<'_> {
         let wal_dir = self.options.wal_dir.as_deref();
         let member = lines
             .phase("reading the write-ahead log", |step| Member::open(self.path, wal_dir, step))?;
-        let loaded =
-            lines.phase("reading the database", |step| member.load(&mut request::command, step))?;
+        let loaded = lines
+            .phase("reading the database", |step| member.load(&mut etcd_log::command, step))?;
         let owner = member.owner();
         let identity = Identity { member_id: owner.member, cluster_id: owner.cluster };
         Ok((loaded, Some(identity).filter(|identity| identity.member_id != 0)))

@@ -11,7 +11,6 @@ mod outcome;
 mod output;
 mod packed;
 mod replace;
-mod request;
 
 use std::io;
 use std::path::Path;

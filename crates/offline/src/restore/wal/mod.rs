@@ -105,7 +105,7 @@ impl Wal {
                 self.place(segment, place, index)?;
             }
             other => {
-                let what = format!("a record of kind {other}, which no etcd up to 3.7 writes");
+                let what = format!("a record of kind {other}, which no etcd up to 3.8 writes");
                 return Err(damaged(segment, place.offset, &what));
             }
         }

@@ -23,7 +23,7 @@ const V2_METHODS: [&str; 7] = ["GET", "PUT", "POST", "DELETE", "QGET", "SYNC", "
 ///
 /// # Errors
 /// The request is invalid or unknown.
-pub(super) fn command(request: &[u8]) -> Result<Option<Command>, String> {
+pub fn command(request: &[u8]) -> Result<Option<Command>, String> {
     if request.is_empty() {
         return Ok(None);
     }
@@ -46,7 +46,7 @@ pub(super) fn command(request: &[u8]) -> Result<Option<Command>, String> {
     }
     match auth_change(request)? {
         Some(change) => Ok(Some(with_sender(Command::Auth(change), sender))),
-        None => Err("it is of a kind that no etcd up to 3.7 writes".to_owned()),
+        None => Err("it is of a kind that no etcd up to 3.8 writes".to_owned()),
     }
 }
 
@@ -189,5 +189,4 @@ fn hash(user: &str, password: &str, hashed: &str) -> Result<PasswordHash, String
 }
 
 #[cfg(test)]
-#[path = "request_tests.rs"]
 mod tests;

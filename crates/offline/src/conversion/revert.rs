@@ -1,0 +1,176 @@
+//! The way back: makes a converted directory etcd's again, with the writes made since.
+//!
+//! Only etcd's database is replaced. The new one says that it holds every entry of the write-ahead
+//! log, so etcd applies none of them again. The log, the members and the storage version stay as
+//! that etcd left them, and so suit it whatever its version.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::{Path, PathBuf};
+
+use encryption::Encryption;
+use etcd_db::Export;
+use state::{Revision, State};
+
+use super::{Conversion, MEMBER, ORIGINAL, REVERTING, exchange, sync};
+use crate::restore::{Directory, Member, Progress, StoreError, is_directory_of_ours};
+
+/// The folder in which Meridian's files are left.
+const ASIDE: &str = "meridian-original";
+/// What Meridian keeps in a data directory besides its journal. The identity goes last, because no
+/// conversion begins in a directory that has one.
+const OWN: [&str; 7] =
+    ["checkpoints", "archive", "reserve", "store", "spare.tmp", "LOCK", "identity"];
+
+/// The result of [`revert`].
+#[derive(Debug)]
+pub struct Reverted {
+    /// The revision at which etcd goes on. `None` if an interrupted run had got that far.
+    pub revision: Option<Revision>,
+    /// The voters that etcd's files list besides this member.
+    pub other_voters: usize,
+    /// The folder with Meridian's files, and with etcd's database from before the conversion.
+    pub aside: PathBuf,
+}
+
+/// Gives `dir` back to etcd. `wal_dir` is that etcd's `--wal-dir`. It may be interrupted and
+/// repeated.
+///
+/// # Errors
+/// If the directory is in use or damaged, or was not converted from an etcd's.
+pub async fn revert(
+    dir: &Path,
+    wal_dir: Option<&Path>,
+    encryption: &Encryption,
+    progress: Progress<'_>,
+) -> Result<Reverted, StoreError> {
+    let failed = |error| StoreError::io(dir, &error);
+    let conversion = Conversion::lock(dir)?;
+    if !conversion.needs_building() {
+        conversion.complete()?;
+    }
+    if dir.join(MEMBER).is_dir() && dir.join(REVERTING).exists() {
+        let aside = move_aside(dir).map_err(failed)?;
+        return Ok(Reverted { revision: None, other_voters: 0, aside });
+    }
+    check_converted(dir)?;
+
+    // The lock is held until the exchange, so that no server takes writes that etcd would lack.
+    let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
+    let lock = directory.lock();
+    let etcd = Member::open(&dir.join(ORIGINAL), wal_dir, &mut |_, _| {})?;
+    let other_voters = etcd.other_voters()?;
+    let state = directory.replay(&mut |_, _| {}).await?;
+
+    replace_database(dir, &state, &etcd, progress)?;
+    drop(etcd);
+    exchange(&dir.join(MEMBER), &dir.join(ORIGINAL)).and_then(|()| sync(dir)).map_err(failed)?;
+    drop(lock);
+
+    let aside = move_aside(dir).map_err(failed)?;
+    Ok(Reverted { revision: Some(state.revision()), other_voters, aside })
+}
+
+fn check_converted(dir: &Path) -> Result<(), StoreError> {
+    let why = if dir.join(MEMBER).is_dir() {
+        "is etcd's already"
+    } else if !is_directory_of_ours(dir) {
+        "holds no file journal. Go back by a snapshot, as docs/migration.md describes"
+    } else if !dir.join(ORIGINAL).is_dir() {
+        "has no folder etcd-original: it was not converted from etcd, or that was deleted. Go back \
+         by a snapshot, as docs/migration.md describes"
+    } else {
+        return Ok(());
+    };
+    Err(StoreError(format!("{} {why}", dir.display())))
+}
+
+fn replace_database(
+    dir: &Path,
+    state: &State,
+    etcd: &Member,
+    progress: Progress<'_>,
+) -> Result<(), StoreError> {
+    let surroundings = etcd.surroundings()?;
+    let snap = dir.join(ORIGINAL).join("snap");
+    let database = snap.join("db");
+    // etcd deletes the files that begin like this.
+    let unfinished = snap.join("db.tmp.meridian");
+    let kept = dir.join(REVERTING).join("etcd-db");
+
+    let replace = || {
+        let export = Export::replacing(state.checkpoint(), surroundings)?;
+        let file = File::create(&unfinished)?;
+        let counting = Counting { file: &file, done: 0, total: export.bytes(), progress };
+        export.write(BufWriter::with_capacity(1 << 20, counting))?.flush()?;
+
+        // This command may run as root, and etcd as another user.
+        let original = fs::metadata(&database)?;
+        fchown(&file, Some(original.uid()), Some(original.gid()))?;
+        file.set_permissions(original.permissions())?;
+        file.sync_all()?;
+
+        fs::create_dir_all(dir.join(REVERTING))?;
+        if !kept.exists() {
+            fs::hard_link(&database, &kept)?;
+        }
+        sync(dir)?;
+        fs::rename(&unfinished, &database)?;
+        sync(&snap)
+    };
+    replace().map_err(|error| {
+        drop(fs::remove_file(&unfinished));
+        StoreError::io(&snap, &error)
+    })
+}
+
+/// Moves Meridian's files into a folder of their own, and returns it.
+fn move_aside(dir: &Path) -> io::Result<PathBuf> {
+    let collected = dir.join(REVERTING);
+    let mut names = Vec::new();
+    for file in fs::read_dir(dir)? {
+        names.extend(file?.file_name().into_string().ok().filter(|it| it.ends_with(".journal")));
+    }
+    names.extend(OWN.map(str::to_owned));
+
+    // Since the exchange, this is the file that keeps etcd out.
+    if dir.join(ORIGINAL).is_file() {
+        fs::rename(dir.join(ORIGINAL), collected.join(MEMBER))?;
+    }
+    for name in names.iter().filter(|name| dir.join(name).exists()) {
+        fs::rename(dir.join(name), collected.join(name))?;
+    }
+    sync(dir)?;
+
+    let mut aside = dir.join(ASIDE);
+    for number in 2.. {
+        if !aside.exists() {
+            break;
+        }
+        aside = dir.join(format!("{ASIDE}-{number}"));
+    }
+    fs::rename(&collected, &aside)?;
+    sync(dir).map(|()| aside)
+}
+
+/// Reports the bytes that pass.
+struct Counting<'a> {
+    file: &'a File,
+    done: u64,
+    total: u64,
+    progress: Progress<'a>,
+}
+
+impl Write for Counting<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.file.write(bytes)?;
+        self.done += written as u64;
+        (self.progress)(self.done, self.total);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
