@@ -19,6 +19,7 @@ import (
 	"conformance/flags"
 	"conformance/gateway"
 	"conformance/http2"
+	"conformance/imports"
 	"conformance/inputs"
 	"conformance/kill"
 	"conformance/kubernetes"
@@ -91,6 +92,8 @@ var areas = []area{
 	{"backup", "", "", "an archive in each object store outlasts faults, and restores into every journal and into etcd",
 		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
+	{"import", "", "", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
+		with("build-tools.sh etcd etcdutl", apiServer), nil, imports.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"kubernetes-rollback", "3 min", "1 min", "a deleted namespace is back in running API servers and informers after `meridian rollback`", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},

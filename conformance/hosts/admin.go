@@ -93,9 +93,13 @@ func (a Admin) Apply(ctx context.Context, document Document) error {
 func (a Admin) Create(ctx context.Context, document Document) (config *tls.Config, err error) {
 	defer must.Return(&err)
 	must.Do(a.Apply(ctx, document))
-	var credentials Credentials
-	must.Do(a.call(ctx, http.MethodPost, "/v1/accounts/"+document.Name+"/credentials", struct{}{}, &credentials))
-	return credentials.Config()
+	return must.Get(a.Issue(ctx, document.Name)).Config()
+}
+
+// Issue has the service issue credentials for an account.
+func (a Admin) Issue(ctx context.Context, name string) (credentials Credentials, err error) {
+	err = a.call(ctx, http.MethodPost, "/v1/accounts/"+name+"/credentials", struct{}{}, &credentials)
+	return credentials, err
 }
 
 // Show asks for one account.
