@@ -200,6 +200,7 @@ static_validate() {
   kubectl --kubeconfig "$work/super-admin.conf" -n kube-system create serviceaccount default >/dev/null
   kubectl --kubeconfig "$work/super-admin.conf" -n default create serviceaccount default >/dev/null
   sed -e "s/NODE_IP/$node/g" -e 's/NODE_NAME/node-1/g' "$here/static-pod/etcd.yaml" | validate
+  sed -e "s/NODE_IP/$node/g" -e 's/NODE_NAME/node-1/g' "$here/static-pod/import.yaml" | validate
   validate <"$work/kubeadm-etcd.yaml"
 }
 
