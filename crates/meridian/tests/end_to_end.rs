@@ -5,6 +5,7 @@ mod auth;
 mod flags;
 mod gateway;
 mod hosts;
+mod migration;
 mod neighbours;
 mod process;
 #[path = "rpc/support.rs"]

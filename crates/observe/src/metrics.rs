@@ -31,12 +31,13 @@ const HANDLING: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
 const MAX_VERSIONS: usize = 16;
 
 /// As in etcd, methods of these services appear only after their first call.
-const SHOWN_WHEN_CALLED: [&str; 5] = [
+const SHOWN_WHEN_CALLED: [&str; 6] = [
     "v3lockpb.Lock",
     "v3electionpb.Election",
     "meridian.doctor.v1.Doctor",
     "meridian.timeline.v1.Timeline",
     "meridian.dashboard.v1.Dashboard",
+    "meridian.import.v1.Import",
 ];
 
 /// The codes which say that the member could not serve a call, not that the call was wrong.

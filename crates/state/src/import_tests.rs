@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::command::{AlarmType, Command, DeleteRange, Entry, Put};
-use crate::ids::{MemberId, Slot, Timestamp};
+use crate::command::{AlarmType, Command, DeleteRange, Entry, ImportedUser, Put};
+use crate::ids::{AuthRevision, MemberId, Slot, Timestamp};
 use crate::range::KeyRange;
 
 fn hash() -> KeyHash {

@@ -100,6 +100,12 @@ impl Importing<'_> {
                 add_records(self.keyspace, intake, records, *upto).map_err(Refusal::ImportStep)?;
             }
             (ImportStep::Compact(revision), _) => self.keyspace.mvcc.compact(*revision)?,
+            // Every later change of the users counts on from this revision.
+            (ImportStep::Users(users), _)
+                if users.revision.0 >= REVISION_LIMIT.0.unsigned_abs() =>
+            {
+                return Err(Refusal::ImportStep(Misfit::Content));
+            }
             (ImportStep::Users(users), _) => intake.users = users.clone(),
         }
         Ok(())
@@ -161,6 +167,12 @@ fn add_records(
 ) -> Result<(), Misfit> {
     let revision = keyspace.mvcc.revision();
     let last_staged = intake.staged.last().and_then(|piece| piece.last());
+
+    // A new timeline may have passed the pieces that wait. The next session drops them.
+    if last_staged.is_some_and(|last| last.at.main <= revision) {
+        return Err(Misfit::Session);
+    }
+
     let is_after_all = records.first().is_none_or(|first| {
         first.at.main > revision && last_staged.is_none_or(|last| last.at < first.at)
     });
@@ -204,16 +216,15 @@ fn is_valid(record: &ImportedRecord) -> bool {
 fn add_record(keyspace: &mut Keyspace, record: &ImportedRecord) {
     let Keyspace { mvcc, leases } = keyspace;
     let old_lease = mvcc.get(&record.key).map(|old| old.lease);
-
-    // A compacted history can begin with the deletion of a key, which changes nothing here.
-    if old_lease.is_none() && record.version.is_none() {
-        return;
-    }
     leases.detach(&record.key, old_lease.unwrap_or(LeaseId::NONE));
     mvcc.skip_to_change(record.at);
 
     let Some(version) = &record.version else {
-        mvcc.delete(&record.key);
+        // A compacted history can begin with the deletion of a key that is not here. A watch that
+        // starts at the compacted revision must still be told of it.
+        if !mvcc.delete(&record.key) {
+            mvcc.note_deletion(&record.key);
+        }
         return;
     };
     let ImportedVersion { ref value, create_revision, number, lease } = *version;

@@ -288,6 +288,6 @@ pub enum Misfit {
     Session,
     /// It is not allowed in this phase.
     Phase,
-    /// Its records or leases are out of order or invalid.
+    /// Its records, leases or users are out of order or invalid.
     Content,
 }

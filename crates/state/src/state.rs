@@ -211,6 +211,11 @@ impl State {
             return Err(Refusal::FutureRevision);
         }
 
+        // The import would go on among the keys and leases of another state.
+        if self.intake.is_some() && timeline.base == Some(Base::Keys) {
+            return Err(Refusal::Importing);
+        }
+
         // Loading a base takes I/O, so that is left to the caller.
         match timeline.base {
             Some(_) => self.superseded = Some(timeline),

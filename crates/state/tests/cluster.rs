@@ -270,16 +270,16 @@ fn a_checkpoint_contains_the_level_of_the_cluster() {
     assert_eq!(loaded.digest(), state.digest());
 
     let read = |level| load(&with_block(&state, &[&before[..], &[level]].concat())).map(|_| ());
-    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(4) else {
-        panic!("{:?}", read(4))
+    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(5) else {
+        panic!("{:?}", read(5))
     };
-    assert!(error.to_string().contains("level 4"), "{error}");
+    assert!(error.to_string().contains("level 5"), "{error}");
     let mut chunks = checkpoint(&state);
-    chunks[0][17] = 6;
+    chunks[0][17] = 7;
     let sum = crc32c::crc32c_append(crc32c::crc32c(&chunks[0][..5]), &chunks[0][9..]);
     chunks[0][5..9].copy_from_slice(&sum.to_le_bytes());
     let error = load(&chunks).map(|_| ()).expect_err("of a newer version").to_string();
-    assert!(error.contains("checkpoint format 6") && error.contains("newer version"), "{error}");
+    assert!(error.contains("checkpoint format 7") && error.contains("newer version"), "{error}");
 }
 
 /// The bytes that a version without members has written.

@@ -126,7 +126,7 @@ fn a_newer_format_is_not_reported_as_damage() {
         words,
         [
             "entry format 2 at byte 1 was made by a newer version; this one understands up to 1",
-            "command 127 at byte 4 was made by a newer version; this one understands up to 46",
+            "command 127 at byte 4 was made by a newer version; this one understands up to 47",
         ]
     );
     for tag in [14, 31, 127, 255] {
@@ -149,8 +149,8 @@ fn raising_the_level_requires_the_second_level() {
     assert_eq!(entry(Vec::new()).level(), Level::FIRST);
 
     let read = |level| Entry::decode(&Bytes::from(vec![0xe5, 1, 1, 2, 41, level, 0, 1]));
-    let Err(error @ DecodeError::Newer { .. }) = read(4) else { panic!("{:?}", read(4)) };
-    let words = "level 4 at byte 5 was made by a newer version; this one understands up to 3";
+    let Err(error @ DecodeError::Newer { .. }) = read(5) else { panic!("{:?}", read(5)) };
+    let words = "level 5 at byte 5 was made by a newer version; this one understands up to 4";
     assert_eq!(error.to_string(), words);
     for never in [0, 1] {
         assert!(matches!(read(never), Err(DecodeError::Damaged { .. })), "{never}");

@@ -14,6 +14,7 @@ use state::{
     State, TxnReply,
 };
 
+use super::backlog::is_compaction;
 use super::shared::Shared;
 use crate::error::EngineError;
 use crate::values::Pressure;
@@ -158,6 +159,7 @@ impl Quota {
                     self.manual = !raised_here.swap(false, Ordering::AcqRel);
                 }
                 (Command::Compact { .. }, Ok(_)) => self.recheck = true,
+                (Command::Import(_), Ok(_)) if is_compaction(command) => self.recheck = true,
                 (_, Ok(reply)) if deletes(reply) => {
                     self.recheck = true;
                     self.deleted = true;

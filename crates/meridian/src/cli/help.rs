@@ -76,17 +76,19 @@ pub(super) fn overview(program: &str) -> StyledStr {
         "{about}\n\n\
          {HEADING}Usage:{HEADING:#} {LITERAL}{program}{LITERAL:#} [FLAGS]          \
          Run the server, with the flags of etcd\n       \
-         {LITERAL}{program}{LITERAL:#} COMMAND [FLAGS]  Run a command\n\n"
+         {LITERAL}{program}{LITERAL:#} COMMAND [FLAGS]  Run a command\n"
     );
 
     let width = COMMANDS.iter().map(|entry| entry.name.len()).max().unwrap_or_default();
     for group in COMMANDS.chunk_by(|one, next| one.group == next.group) {
-        text += &format!("{HEADING}{}:{HEADING:#}\n", group[0].group.heading());
+        text += &format!("{HEADING}{}:{HEADING:#}", group[0].group.heading());
         if group[0].group == Group::Other {
             let names: Vec<&str> = group.iter().map(|entry| entry.name).collect();
-            text += &format!("  {LITERAL}{}, help{LITERAL:#}\n", names.join(", "));
+            text += &format!(" {LITERAL}{}, help{LITERAL:#}\n", names.join(", "));
             continue;
         }
+
+        text.push('\n');
         for entry in group {
             let command = entry.command(program);
             let about = command.get_about().unwrap_or_default();

@@ -169,7 +169,7 @@ fn second_process_on_a_data_directory_is_rejected() {
 }
 
 #[test]
-fn etcd_data_directory_is_rejected_and_unchanged() {
+fn damaged_etcd_data_directory_is_rejected_and_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     for folder in ["member/snap", "member/wal"] {
         fs::create_dir_all(dir.path().join(folder)).unwrap();

@@ -40,19 +40,34 @@ const REVERTING: &str = "reverting";
 /// True if `dir` is an etcd's, or its conversion was interrupted.
 ///
 /// # Errors
-/// If the way back was interrupted.
+/// If the way back was interrupted, or etcd's files were removed during a conversion.
 pub fn is_due(dir: &Path) -> Result<bool, StoreError> {
-    if !dir.join(MEMBER).is_dir() {
-        return Ok(dir.join(CONVERTING).exists());
-    }
-    if dir.join(REVERTING).exists() {
+    if dir.join(MEMBER).is_dir() && dir.join(REVERTING).exists() {
         return Err(StoreError(format!(
             "{dir} has gone back to etcd, and that was interrupted: run `meridian revert {dir}` \
              again",
             dir = dir.display()
         )));
     }
-    Ok(dir.join(MEMBER).join("snap/db").exists())
+    Ok(dir.join(MEMBER).join("snap/db").exists() || is_half_switched(dir)?)
+}
+
+/// True if Meridian's files wait to be moved up. `dir` must hold no database of etcd's.
+fn is_half_switched(dir: &Path) -> Result<bool, StoreError> {
+    let folder = dir.join(CONVERTING);
+    if !folder.exists() {
+        return Ok(false);
+    }
+
+    // Only the exchange shows that the files are complete, and that etcd has not run since.
+    if !dir.join(MEMBER).is_file() {
+        return Err(StoreError(format!(
+            "{} is left from a conversion that did not finish, and etcd's files are gone. Put the \
+             folder `member` back, or empty the directory to begin with a new store",
+            folder.display()
+        )));
+    }
+    Ok(true)
 }
 
 /// A data directory that is locked for its conversion.
@@ -143,7 +158,7 @@ impl Conversion {
             fs::remove_dir(&folder)?;
             sync(&self.dir)
         };
-        if !folder.exists() {
+        if !is_half_switched(&self.dir)? {
             return Ok(());
         }
         complete().map_err(|error| StoreError::io(&folder, &error))

@@ -15,7 +15,7 @@ use observe::logs::SUMMARIZED;
 use observe::writable::{self, MissingFolders};
 use rustix::io::Errno;
 use security::Credentials;
-use state::Revision;
+use state::{ImportPhase, Revision};
 use tokio::net::TcpSocket;
 
 use super::StartError;
@@ -133,8 +133,11 @@ fn is_source_fenced(engine: &Engine) -> BoxStream<'static, bool> {
     // An import ends only by its cut-over, so any later lack of one means that.
     let next = stream::unfold((intake, had_content), |(mut intake, is_over)| async move {
         intake.changed().await.ok()?;
-        let is_wanted =
-            intake.borrow_and_update().as_ref().map_or(is_over, |it| it.is_cutting_over());
+        let is_wanted = match &*intake.borrow_and_update() {
+            // An etcd that fails under the fence, before it was compared, must be able to return.
+            Some(intake) => matches!(intake.phase, ImportPhase::Verified(_)),
+            None => is_over,
+        };
         Some((is_wanted, (intake, true)))
     });
     next.boxed()

@@ -10,8 +10,8 @@
 //!
 //! * **header** (one): `MERIDIAN`, u format version (1; 2 if there is a block *users and roles* or
 //!   *cluster*; 3 if the latter lists members; 4 if it names a level; 6 if there is a block
-//!   *import*), u slot, u epoch, u clock, s
-//!   revision, s compacted revision, u count of alarms and for each: u member, byte alarm
+//!   *import*), u slot, u epoch, u clock, s revision, s compacted revision, u count of alarms and
+//!   for each: u member, byte alarm
 //! * **users and roles** (one, or none if there never were any): byte 1 if authentication is on, u
 //!   auth revision; u count of roles, by name, and for each: string name, u count, permissions by
 //!   key; u count of users, by name, and for each: string name, byte 1 if it has no password,

@@ -156,6 +156,17 @@ impl Mvcc {
         true
     }
 
+    /// Records the deletion of a key that does not exist, because another store has compacted the
+    /// versions before it.
+    pub(crate) fn note_deletion(&mut self, key: &[u8]) {
+        let at = self.next_change();
+        let old = self.index.set(key, IndexEntry { at, tombstone: true }, self.history.segments());
+        assert!(old.is_none_or(|old| old.tombstone), "the key does not exist");
+
+        let previous = old.map(|old| old.at);
+        self.history.append(&KvRef { previous, ..KvRef::deletion(key, at, at) });
+    }
+
     /// Deletes the keys of a range in their order, and shows each version to `deleted`. Returns
     /// their number.
     pub fn delete_range(&mut self, range: &KeyRange, mut deleted: impl FnMut(&KvRef<'_>)) -> u32 {

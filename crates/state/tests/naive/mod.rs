@@ -196,7 +196,8 @@ fn touches_keys_or_leases(command: &Command) -> bool {
         | Command::Txn(_)
         | Command::Compact { .. }
         | Command::LeaseGrant { .. }
-        | Command::LeaseRevoke { .. } => true,
+        | Command::LeaseRevoke { .. }
+        | Command::Import(_) => true,
         Command::Alarm { .. }
         | Command::Claim { .. }
         | Command::MemberAdd { .. }

@@ -51,7 +51,7 @@ fn reply(out: &mut String, reply: &Reply) {
         Reply::LevelRaise => out.push_str("raised"),
         Reply::MemberUpdate => out.push_str("updated"),
         Reply::LeaseRenew(ttls) => out.push_str(&format!("renewed {ttls:?}")),
-        Reply::Presence => out.push_str("ok"),
+        Reply::Presence | Reply::Import => out.push_str("ok"),
         Reply::Timeline { last } => out.push_str(&format!("timeline after {last}")),
         Reply::Digest => out.push_str("digest"),
         Reply::Downgrade => out.push_str("downgrade set"),

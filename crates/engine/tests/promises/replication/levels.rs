@@ -20,6 +20,10 @@ use crate::support::{Node, get, put};
 
 const OLD: Level = Level(1);
 const NEW: Level = Level::NEWEST;
+
+fn takes_newest() -> String {
+    format!("takes level {NEW}")
+}
 /// The milliseconds within which a member starts and the level rises.
 const OFFSETS: u64 = 80;
 
@@ -148,7 +152,7 @@ async fn a_cluster_is_rolled_to_another_level_and_back_under_load() {
     assert_agree(&[&first, &second, &third]).await;
     third.stop().await;
     let refused = cluster.try_start_at(3, OLD).await.err().expect("it is refused").to_string();
-    assert!(refused.contains("takes level 3") && refused.contains("--hold-level"), "{refused}");
+    assert!(refused.contains(&takes_newest()) && refused.contains("--hold-level"), "{refused}");
     let third = cluster.start(3).await;
     assert_agree(&[&first, &second, &third]).await;
 }
@@ -167,7 +171,7 @@ async fn member_of_a_lower_level_blocks_the_raise() {
         one.engine.linearizable_view().await.unwrap();
         let held = one.engine.commit(raise()).await;
         let Err(EngineError::HeldBack(why)) = &held else { panic!("{held:?}") };
-        let words = ["takes level 3", "the cluster's is 1", "member3, which can apply level 1"];
+        let words = [&takes_newest(), "the cluster's is 1", "member3, which can apply level 1"];
         assert!(words.iter().all(|words| why.contains(words)), "{why}");
         assert_eq!(one.engine.status().cluster.level(), OLD);
     }
@@ -200,7 +204,7 @@ async fn joining_member_of_a_lower_level_is_refused_without_a_trace() {
     assert_agree(&[&first, &second, &third]).await;
     let before = first.engine.status().applied;
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
-    let words = ["the journal's entry at slot", "takes level 3", "held at level 1"];
+    let words = ["the journal's entry at slot", &takes_newest(), "held at level 1"];
     assert!(words.iter().all(|words| refused.contains(words)), "{refused}");
     assert_agree(&[&first, &second, &third]).await;
     assert_eq!(first.engine.status().cluster.members().len(), 3);
@@ -226,7 +230,7 @@ async fn checkpoint_above_the_members_level_is_refused() {
     // The entry that raised the level is trimmed, so the checkpoint must carry it.
     let refused = cluster.try_start_at(4, OLD).await.err().expect("it is refused").to_string();
     assert!(refused.contains("the checkpoint at slot"), "{refused}");
-    assert!(refused.contains("takes level 3"), "{refused}");
+    assert!(refused.contains(&takes_newest()), "{refused}");
     let fourth = cluster.start_at(4, NEW).await;
     assert_agree(&[&first, &second, &third, &fourth]).await;
 }

@@ -27,7 +27,10 @@ pub(super) fn compare_hashes(follower: &mut Follower<'_>) -> Result<u32, Halt> {
     let theirs = ask(&source.link)?;
     let newest = theirs.header.unwrap_or_default().revision;
     let has_compacted_past = theirs.compact_revision >= revision.0 && newest != revision.0;
-    if has_compacted_past || theirs.compact_revision < target.compact_revision.0 {
+
+    // An empty store may have been compacted at its first revision, which removes nothing.
+    let has_compacted_less = theirs.compact_revision.max(1) < target.compact_revision.0;
+    if has_compacted_past || has_compacted_less {
         return Err(Halt::Outage("etcd has compacted during the comparison".to_owned()));
     }
 

@@ -169,6 +169,6 @@ fn verify_list(
     }
 
     target.reach(last)?;
-    lines.say(&format!("the {} are equal at revision {last}", counted(ours.keys, "key")));
+    lines.say(&format!("both have the same {} at revision {last}", counted(ours.keys, "key")));
     source.granted_times(theirs.leases.into_iter())
 }

@@ -27,6 +27,11 @@ impl Fence<'_> {
         self.call(AlarmAction::Deactivate, AlarmType::Corrupt).map(drop)
     }
 
+    pub(super) fn is_raised(&self) -> Result<bool, Halt> {
+        let alarms = self.call(AlarmAction::Get, AlarmType::None)?;
+        Ok(alarms.iter().any(|alarm| alarm.member_id == self.id))
+    }
+
     /// Refuses an etcd with another alarm. In 3.4 and 3.5, a change of NOSPACE would undo the fence.
     pub(super) fn check_alone(&self) -> Result<(), Halt> {
         let alarms = self.call(AlarmAction::Get, AlarmType::None)?;

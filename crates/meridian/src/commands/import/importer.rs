@@ -19,7 +19,8 @@ use super::feed::Feed;
 use super::fence::Fence;
 use super::follower::Follower;
 use super::halt::Halt;
-use super::source::{Source, SourceKind, Users};
+use super::keys::Span;
+use super::source::{KINE, Source, SourceKind, Users};
 use super::target::{self, Target};
 use crate::commands::progress::Lines;
 use crate::commands::remote::{Client, Remote};
@@ -29,6 +30,11 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_
 const CUT_OVER_ATTEMPTS: usize = 8;
 /// The longest wait for the users of a source that may have lost its quorum.
 const USERS_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// How to return to a source of which some members have stopped.
+const WAY_BACK: &str = "To go back, start all members of the source, and run the command without \
+                        --cut-over. If the store has taken over their addresses, stop its members \
+                        first, and start them again afterwards";
 
 /// How a run ends without an error.
 pub(super) enum Ending {
@@ -125,7 +131,7 @@ impl<'a> Importer<'a> {
             return self.resume_departure(store, intake, settings, lines);
         }
 
-        let source = self.connect_source()?;
+        let source = self.connect_source(Some(intake))?;
         if source.name != intake.source {
             return Err(Halt::Refused(format!(
                 "the store is being imported from {}, and --from is {}",
@@ -159,7 +165,7 @@ impl<'a> Importer<'a> {
         }
 
         // Nothing is written before the source is known to answer this user.
-        let source = self.connect_source()?;
+        let source = self.connect_source(None)?;
         source.revision()?;
         if source.kind == SourceKind::Etcd {
             source.users()?;
@@ -169,9 +175,19 @@ impl<'a> Importer<'a> {
         self.go_on(source, target, lines)
     }
 
-    fn connect_source(&self) -> Result<Source<'a>, Halt> {
-        let link = Link::to_any(self.driver, &self.from, &self.arguments.from, self.failures)?;
-        Source::identify(link, self.arguments.prefix.as_deref())
+    /// Connects to a member of the source. Where one has stopped, the store of `intake` may answer.
+    fn connect_source(&self, intake: Option<&Intake>) -> Result<Source<'a>, Halt> {
+        let from = &self.arguments.from;
+        for turn in self.failures..self.failures + from.endpoints.len() {
+            let link = Link::to_any(self.driver, &self.from, from, turn)?;
+            if !intake.is_some_and(|intake| target::is_store_of(&link, intake)) {
+                return Source::identify(link, self.arguments.prefix.as_deref());
+            }
+        }
+        Err(Halt::Refused(format!(
+            "the source has stopped, and the store has taken over its address. To finish, run the \
+             command with --cut-over. {WAY_BACK}"
+        )))
     }
 
     fn begin_session(
@@ -198,6 +214,13 @@ impl<'a> Importer<'a> {
             self.undo_cut_over(&source, &target)?;
             target.intake.set_phase(Phase::Following);
             lines.say("the last cut-over was interrupted; the source takes writes again");
+        } else if source.kind == SourceKind::Etcd {
+            // The request for a fence can reach etcd after another session has undone its cut-over.
+            let fence = Fence { etcd: &source.link, id: target.intake.id };
+            if fence.is_raised()? {
+                fence.lift()?;
+                lines.say("lifted a fence that an earlier run had left");
+            }
         }
 
         let mut follower = Follower::start(&self.from, source, target, self.is_behind, lines)?;
@@ -243,9 +266,7 @@ impl<'a> Importer<'a> {
         for url in intake.addresses.iter().filter_map(|url| Url::parse(url).ok()) {
             let Ok(channel) = self.driver.wait(self.from.open(&url))? else { return Ok(true) };
             let link = Link::new(self.driver, &url, channel, &self.arguments.from);
-            if target::position(&link)
-                .is_ok_and(|it| it.intake.is_some_and(|it| it.id == intake.id))
-            {
+            if target::is_store_of(&link, intake) {
                 return Ok(true);
             }
         }
@@ -285,19 +306,14 @@ impl<'a> Importer<'a> {
         for url in &addresses {
             let Ok(channel) = self.driver.wait(self.from.open(url))? else { continue };
             let link = Link::new(self.driver, url, channel, &self.arguments.from);
-            if target::position(&link).is_err() {
-                watches.extend(Feed::open(
-                    &self.from,
-                    &link,
-                    &super::keys::Span::ALL,
-                    target.revision,
-                ));
+            if !target::is_store_of(&link, intake) {
+                watches.extend(Feed::open(&self.from, &link, &Span::ALL, target.revision));
             }
         }
 
         // A command such as `pkill` fails if there is nothing left to stop.
         let is_gone = watches.is_empty() && !settings.trusts_stop_command;
-        let stop_command = settings.stop_command.clone().filter(|_| !is_gone);
+        let stop_command = if is_gone { None } else { settings.stop_command.clone() };
         let settings = CutOver { stop_command, ..*settings };
         self.finish(&target, &settings, addresses, watches, || Ok(()), lines)
     }
@@ -324,7 +340,7 @@ impl<'a> Importer<'a> {
                 addresses,
                 watches,
                 last_revision: target.revision,
-                ignores_deletions: target.intake.source == super::source::KINE,
+                ignores_deletions: target.intake.source == KINE,
             };
             departure.wait(lines, check)?;
             self.has_source_gone = true;
@@ -361,18 +377,19 @@ impl<'a> Importer<'a> {
             Ok(()) => format!("{cause}\nThe cut-over is undone: the source serves as before"),
             Err(halt) => format!(
                 "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be fenced. \
-                 To finish, stop all its members and run the same command again. To go back, \
-                 start them all and run it without --cut-over"
+                 To finish, stop all its members and run the same command again. {WAY_BACK}"
             ),
         }
     }
 
     fn try_to_undo(&mut self) -> Result<(), Halt> {
-        let source = self.connect_source()?;
-        source.revision()?;
         let store = Link::to_any(self.driver, &self.to, &self.arguments.to, self.failures)?;
         let intake = target::position(&store)?.intake;
         let intake = intake.filter(|it| Some(it.session) == self.session).ok_or(Halt::Displaced)?;
+
+        // Without a source that can lift the fence, the store stays where a cut-over can finish.
+        let source = self.connect_source(Some(&intake))?;
+        source.revision()?;
         let target = self.begin_session(store, &source.name, intake.session + 1)?;
         self.undo_cut_over(&source, &target)
     }

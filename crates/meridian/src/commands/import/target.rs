@@ -39,6 +39,11 @@ pub(super) fn position(link: &Link<'_>) -> Result<PositionResponse, Halt> {
     })
 }
 
+/// True if `link` leads to the store of this import, which has taken over an address of the source.
+pub(super) fn is_store_of(link: &Link<'_>, intake: &pb::Intake) -> bool {
+    position(link).is_ok_and(|position| position.intake.is_some_and(|it| it.id == intake.id))
+}
+
 impl<'a> Target<'a> {
     /// Begins session number `session` of the import of `source`.
     pub(super) fn begin(link: Link<'a>, source: &str, session: u64) -> Result<Self, Halt> {
@@ -101,9 +106,11 @@ fn send(link: &Link<'_>, session: u64, step: ImportStep) -> Result<(), Halt> {
     let request = pb::StepRequest { entry: entry.encode() };
     match link.driver.wait(link.try_call::<pb::StepResponse>(STEP, &request))? {
         Ok(_) => Ok(()),
-        // Another run has come between, or the store's database has gone back in time. The next
-        // look at the position tells which.
-        Err(Failure::Status(Code::Aborted, why)) => Err(Halt::Outage(why)),
+        // Another run has come between, or the store's database has gone back in time.
+        Err(Failure::Status(Code::Aborted, why)) => match position(link)?.intake {
+            Some(intake) if intake.session > session => Err(Halt::Displaced),
+            _ => Err(Halt::Outage(why)),
+        },
         Err(failure) => Err(link.failed(&failure)),
     }
 }

@@ -1,0 +1,258 @@
+//! A server that starts on the data directory of an etcd, and `meridian revert`.
+//!
+//! The directory is one that a killed etcd 3.7.1 has left, whose last writes are in its log alone.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use etcd_db::{Export, Surroundings};
+use offline::restore::Database;
+use tempfile::TempDir;
+use wire::etcdserverpb as pb;
+
+use super::support::{Contents, Store};
+use crate::auth::support::token;
+use crate::process::running::{Ended, free_address, meridian, run};
+use crate::support::everything;
+
+/// What that etcd answers, from `killed.expected`.
+const REVISION: i64 = 33;
+const COMPACTED: i64 = 28;
+const HASH: u32 = 3_048_897_959;
+const MEMBER_ID: u64 = 0x8e9e_05c5_2164_694d;
+const CLUSTER_ID: u64 = 0xcdf8_1819_4e3a_8c32;
+
+const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
+
+fn recorded() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/restore/killed/member")
+}
+
+fn etcd_directory() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for file in ["snap/db", LOG] {
+        let copy = dir.path().join("member").join(file);
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(recorded().join(file), copy).unwrap();
+    }
+    dir
+}
+
+/// Starts a server, and logs in as etcd's root.
+async fn serve(dir: TempDir, flags: &[&str]) -> Store {
+    let mut store = Store::start_in(dir, free_address(), flags).await;
+    store.client = store.client.with_token(&token(&store.client, "root", "pw").await.unwrap());
+    store
+}
+
+async fn assert_is_etcds(store: &Store) {
+    let Contents { revision, compact_revision, hash, .. } = store.contents().await;
+    assert_eq!((revision, compact_revision, hash), (REVISION, COMPACTED, HASH));
+}
+
+/// A directory that was converted, and whose server is stopped.
+async fn converted() -> TempDir {
+    Store::start_in(etcd_directory(), free_address(), &[]).await.kill()
+}
+
+fn start_fails(dir: &TempDir, words: &[&str]) {
+    run(meridian(dir.path(), free_address())).said(1, words);
+}
+
+fn revert(dir: &Path) -> Ended {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    command.arg("revert").arg(dir);
+    command.stdout(Stdio::null()).stderr(Stdio::piped());
+    run(command)
+}
+
+fn names(dir: &Path) -> Vec<String> {
+    let files = fs::read_dir(dir).unwrap();
+    let mut names: Vec<_> =
+        files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+/// Moves the files of `from` for which `is_meant` holds to `to`.
+fn move_files(from: &Path, to: &Path, is_meant: impl Fn(&str) -> bool) {
+    let meant: Vec<_> = names(from).into_iter().filter(|name| is_meant(name)).collect();
+    fs::create_dir_all(to).unwrap();
+    for name in meant {
+        fs::rename(from.join(&name), to.join(&name)).unwrap();
+    }
+}
+
+fn is_meridians(name: &str) -> bool {
+    !["member", "etcd-original"].contains(&name)
+}
+
+fn exchange_member(dir: &Path) {
+    fs::rename(dir.join("member"), dir.join("exchanged")).unwrap();
+    fs::rename(dir.join("etcd-original"), dir.join("member")).unwrap();
+    fs::rename(dir.join("exchanged"), dir.join("etcd-original")).unwrap();
+}
+
+fn is_as_recorded(folder: &Path, file: &str) -> bool {
+    fs::read(folder.join(file)).unwrap() == fs::read(recorded().join(file)).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_store_has_etcds_hash_ids_and_leases_and_the_original_is_kept() {
+    // This flag would give a new store other ids.
+    let mut store = serve(etcd_directory(), &["--initial-cluster-token=other"]).await;
+    assert_is_etcds(&store).await;
+    let pb::ResponseHeader { member_id, cluster_id, .. } =
+        store.client.range(everything()).await.unwrap().header.unwrap();
+    assert_eq!((member_id, cluster_id), (MEMBER_ID, CLUSTER_ID));
+    assert_eq!(store.lease(7001).await.granted_ttl, 3600);
+
+    // The next start converts nothing, and so keeps this write.
+    store.put("since").await.unwrap();
+    let expected = store.contents().await;
+    let store = serve(store.kill(), &[]).await;
+    assert_eq!(store.contents().await, expected);
+
+    let dir = store.kill();
+    assert!(dir.path().join("member").is_file(), "etcd refuses to start on a file");
+    let original = dir.path().join("etcd-original");
+    assert!(is_as_recorded(&original, "snap/db") && is_as_recorded(&original, LOG));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conversion_that_was_interrupted_before_the_exchange_begins_again() {
+    for has_guard in [false, true] {
+        let dir = etcd_directory();
+        fs::create_dir_all(dir.path().join("converting/checkpoints")).unwrap();
+        fs::write(dir.path().join("converting/identity"), "half a").unwrap();
+        if has_guard {
+            fs::write(dir.path().join("etcd-original"), "").unwrap();
+        }
+        assert_is_etcds(&serve(dir, &[]).await).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_conversion_that_was_interrupted_after_the_exchange_is_completed() {
+    let not_yet_moved: [fn(&str) -> bool; 4] =
+        [is_meridians, |name| name == "checkpoints", |name| name == "identity", |_| false];
+    for is_left in not_yet_moved {
+        let dir = converted().await;
+        let converting = dir.path().join("converting");
+        move_files(dir.path(), &converting, is_left);
+
+        let store = serve(dir, &[]).await;
+        assert_is_etcds(&store).await;
+        assert!(!converting.exists());
+    }
+}
+
+#[test]
+fn half_built_files_are_not_served_when_etcds_are_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("converting/checkpoints")).unwrap();
+    start_fails(&dir, &["a conversion that did not finish"]);
+    assert_eq!(names(dir.path()), ["converting"]);
+}
+
+#[test]
+fn the_directory_of_a_running_etcd_is_refused() {
+    let dir = etcd_directory();
+    let database = File::open(dir.path().join("member/snap/db")).unwrap();
+    database.lock().unwrap();
+    start_fails(&dir, &["an etcd runs on it"]);
+    assert_eq!(names(dir.path()), ["member"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_of_a_larger_cluster_is_refused_unless_it_is_forced() {
+    let dir = etcd_directory();
+    let path = dir.path().join("member/snap/db");
+    let database = Database::open(&path).unwrap();
+    let member = |id: u64| (format!("{id:x}").into_bytes(), format!(r#"{{"id":{id}}}"#).into());
+    let surroundings = Surroundings {
+        index: database.index(),
+        members: vec![member(2), member(3), member(MEMBER_ID)],
+        ..Surroundings::default()
+    };
+    let state = database.load(&mut |_, _| {}).unwrap().state;
+    let export = Export::replacing(state.checkpoint(), surroundings).unwrap();
+    drop(database);
+    fs::write(path, export.write(Vec::new()).unwrap()).unwrap();
+
+    start_fails(&dir, &["2 other voting members", "meridian import", "--force-new-cluster"]);
+    assert_eq!(names(dir.path()), ["member"]);
+
+    // As in etcd, the flag drops the last entry, which the log does not show to be committed.
+    let forced = serve(dir, &["--force-new-cluster"]).await.contents().await;
+    assert_eq!((forced.revision, forced.hash), (REVISION - 1, 326_198_999));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_back_keeps_the_writes_since_the_conversion() {
+    let store = serve(etcd_directory(), &[]).await;
+    store.grant(9, 600).await;
+    store.put_leased("since", 9).await.unwrap();
+    store.compact(store.delete("app/1", "").await).await;
+    store.put("last").await.unwrap();
+    let expected = store.contents().await;
+
+    let dir = store.kill();
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(names(dir.path()), ["member", "meridian-original"]);
+    assert!(is_as_recorded(&dir.path().join("member"), LOG));
+    revert(dir.path()).said(1, &["is etcd's already"]);
+
+    // A conversion reads the database and the log as etcd does, so it would apply an entry twice
+    // where etcd would.
+    let store = serve(dir, &[]).await;
+    assert_eq!(store.contents().await, expected);
+    assert_eq!(store.lease(9).await.keys, ["since"]);
+
+    let dir = store.kill();
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(names(dir.path()), ["member", "meridian-original", "meridian-original-2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_way_back_is_repeated() {
+    for was_exchanged in [false, true] {
+        let store = serve(etcd_directory(), &[]).await;
+        store.put("since").await.unwrap();
+        let mut expected = store.contents().await;
+        let mut dir = store.kill();
+        revert(dir.path()).said(0, &[]);
+
+        // This undoes the last steps of the command.
+        let reverting = dir.path().join("reverting");
+        fs::rename(dir.path().join("meridian-original"), &reverting).unwrap();
+        fs::rename(reverting.join("member"), dir.path().join("etcd-original")).unwrap();
+        move_files(&reverting, dir.path(), |name| name != "etcd-db");
+
+        if was_exchanged {
+            start_fails(&dir, &["has gone back to etcd", "meridian revert"]);
+        } else {
+            exchange_member(dir.path());
+            let store = serve(dir, &[]).await;
+            store.put("between").await.unwrap();
+            expected = store.contents().await;
+            dir = store.kill();
+        }
+        revert(dir.path()).said(0, &[]);
+        assert_eq!(names(dir.path()), ["member", "meridian-original"]);
+        assert_eq!(serve(dir, &[]).await.contents().await, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_back_needs_a_stopped_server_and_a_converted_directory() {
+    let dir = etcd_directory();
+    let path = dir.path().to_owned();
+    let store = serve(dir, &[]).await;
+    revert(&path).said(1, &["in use"]);
+    store.put("still served").await.unwrap();
+
+    let native = Store::start(&[]).await.kill();
+    revert(native.path()).said(1, &["was not converted from etcd"]);
+}
