@@ -92,7 +92,7 @@ var areas = []area{
 	{"backup", "", "", "an archive in each object store outlasts faults, and restores into every journal and into etcd",
 		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
-	{"import", "", "", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
+	{"import", "", "1 min", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
 		with("build-tools.sh etcd etcdutl", apiServer), nil, imports.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"kubernetes-rollback", "3 min", "1 min", "a deleted namespace is back in running API servers and informers after `meridian rollback`", with(apiServer), with(controlPlane), kubernetes.AfterRollback},

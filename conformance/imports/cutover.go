@@ -95,7 +95,10 @@ func cutOver(s *stage) {
 	for _, w := range ways {
 		w.stop()
 	}
-	added := p.report(ways, writesBegan, began, stopTook)
+	gap := p.report(ways, writesBegan, began)
+	pause := fmt.Sprintf("longest gap %.2f s, stop command %.2f s, difference %.2f s (goal: under %v)", gap.Seconds(), stopTook.Seconds(),
+		(gap - stopTook).Seconds(), addedPauseGoal)
+	s.say("%s", pause)
 
 	p.checkWrites(ways, watches)
 	must.Do(loaded.check(s, p.client))
@@ -103,7 +106,7 @@ func cutOver(s *stage) {
 	must.Do(same("the initializations of watch caches", initializations, p.initializations()))
 	s.say("the loaded values and all %d leases are there, and none of %d watch caches was rebuilt", len(leases), len(initializations))
 	if !s.Quick {
-		must.Do(expect(added < addedPauseGoal, "the store has added %.2f s to the stop of etcd, and the goal is under %v", added.Seconds(), addedPauseGoal))
+		must.Do(expect(gap-stopTook < addedPauseGoal, "all is correct, but writes have paused for too long: %s", pause))
 	}
 }
 
@@ -199,8 +202,8 @@ func (p *controlPlane) initializations() (f facts) {
 	return f
 }
 
-// report prints what the writers have met, and returns what the cut-over added to the stop command for the way that waited longest.
-func (p *controlPlane) report(ways []*writers, writesBegan, cutOverBegan time.Time, stopTook time.Duration) time.Duration {
+// report prints what the writers have met, and returns the longest gap of any one way, from the cut-over on.
+func (p *controlPlane) report(ways []*writers, writesBegan, cutOverBegan time.Time) time.Duration {
 	var longest time.Duration
 	before := 0
 	for _, w := range ways {
@@ -212,9 +215,7 @@ func (p *controlPlane) report(ways []*writers, writesBegan, cutOverBegan time.Ti
 
 	p.say("%d MB, and %.0f of the %d writes a second that were asked for until the cut-over", p.megabytes,
 		float64(before)/cutOverBegan.Sub(writesBegan).Seconds(), p.rate)
-	p.say("longest gap %.2f s, stop command %.2f s, difference %.2f s (goal: under %v)", longest.Seconds(), stopTook.Seconds(),
-		(longest - stopTook).Seconds(), addedPauseGoal)
-	return longest - stopTook
+	return longest
 }
 
 // checkWrites compares what was acknowledged with what the store has, and that with what the watches have delivered.
