@@ -21,6 +21,7 @@ import (
 	"conformance/http2"
 	"conformance/imports"
 	"conformance/inputs"
+	"conformance/journals"
 	"conformance/kill"
 	"conformance/kubernetes"
 	"conformance/metrics"
@@ -94,6 +95,8 @@ var areas = []area{
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
 	{"import", "", "1 min", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
 		with("build-tools.sh etcd etcdutl", apiServer), nil, imports.Main},
+	{"move", "", "", "`meridian move` takes a store through every journal under load, and no client notices; wrong targets are refused; the leader is killed",
+		with(database), with(seaweedFS), journals.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"kubernetes-rollback", "3 min", "1 min", "a deleted namespace is back in running API servers and informers after `meridian rollback`", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
