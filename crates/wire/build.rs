@@ -30,7 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .skip_debug(SECRET.map(|message| format!(".etcdserverpb.{message}")))
         .compile_fds(descriptors)?;
     // These are not part of etcd's API, so the gateway needs no descriptors for them.
-    let own = ["otlp", "profile", "peer", "doctor", "timeline", "dashboard", "import"]
+    let own = ["otlp", "profile", "peer", "doctor", "timeline", "dashboard", "import", "moves"]
         .map(|name| format!("{name}.proto"));
     let descriptors = protox::compile(own, ["proto"])?;
     prost_build::Config::new().bytes(["."]).compile_fds(descriptors)?;

@@ -27,7 +27,11 @@ const THERE_ARE: &str = "there are file, the embedded journal in --data-dir, \
     az://CONTAINER/PREFIX and gs://BUCKET/PREFIX";
 
 impl JournalPlace {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    /// Reads the value of `--journal`.
+    ///
+    /// # Errors
+    /// If it names no journal, or holds a secret.
+    pub fn parse(text: &str) -> Result<Self, String> {
         // The place may hold a password: only its scheme is ever shown.
         match text.split([':', '/']).next().unwrap_or("") {
             "file" if text == "file" => Ok(Self::File),

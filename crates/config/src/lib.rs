@@ -67,7 +67,7 @@ pub use log::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub use members::restored_identity;
 pub use members::{InitialClusterState, InitialMember, Membership};
 pub use memory::Values;
-pub use notice::Notice;
+pub use notice::{NO_EFFECT_ON_A_FILE, Notice};
 pub use rotation::Rotation;
 pub use size::parse as parse_size;
 use state::Level;
@@ -114,6 +114,8 @@ pub struct Config {
     pub listen_peer_urls: Vec<Listen>,
     /// TLS between members.
     pub peer_tls: Option<Tls>,
+    /// What `peer_tls` would be with a shared journal, to which a file journal may move.
+    pub peer_tls_if_shared: Result<Option<Tls>, String>,
     /// Listeners for gRPC, and for HTTP if `listen_client_http_urls` is empty.
     pub listen_client_urls: Vec<Listen>,
     /// HTTP-only listeners.
@@ -186,4 +188,13 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Client TLS settings, if any listener uses TLS.
     pub tls: Option<Tls>,
+}
+
+impl Config {
+    /// The id with which a shared journal is marked as this cluster's. It follows from the token,
+    /// also for a store that has kept the cluster id of its file.
+    #[must_use]
+    pub fn journal_owner(&self) -> String {
+        format!("{:x}", identity::shared_cluster_id(&self.initial_cluster_token))
+    }
 }

@@ -11,6 +11,9 @@ pub struct Notice {
     pub text: String,
 }
 
+/// The text of a notice about a flag for clusters, which is untrue once the store has left its file.
+pub const NO_EFFECT_ON_A_FILE: &str = "flag has no effect: a file journal has one member";
+
 impl Notice {
     pub(crate) fn info(about: &str, text: &str) -> Self {
         Self { is_warning: false, about: about.to_owned(), text: text.to_owned() }

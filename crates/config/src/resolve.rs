@@ -71,7 +71,13 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         _ => peers::resolve(flags, from_file, &data_dir(flags), &mut notices)?,
     };
 
+    let peer_tls_if_shared = match journal {
+        JournalPlace::File => peers::resolve(flags, from_file, &data_dir(flags), &mut Vec::new()),
+        _ => Ok(peer_tls.clone()),
+    };
+
     let config = Config {
+        peer_tls_if_shared,
         flags: FlagValues::read(|name| flags.value(name)),
         data_dir: data_dir(flags),
         listen_client_urls: listeners.client,
@@ -319,7 +325,7 @@ fn note_ignored_flags(flags: &Flags, shared: bool, notices: &mut Vec<Notice>) {
                 Some(Notice::info(name, &format!("flag has no effect: {why}")))
             }
             Some(Effect::Shared(_)) if !shared => {
-                Some(Notice::info(name, "flag has no effect: a file journal has one member"))
+                Some(Notice::info(name, crate::NO_EFFECT_ON_A_FILE))
             }
             Some(Effect::Used(_) | Effect::Shared(_) | Effect::Refused(_)) | None => None,
         });

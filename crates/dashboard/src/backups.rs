@@ -42,7 +42,7 @@ impl Backups {
             let proved = stats.proof.map(|proof| proof.time.0);
             archive["provedAt"] = json!(proved.max(archive["provedAt"].as_u64()));
         }
-        let journal = if sees_host { caller.services.shared_journal.as_ref() } else { None };
+        let journal = if sees_host { caller.services.journal() } else { None };
         let encryption = if sees_host { metrics.encryption.lines() } else { String::new() };
         let encryption = encryption.lines().map(|line| line.trim_start_matches("[i]"));
         Ok(json!({

@@ -36,7 +36,7 @@ impl Counters {
             durations(Method::DeleteRange),
             Some(&metrics.transactions.writing),
         ];
-        let journal = services.shared_journal.as_ref();
+        let journal = services.journal();
 
         Self {
             at: Instant::now(),

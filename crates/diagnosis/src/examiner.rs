@@ -79,7 +79,8 @@ pub struct Surroundings {
 /// The default has no [`Surroundings`], and examines only what the member has in memory.
 #[derive(Default)]
 pub struct Examiner {
-    surroundings: Option<Surroundings>,
+    /// Replaced when the journal moves.
+    surroundings: parking_lot::RwLock<Option<Arc<Surroundings>>>,
     /// Present for the member of an account, which has no surroundings.
     account: Option<Settings>,
     files: Cached<Files>,
@@ -96,7 +97,18 @@ impl Examiner {
     /// An examiner that also looks at files, database and other members.
     #[must_use]
     pub fn new(surroundings: Surroundings) -> Self {
-        Self { surroundings: Some(surroundings), ..Self::default() }
+        let examiner = Self::default();
+        examiner.set_surroundings(surroundings);
+        examiner
+    }
+
+    /// Goes on with other settings, after the journal has moved.
+    pub fn set_surroundings(&self, surroundings: Surroundings) {
+        *self.surroundings.write() = Some(Arc::new(surroundings));
+    }
+
+    fn surroundings(&self) -> Option<Arc<Surroundings>> {
+        self.surroundings.read().clone()
     }
 
     /// An examiner for the member of an account, on a host with this `config`.
@@ -152,7 +164,7 @@ impl Examiner {
     }
 
     fn settings(&self) -> Settings {
-        match &self.surroundings {
+        match self.surroundings() {
             Some(surroundings) => gather::settings(&surroundings.config),
             None => self.account.clone().unwrap_or_default(),
         }
@@ -161,7 +173,7 @@ impl Examiner {
     /// The journal's present outage. When one has ended, its consequences are forgotten, so that
     /// they do not appear as problems of their own.
     fn outage(&self, member: &Running<'_>) -> Option<Outage> {
-        let outage = member.journal.and_then(SharedJournal::outage);
+        let outage = member.journal.as_deref().and_then(SharedJournal::outage);
         if self.had_outage.swap(outage.is_some(), Relaxed) && outage.is_none() {
             self.database.forget();
             self.read.forget();
@@ -171,7 +183,7 @@ impl Examiner {
     }
 
     async fn files(&self, asker: Asker) -> Option<Arc<Files>> {
-        let config = &self.surroundings.as_ref()?.config;
+        let config = &self.surroundings()?.config;
         let fetch = || gather::files(Arc::clone(config));
         let reading = self.files.get(|_| Duration::ZERO, asker.patience(), fetch).await;
         match reading.pending {
@@ -188,7 +200,7 @@ impl Examiner {
         asker: Asker,
         has_outage: bool,
     ) -> Option<Arc<Database>> {
-        let config = &self.surroundings.as_ref()?.config;
+        let config = &self.surroundings()?.config;
         let max_age = |last: &Option<Arc<Database>>| {
             let has_problem = has_outage || last.as_deref().is_some_and(rules::has_problem);
             match (backend, has_problem) {
@@ -211,7 +223,7 @@ impl Examiner {
     }
 
     async fn survey(&self, member: &Running<'_>, settings: &Settings, asker: Asker) -> Arc<Survey> {
-        let (Some(surroundings), Some(_)) = (&self.surroundings, member.journal) else {
+        let (Some(surroundings), Some(_)) = (self.surroundings(), &member.journal) else {
             return Arc::default();
         };
         let fetch = || {
@@ -269,7 +281,7 @@ impl Examiner {
         let status = engine.status();
         let standings = engine.cluster().overview();
         let view = engine.view();
-        let connections = self.surroundings.as_ref().map(|surroundings| Share {
+        let connections = self.surroundings().map(|surroundings| Share {
             used: metrics.connections.count() as u64,
             limit: surroundings.max_connections as u64,
         });
@@ -340,6 +352,6 @@ fn totals(member: &Running<'_>) -> Totals {
     Totals {
         appends: appends.count(),
         append_seconds: appends.sum(),
-        throttled_requests: member.journal.map_or(0, SharedJournal::throttled_requests),
+        throttled_requests: member.journal.as_deref().map_or(0, SharedJournal::throttled_requests),
     }
 }

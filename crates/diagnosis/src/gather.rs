@@ -29,7 +29,7 @@ pub struct Running<'a> {
     /// What the member has recorded since its start.
     pub metrics: &'a Arc<Metrics>,
     /// The backend, unless the journal is a file.
-    pub journal: Option<&'a dyn SharedJournal>,
+    pub journal: Option<Arc<dyn SharedJournal>>,
     /// The audit log, if there is a policy.
     pub audit_log: Option<&'a AuditLog>,
     /// The id of its cluster.
@@ -164,7 +164,7 @@ pub(super) async fn database(config: &Config, applied: Option<EntryId>) -> Optio
             JournalPlace::Postgres(address) => {
                 let options = postgres_journal::Options {
                     log: config.initial_cluster_token.clone(),
-                    cluster: format!("{:x}", config.identity.cluster_id),
+                    cluster: config.journal_owner(),
                     unsafe_no_fsync: config.flags.unsafe_no_fsync,
                     ..postgres_journal::Options::default()
                 };

@@ -100,7 +100,7 @@ fn is_ready(member: &Running<'_>, runtime: &Runtime) -> bool {
 
 fn journal(member: &Running<'_>, settings: &Settings, runtime: &Runtime) -> Journal {
     let mut details = Vec::new();
-    if let Some(journal) = member.journal {
+    if let Some(journal) = member.journal.as_deref() {
         details.push(Detail { name: "durability".to_owned(), text: journal.guarantee() });
         details.push(Detail { name: "level".to_owned(), text: level(runtime) });
         details.extend(journal.details());

@@ -92,7 +92,7 @@ impl Anchors {
 }
 
 /// The first slot that a trim must keep so that the entries from `before` on can be read.
-pub(crate) async fn first_needed(stored: &dyn Journal, before: Slot) -> Result<Slot, JournalError> {
+pub async fn first_needed(stored: &dyn Journal, before: Slot) -> Result<Slot, JournalError> {
     let mut needed = before;
     let mut next = Slot(before.0.saturating_sub(ANCHOR_REACH).max(1));
     while next < before {

@@ -27,7 +27,7 @@ mod values;
 mod wrapper;
 mod write_key;
 
-pub use anchor::ANCHOR_REACH;
+pub use anchor::{ANCHOR_REACH, first_needed};
 pub use blocking::{ThreadError, unblock};
 pub use blocks::{BlockCipher, key_of_header};
 pub use error::Error;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use journal::{FailureSignal, Objects};
 use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::commit::{self, Committed, Shared};
 use crate::error::EngineError;
@@ -15,7 +15,7 @@ use crate::observer::CommitTimes;
 use crate::options::AutoCompaction;
 use crate::provenance::Provenance;
 use crate::readers::Readers;
-use crate::replication::{DriverHandle, Membership};
+use crate::replication::{Change, DriverSlot, Membership};
 use crate::status::Status;
 use crate::watch::{Hub, Stream};
 
@@ -25,8 +25,10 @@ use crate::watch::{Hub, Stream};
 pub struct Engine {
     /// The way into the commit loop, and all that it publishes.
     pub(crate) shared: Arc<Shared>,
-    /// `None` for a standalone member.
-    pub(crate) driver: Option<Arc<DriverHandle>>,
+    /// Empty for a standalone member.
+    pub(crate) driver: DriverSlot,
+    /// The way to make a standalone member one of a cluster, and back.
+    pub(crate) changes: mpsc::Sender<Change>,
     pub(crate) hub: Hub,
     /// Holds the shared checkpoints; `None` for a standalone member.
     pub(crate) objects: Option<Arc<dyn Objects>>,
@@ -57,7 +59,7 @@ impl Engine {
         // A standalone member needs no round trip: it publishes every write before it acknowledges
         // it, and has its journal to itself.
         self.shared.check_not_halted()?;
-        if let Some(driver) = &self.driver {
+        if let Some(driver) = self.driver.get() {
             driver.catch_up().await?;
         }
 
@@ -205,13 +207,13 @@ impl Engine {
     /// The operations on the deadlines of leases.
     #[must_use]
     pub fn leases(&self) -> Leases<'_> {
-        Leases { shared: &self.shared, driver: self.driver.as_deref() }
+        Leases { shared: &self.shared, driver: &self.driver }
     }
 
     /// The operations that concern other members.
     #[must_use]
     pub fn cluster(&self) -> Membership<'_> {
-        Membership { shared: &self.shared, driver: self.driver.as_ref() }
+        Membership { shared: &self.shared, driver: &self.driver }
     }
 
     /// A copy of the current status.
@@ -290,7 +292,7 @@ impl Engine {
     /// after the loss of the folder that held it. The journal may be trimmed up to that checkpoint,
     /// so no empty member can start until there is another. Does not wait for the upload.
     pub async fn replace_lost_checkpoint(&self) {
-        let Some(objects) = &self.objects else { return };
+        let Some(objects) = &journal::if_shared(self.objects.as_ref()) else { return };
         if !crate::checkpoint::is_newest_lost(&**objects).await {
             return;
         }

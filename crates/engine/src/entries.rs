@@ -107,7 +107,7 @@ pub async fn tail(journal: &dyn Journal) -> Result<Slot, OpenError> {
 }
 
 /// The names of the objects beside the journal. Retries while the backend is unavailable.
-pub(crate) async fn object_names(objects: &dyn Objects) -> Result<Vec<String>, JournalError> {
+pub async fn object_names(objects: &dyn Objects) -> Result<Vec<String>, JournalError> {
     with_retries(|| objects.names(), |_| false).await
 }
 

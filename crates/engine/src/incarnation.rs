@@ -55,6 +55,12 @@ pub trait Database: fmt::Debug + Send + Sync {
     /// A change is first seen by a new connection. Without this, that connection would carry an
     /// entry that was ordered before the change was known.
     fn append_only_to(&self, _incarnation: Incarnation) {}
+
+    /// The incarnation in which this database has taken the journal over from another while the
+    /// member ran. A move loses nothing, so that change needs no witness.
+    fn moved_to(&self) -> Option<Incarnation> {
+        None
+    }
 }
 
 /// A place that has no branches or runs to tell.
@@ -121,7 +127,7 @@ impl Incarnation {
 ///
 /// An interrupted [`record`] leaves two. Then the `present` one is chosen, because it was written
 /// only after it had been accounted for. Otherwise the one that promises less is.
-pub(crate) async fn recorded(
+pub async fn recorded(
     objects: &dyn Objects,
     present: Incarnation,
 ) -> Result<Option<Incarnation>, JournalError> {

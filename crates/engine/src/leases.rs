@@ -19,7 +19,7 @@ use state::{Command, LeaseId, Reply, State, View};
 
 use crate::commit::{Renewal, Shared};
 use crate::error::EngineError;
-use crate::replication::{DriverHandle, LeaseRequest, LeaseResponse};
+use crate::replication::{DriverHandle, DriverSlot, LeaseRequest, LeaseResponse};
 
 /// The commit loop copies the keys of a lease up to this size, in which each counts a little more
 /// than its bytes.
@@ -65,7 +65,7 @@ pub struct LeaseStatus {
 #[derive(Clone, Copy)]
 pub struct Leases<'a> {
     pub(crate) shared: &'a Shared,
-    pub(crate) driver: Option<&'a DriverHandle>,
+    pub(crate) driver: &'a DriverSlot,
 }
 
 impl Leases<'_> {
@@ -78,8 +78,8 @@ impl Leases<'_> {
             return Err(EngineError::Stopped);
         }
 
-        if let Some(driver) = self.driver {
-            return self.renew_at_leader(driver, id).await;
+        if let Some(driver) = self.driver.get() {
+            return self.renew_at_leader(&driver, id).await;
         }
 
         // A standalone member has no successor to fear, and needs no request to its journal.
@@ -167,7 +167,7 @@ impl Leases<'_> {
         with_keys: bool,
     ) -> Result<Option<LeaseStatus>, EngineError> {
         let found = self.find(id, with_keys);
-        let Some(driver) = self.driver else {
+        let Some(driver) = self.driver.get() else {
             let found = found.await?;
             let remaining = self.shared.leases.remaining(id, self.shared.clock.monotonic());
             return Ok(found.map(|it| LeaseStatus { ttl: remaining.unwrap_or(it.ttl), ..it }));
@@ -193,7 +193,7 @@ impl Leases<'_> {
 
     /// A lease as the state has it, which is with all of its time left.
     async fn find(self, id: LeaseId, with_keys: bool) -> Result<Option<LeaseStatus>, EngineError> {
-        if let Some(driver) = self.driver {
+        if let Some(driver) = self.driver.get() {
             // Another member may have granted the lease a moment ago.
             driver.catch_up().await?;
         }
@@ -209,7 +209,7 @@ impl Leases<'_> {
 
     /// All leases, ordered by the leader's deadlines if it can be reached.
     pub async fn list(self) -> Vec<LeaseId> {
-        if let Some(driver) = self.driver
+        if let Some(driver) = self.driver.get()
             && let Ok(LeaseResponse::Leases(leases)) =
                 driver.lease_request(LeaseRequest::Leases).await
         {

@@ -35,6 +35,7 @@ mod leader_history;
 mod leases;
 pub mod level;
 mod lost_entries;
+mod moving;
 mod observer;
 mod open;
 mod options;

@@ -18,7 +18,7 @@ use state::{MemberId, State};
 
 use crate::checkpoint::{self, Checkpointer, Written};
 use crate::clock::Clock;
-use crate::commit::{self, Applier, Continuity, Node, Shared, Standalone};
+use crate::commit::{self, Applier, Continuity, Node, Shared};
 use crate::compactor::Notebook;
 use crate::damage::{self, Admission, Copies, Scrubber};
 use crate::engine::Engine;
@@ -27,7 +27,7 @@ use crate::incarnation::{self, Witness};
 use crate::observer::Observer;
 use crate::options::Options;
 use crate::recover::{Recovered, RecoveredMember};
-use crate::replication::{ClusterOptions, Driver, Joined, join};
+use crate::replication::{ClusterOptions, DriverSlot, Joined, Regime, join};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
 use crate::values::Mover;
@@ -107,6 +107,7 @@ impl Engine {
         let Entered { found, member, copies, continuity } = parts.enter().await?;
         let Parts { journal, checkpoints, clock, spawner, cluster, observer, options, .. } = parts;
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
+        let objects = objects.or_else(|| options.later_objects.clone());
         let folder = checkpoints.as_deref();
 
         let state = found.state;
@@ -147,26 +148,19 @@ impl Engine {
         let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
         node.publish_status();
 
-        let (commit_loop, driver) = match cluster {
-            None => (commit::run(node, Standalone).boxed(), None),
-            Some(cluster) => {
-                let objects = Arc::clone(&cluster.objects);
-                let recording = commit::keep_incarnation_record(
-                    Arc::clone(&shared),
-                    Arc::clone(&journal),
-                    objects,
-                );
-                let (driver, handle) = Driver::new(&mut node, member, cluster, journal, spawner);
-
-                // The recording never ends by itself, so it is dropped when the commit loop does.
-                let both = select(commit::run(node, driver).boxed(), recording.boxed());
-                (both.map(drop).boxed(), Some(handle))
-            }
-        };
+        let driver = DriverSlot::default();
+        let (regime, changes) =
+            Regime::new(&mut node, cluster, driver.clone(), Arc::clone(&journal), spawner);
+        let mut commit_loop = commit::run(node, regime).boxed();
+        if let Some(objects) = objects.clone() {
+            // The recording never ends by itself, so it is dropped when the commit loop does.
+            let recording = commit::keep_incarnation_record(Arc::clone(&shared), journal, objects);
+            commit_loop = select(commit_loop, recording.boxed()).map(drop).boxed();
+        }
 
         let compactor = compactor::run(&shared, notebook).boxed();
         let tasks = Tasks { commit_loop, watches: watches.boxed(), compactor };
-        Ok((Self { shared, driver, hub, objects }, tasks))
+        Ok((Self { shared, driver, changes, hub, objects }, tasks))
     }
 }
 
@@ -186,7 +180,8 @@ impl Parts {
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
         let folder = self.checkpoints.as_deref();
         let own_level = options.level;
-        let copies = folder.map(|folder| Copies::new(journal, objects.clone(), folder, options));
+        let any_objects = objects.clone().or_else(|| options.later_objects.clone());
+        let copies = folder.map(|folder| Copies::new(journal, any_objects, folder, options));
 
         checkpoint::recycle_unfinished(folder, &options.reserve);
         let RecoveredMember { mut found, listed } = recover::recover_member(

@@ -50,6 +50,9 @@ pub struct Options {
     pub archive: Option<Arc<dyn Archive>>,
     /// The database below a shared journal, if it tells its incarnation.
     pub database: Option<Arc<dyn Database>>,
+    /// For a standalone member whose journal can move: the objects that it will have once that is
+    /// [shared](journal::Objects::is_shared).
+    pub later_objects: Option<Arc<dyn journal::Objects>>,
     /// How often a member of a shared journal records its last applied entry. A member that is
     /// killed cannot notice the loss of a later entry.
     pub record_applied_every: Duration,
@@ -84,6 +87,7 @@ impl Default for Options {
             memory_pool: None,
             archive: None,
             database: None,
+            later_objects: None,
             record_applied_every: Duration::from_secs(5),
             watch: crate::watch::Options::default(),
             encryption: Encryption::default(),

@@ -96,6 +96,14 @@ impl StoreId {
         .await
     }
 
+    /// The identity among `objects`.
+    ///
+    /// # Errors
+    /// If they cannot be read, or it is damaged.
+    pub async fn of(objects: &dyn Objects) -> Result<Option<Self>, JournalError> {
+        read(objects).await
+    }
+
     /// Gives a new identity to the store that a restore creates, in place of that of an interrupted
     /// attempt.
     pub async fn renew(objects: &dyn Objects) -> Result<Self, JournalError> {

@@ -162,4 +162,22 @@ pub trait Journal: Send + Sync + 'static {
 
     /// Returns the successor if the log is sealed.
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>>;
+
+    /// The tail, and the successor if the log was sealed before the call. A remote backend answers
+    /// both with one request.
+    fn end(&self) -> BoxFuture<'_, Result<(Slot, Option<Successor>), JournalError>> {
+        // In this order, the tail of a sealed log is its last one.
+        Box::pin(async {
+            let successor = self.successor().await?;
+            Ok((self.tail().await?, successor))
+        })
+    }
+
+    /// Makes the log begin at `first`, which must be after its tail, as if all earlier slots had
+    /// been filled and trimmed. That prepares it to continue another log, so no member may use it
+    /// yet. A file journal is created with its first slot instead.
+    fn begin_at(&self, first: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+        let why = format!("this kind of journal cannot skip to slot {first}");
+        Box::pin(async { Err(JournalError::Unavailable(why)) })
+    }
 }

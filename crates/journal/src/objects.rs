@@ -48,6 +48,24 @@ pub trait Objects: Send + Sync + 'static {
 
     /// Deletes an object. Succeeds if it does not exist.
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>>;
+
+    /// False while these stand for the objects beside a journal that has none: that of a single
+    /// server, which may later move to a shared one.
+    fn is_shared(&self) -> bool {
+        true
+    }
+}
+
+impl std::fmt::Debug for dyn Objects {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Objects")
+    }
+}
+
+/// The objects, if the journal has any at present.
+#[must_use]
+pub fn if_shared(objects: Option<&Arc<dyn Objects>>) -> Option<Arc<dyn Objects>> {
+    objects.filter(|objects| objects.is_shared()).cloned()
 }
 
 /// Objects in memory, for tests. A clone sees the same ones.

@@ -7,7 +7,7 @@ use config::{Config, Notice};
 use observe::logs::Terminals;
 use observe::supervisor::Supervisor;
 use server::member::{Member, MemberError, Stopped};
-use server::start::start_with_keys;
+use server::start::{after_moves, start_with_keys};
 
 use crate::process::{self, Program};
 use crate::signals::Shutdown;
@@ -15,7 +15,12 @@ use crate::summary;
 
 /// Runs a member, and returns the exit code of the process.
 #[must_use]
-pub fn serve(config: Box<Config>, notices: Vec<Notice>) -> ExitCode {
+pub fn serve(config: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
+    // The start reports an error in this, once there is a log.
+    let config = after_moves(&config).map_or(config, Box::new);
+    if config.journal.is_shared() {
+        notices.retain(|notice| notice.text != config::NO_EFFECT_ON_A_FILE);
+    }
     process::supervise(SingleServer(config), notices)
 }
 

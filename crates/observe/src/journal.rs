@@ -38,3 +38,26 @@ pub trait SharedJournal: Send + Sync + 'static {
         Vec::new()
     }
 }
+
+/// The backend of a journal that can move: `None` while that is a file.
+#[derive(Default)]
+pub struct PresentJournal(parking_lot::RwLock<Option<std::sync::Arc<dyn SharedJournal>>>);
+
+impl PresentJournal {
+    /// The backend at this moment.
+    #[must_use]
+    pub fn get(&self) -> Option<std::sync::Arc<dyn SharedJournal>> {
+        self.0.read().clone()
+    }
+
+    /// Replaces it.
+    pub fn set(&self, journal: Option<std::sync::Arc<dyn SharedJournal>>) {
+        *self.0.write() = journal;
+    }
+}
+
+impl std::fmt::Debug for PresentJournal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PresentJournal")
+    }
+}

@@ -91,6 +91,8 @@ pub struct Metrics {
     pub transactions: Transactions,
     /// Long work, for the dashboard.
     pub jobs: Jobs,
+    /// The status of the journal of a single server or a member, which may move.
+    pub journal: crate::journal::PresentJournal,
     /// Proposed commands that ended without a known outcome.
     pub proposals_failed: AtomicU64,
     /// Reads that could not be made linearizable.
@@ -187,6 +189,7 @@ impl Metrics {
             archive: ArchiveMetrics::default(),
             transactions: Transactions { reading: call_durations(), writing: call_durations() },
             jobs: Jobs::default(),
+            journal: crate::journal::PresentJournal::default(),
             proposals_failed: AtomicU64::new(0),
             read_indexes_failed: AtomicU64::new(0),
             leases: Leases::default(),

@@ -110,6 +110,7 @@ pub fn of_command(command: &Command) -> String {
         Command::Import(import) => {
             put_text(&mut out, format_args!("import:<session:{}>", import.session));
         }
+        Command::MembersClear => put_text(&mut out, format_args!("members_clear:<>")),
         Command::DigestDue => put_text(&mut out, format_args!("digest_due:<>")),
         Command::DigestIs { slot, digest } => {
             put_text(&mut out, format_args!("digest:<position:{slot} digest:{digest}>"));

@@ -318,6 +318,7 @@ impl StoreMetrics {
                 | Command::LevelRaise { .. }
                 | Command::MemberUpdate { .. }
                 | Command::Presence(_)
+                | Command::MembersClear
                 | Command::LeaseRenew { .. }
                 | Command::Timeline(_)
                 | Command::Import(_)

@@ -18,6 +18,9 @@ use super::dial::Dialer;
 
 /// The HTTP route on a peer listener.
 pub const PATH: &str = "/position";
+/// The route at which the leader has a member do its part in a move of the journal. The request
+/// says nothing more, because the member reads what is to be done from the journal.
+pub const MOVE_PATH: &str = "/move";
 /// The header in which a member names its cluster and itself, as `CLUSTER/MEMBER` in hexadecimal.
 const CALLER: &str = "meridian-caller";
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -115,7 +118,7 @@ pub enum FetchError {
     /// The member has no address to ask at.
     NoUrl,
     /// None of its URLs answered in time.
-    Timeout,
+    Timeout(Duration),
     /// All of its URLs failed. This is the last failure.
     Failed(Box<dyn Error + Send + Sync>),
 }
@@ -124,7 +127,7 @@ impl fmt::Display for FetchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoUrl => f.write_str("it has no peer URL"),
-            Self::Timeout => write!(f, "no response within {TIMEOUT:?}"),
+            Self::Timeout(limit) => write!(f, "no response within {limit:?}"),
             Self::Failed(error) => error.fmt(f),
         }
     }
@@ -135,15 +138,26 @@ impl Error for FetchError {}
 /// Asks at all of a member's `urls` at once, and returns the first response; null if the member
 /// does not tell.
 pub async fn fetch(dialer: &Dialer, caller: Caller, urls: &[String]) -> Result<Value, FetchError> {
+    fetch_page(dialer, caller, urls, PATH, TIMEOUT).await
+}
+
+/// As [`fetch`], for any route and time limit.
+pub async fn fetch_page(
+    dialer: &Dialer,
+    caller: Caller,
+    urls: &[String],
+    path: &str,
+    limit: Duration,
+) -> Result<Value, FetchError> {
     if urls.is_empty() {
         return Err(FetchError::NoUrl);
     }
 
     let attempts =
-        futures::future::select_ok(urls.iter().map(|url| Box::pin(get(dialer, caller, url))));
-    match tokio::time::timeout(TIMEOUT, attempts).await {
+        futures::future::select_ok(urls.iter().map(|url| Box::pin(get(dialer, caller, url, path))));
+    match tokio::time::timeout(limit, attempts).await {
         Ok(result) => result.map(|(progress, _)| progress).map_err(FetchError::Failed),
-        Err(_) => Err(FetchError::Timeout),
+        Err(_) => Err(FetchError::Timeout(limit)),
     }
 }
 
@@ -151,12 +165,13 @@ async fn get(
     dialer: &Dialer,
     caller: Caller,
     url: &str,
+    path: &str,
 ) -> Result<Value, Box<dyn Error + Send + Sync>> {
     let stream = dialer.dial(&Url::parse(url)?).await?;
     let channel = Channel::open(stream, "http://localhost".to_owned()).await?;
 
     let caller = format!("{:x}/{:x}", caller.cluster, caller.member.0);
-    match channel.get(PATH, &[(CALLER, &caller)], MAX_BODY_BYTES).await? {
+    match channel.get(path, &[(CALLER, &caller)], MAX_BODY_BYTES).await? {
         Some(body) => Ok(serde_json::from_slice(&body)?),
         None => Ok(Value::Null),
     }

@@ -18,13 +18,14 @@ use crate::statements::{self as sql, Sql};
 
 const READ: [Sql; 4] = [sql::READ, sql::HELD, sql::STATE, sql::TRIMMED];
 
-const BACKGROUND: [Sql; 16] = [
+const BACKGROUND: [Sql; 17] = [
     sql::TRIM,
     sql::LOWEST,
     sql::REMOVE,
     sql::LOWEST_PART,
     sql::PART,
     sql::PART_OF,
+    sql::SKIP,
     sql::REMOVE_PARTS,
     sql::CHUNK,
     sql::CHUNK_OF,

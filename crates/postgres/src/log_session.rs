@@ -95,6 +95,12 @@ impl<R: Route> Session for LogSession<R> {
         )
     }
 
+    fn skip_past(&self, slot: Slot, nonce: Nonce) -> Response<()> {
+        self.run(move |connection, log| async move {
+            removal::skip_past(&connection, &log, slot.0, nonce).await
+        })
+    }
+
     fn remove(&self) -> Response<bool> {
         self.run(|connection, log| async move {
             let has_more = removal::remove(&connection, &log).await?;

@@ -32,6 +32,20 @@ pub(crate) async fn trim(connection: &Connection, log: &Log, first: u64) -> SqlR
     Ok(())
 }
 
+/// Makes the log begin after `slot`, which is beyond its end.
+pub(crate) async fn skip_past(
+    connection: &Connection,
+    log: &Log,
+    slot: u64,
+    nonce: journal::Nonce,
+) -> SqlResult<()> {
+    connection.change(sql::SKIP, [log.text(), slot.into(), nonce.into()]).await?;
+    trim(connection, log, slot + 1).await?;
+
+    // A read that began in the rows before the gap would run across it.
+    connection.change(sql::REMOVE, [log.text(), 0_u64.into(), slot.into()]).await.map(drop)
+}
+
 /// Deletes some trimmed rows. Returns true if there may be more.
 pub(crate) async fn remove(connection: &Connection, log: &Log) -> SqlResult<bool> {
     let first = log.removal.first.load(Ordering::Relaxed);

@@ -22,7 +22,7 @@ pub(crate) mod kind {
     pub(crate) const PARTS: i64 = 1;
     /// The end: the body is the successor's address. The slot counts as free.
     pub(crate) const END: i64 = 2;
-    /// Before slot 1.
+    /// Before the slot at which the log began: slot 1, or a later one if it continues another log.
     pub(crate) const ORIGIN: i64 = 3;
 }
 

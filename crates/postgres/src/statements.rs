@@ -61,8 +61,8 @@ pub(crate) const STATE: Sql = Sql {
 /// Slots from $2 to before $3, at most $4 bytes and one record. $1 log, $5 the slot before $2.
 pub(crate) const READ: Sql = Sql {
     text: "SELECT slot, nonce, kind, sum, body FROM meridian_journal WHERE log = $1 AND slot >= \
-           $2 AND slot < $3 AND kind <> 2 AND (slot = $2 OR total <= $4 + (SELECT b.total FROM \
-           meridian_journal b WHERE b.log = $1 AND b.slot = $5)) ORDER BY slot",
+           $2 AND slot < $3 AND kind NOT IN (2, 3) AND (slot = $2 OR total <= $4 + (SELECT b.total \
+           FROM meridian_journal b WHERE b.log = $1 AND b.slot = $5)) ORDER BY slot",
     types: &[Type::TEXT, Type::INT8, Type::INT8, Type::INT8, Type::INT8],
 };
 
@@ -75,6 +75,15 @@ pub(crate) const TRIM: Sql = Sql {
     text: "UPDATE meridian_log SET trim_to = GREATEST(trim_to, $2) WHERE log = $1 AND (trim_to \
            >= $2 OR EXISTS (SELECT 1 FROM meridian_journal WHERE log = $1 AND slot = $2 - 1))",
     types: &[Type::TEXT, Type::INT8],
+};
+
+/// Creates a new origin in slot $2 with nonce $3, unless the log reaches that slot. $1 log.
+pub(crate) const SKIP: Sql = Sql {
+    text: "INSERT INTO meridian_journal (log, slot, nonce, kind, total, sum, body) SELECT log, \
+           CAST($2 AS BIGINT), CAST($3 AS BYTEA), 3, 0, 0, CAST('' AS BYTEA) FROM meridian_log \
+           WHERE log = $1 AND NOT EXISTS (SELECT 1 FROM meridian_journal WHERE log = $1 AND slot \
+           >= $2)",
+    types: &[Type::TEXT, Type::INT8, Type::BYTEA],
 };
 
 /// The lowest row. $1 log.

@@ -27,12 +27,12 @@ use tracing::Instrument;
 
 pub(crate) use self::archive_threads::ArchiveThreads;
 pub(crate) use self::archiver::ArchiverThread;
-pub(crate) use self::lock::DirectoryLock;
+pub(crate) use self::lock::{DirectoryLock, MovableLock};
 pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
 pub(crate) use self::thread::{CommitThread, Committer};
 use crate::announce::Arrival;
 use crate::http::Access;
-use crate::serve::{self, DRAIN, Door, Doorway, LateListener, Listener, Lobby};
+use crate::serve::{self, DRAIN, Door, Doorway, Further, Listener, Lobby};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -95,7 +95,7 @@ pub(crate) struct Extras {
     pub(crate) lock: Option<DirectoryLock>,
     /// Has the listeners, and answers probes until the member runs.
     pub(crate) lobby: Option<Lobby>,
-    pub(crate) late_listeners: Vec<LateListener>,
+    pub(crate) further: Further,
     pub(crate) arrival: Option<Arrival>,
     /// Who comes through the door.
     pub(crate) audience: Audience,
@@ -107,11 +107,12 @@ impl Member {
     /// # Errors
     /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
     pub async fn open(setup: Setup) -> Result<Self, MemberError> {
-        let is_shared = setup.engine.cluster.is_some();
+        let may_have_peers =
+            setup.engine.cluster.is_some() || setup.engine.options.later_objects.is_some();
         let (engine, tasks) = Engine::open(setup.engine).await?;
 
         let identity = Identity { member_id: engine.status().member.0, ..setup.identity };
-        let peers = is_shared.then(|| {
+        let peers = may_have_peers.then(|| {
             let service = PeerService::new(identity.cluster_id, Arc::new(engine.clone()));
             service.counting(setup.metrics.peers.clone())
         });
@@ -261,9 +262,9 @@ impl Member {
                 transfer_leadership(engine, patience).await;
             }
         };
-        let late = extras.late_listeners;
+        let further = extras.further;
         let served =
-            serve::serve_after_lobby(serving, listeners, late, extras.lobby, doorway, shutdown)
+            serve::serve_after_lobby(serving, listeners, further, extras.lobby, doorway, shutdown)
                 .await;
 
         // The key rotation commits, so it ends before the engine; the archiver copies the engine's

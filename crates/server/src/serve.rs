@@ -35,7 +35,7 @@ use peers::PeerService;
 use security::Credentials;
 use services::Services;
 pub use socket::{Socket, UnixSocket, VirtualConnection, VirtualListener};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::http::Access;
@@ -75,6 +75,14 @@ pub struct Listener {
     pub encryption: Encryption,
 }
 
+/// The listeners that a member does not have from its start.
+#[derive(Default)]
+pub(crate) struct Further {
+    pub(crate) late: Vec<LateListener>,
+    /// Those that are bound while it serves, and then stay.
+    pub(crate) added: Option<mpsc::Receiver<Listener>>,
+}
+
 /// The requests that a listener accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
@@ -112,7 +120,8 @@ pub async fn serve(
     listeners: Vec<Listener>,
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
-    serve_after_lobby(parts, listeners, Vec::new(), None, Doorway::default(), shutdown).await
+    serve_after_lobby(parts, listeners, Further::default(), None, Doorway::default(), shutdown)
+        .await
 }
 
 /// As [`serve`], and also takes over the listeners and the waiting connections of `lobby`, and
@@ -120,7 +129,7 @@ pub async fn serve(
 pub(crate) async fn serve_after_lobby(
     parts: Parts,
     listeners: Vec<Listener>,
-    late: Vec<LateListener>,
+    Further { late, mut added }: Further,
     lobby: Option<Lobby>,
     doorway: Doorway,
     shutdown: impl Future<Output = ()>,
@@ -130,10 +139,11 @@ pub(crate) async fn serve_after_lobby(
         None => Vec::new(),
     };
     let limits = all.first().map(|first| Arc::clone(&first.entrance.limits)).unwrap_or_default();
-    for Listener { socket, traffic, encryption } in listeners {
+    let handover = |Listener { socket, traffic, encryption }| {
         let entrance = Entrance { limits: Arc::clone(&limits), traffic, encryption };
-        all.push(Handover { socket, entrance, waiting: JoinSet::new() });
-    }
+        Handover { socket, entrance, waiting: JoinSet::new() }
+    };
+    all.extend(listeners.into_iter().map(handover));
 
     let (stop, stopping) = watch::channel(false);
     let drain = parts.drain;
@@ -154,14 +164,28 @@ pub(crate) async fn serve_after_lobby(
         let run = listener.run(Arc::clone(&handlers), Arc::clone(&limits), stopping.clone(), drain);
         acceptors.spawn(failure.guard_task("a listener", run));
     }
-    for listener in all {
+    let mut accept = |listener: Handover| {
         let drain = drain_of(listener.entrance.traffic);
         let acceptor = Acceptor::run(Arc::clone(&handlers), listener, stopping.clone(), drain);
         acceptors.spawn(failure.guard_task("a listener", acceptor));
+    };
+    all.into_iter().for_each(&mut accept);
+    doorway.open();
+
+    let accept_added = async {
+        while let Some(added) = &mut added
+            && let Some(listener) = added.recv().await
+        {
+            accept(handover(listener));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        () = shutdown => {}
+        () = accept_added => {}
     }
     drop(handlers);
-    doorway.open();
-    shutdown.await;
 
     // GOAWAY goes first, so that the clients of interrupted calls do not repeat them on this
     // server.

@@ -14,6 +14,7 @@ pub(crate) mod directory;
 mod hosting;
 pub(crate) mod journal;
 mod listen;
+mod moves;
 pub(crate) mod postgres;
 mod preflight;
 mod rotation;
@@ -43,6 +44,7 @@ pub use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 pub(crate) use self::hosting::Hosting;
 use self::journal::Context;
 pub use self::listen::bind_listener;
+pub use self::moves::after_moves;
 pub use self::preflight::preflight;
 pub(crate) use self::rotation::AccountKey;
 pub use self::stopped::{StoppedMember, repair, shared_store};
@@ -79,6 +81,12 @@ impl StartError {
     #[must_use]
     pub fn of_log(error: &std::io::Error) -> Self {
         Self(format!("cannot open the log: {error}; see --log-outputs"))
+    }
+}
+
+impl From<::journal::JournalError> for StartError {
+    fn from(error: ::journal::JournalError) -> Self {
+        Self(error.to_string())
     }
 }
 
@@ -136,6 +144,27 @@ pub async fn start_on(
 }
 
 async fn start_behind_lobby(
+    disk: Arc<dyn Disk>,
+    config: &Config,
+    keys: &mut Option<Encryption>,
+    on_recovery: impl FnOnce(),
+) -> Result<Member, MemberError> {
+    let mut on_recovery = Some(on_recovery);
+    let mut settings = after_moves(config)?;
+    loop {
+        let on_recovery = || on_recovery.take().map_or((), |notify| notify());
+        let started = start_once(Arc::clone(&disk), &settings, keys, on_recovery).await;
+
+        // A start that finds its journal sealed notes where the store is now, and gives up. With
+        // that journal it may need other listeners and another kind of directory.
+        match after_moves(config) {
+            Ok(next) if started.is_err() && next != settings => settings = next,
+            _ => return started,
+        }
+    }
+}
+
+async fn start_once(
     disk: Arc<dyn Disk>,
     config: &Config,
     keys: &mut Option<Encryption>,
@@ -200,6 +229,7 @@ async fn assemble(
         conversion::convert(config, keys).await?;
     }
     lobby.waits_for(WaitsFor::DataDirectory);
+    moves::adapt_directory(config)?;
     let directory = directory::open_any(config)?;
     // --auto-tls writes to the data directory, so this comes after the directory is opened.
     let peer_credentials = cluster::credentials(config)?;
@@ -223,7 +253,7 @@ async fn assemble(
     };
     let mut member = assembly.finish(&|what| lobby.waits_for(what), on_recovery).await?;
     let taken_over = listen::taken_over(config, client_credentials.as_ref(), member.engine())?;
-    member.extras.late_listeners.extend(taken_over);
+    member.extras.further.late = taken_over;
     Ok(member)
 }
 

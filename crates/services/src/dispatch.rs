@@ -21,6 +21,7 @@ use wire::status;
 use super::audience::Audience;
 use super::audit::Auditor;
 use super::dashboard::{self, DashboardService, DashboardSource};
+use super::moves::{self, Mover};
 use super::pacing::{Pacer, Pacing};
 use super::rollback::{self, RollbackSteps, Rollbacks};
 use super::server::{Authentication, Identity, Limits, PacerSlot, ServerState};
@@ -43,6 +44,7 @@ pub struct Services {
     examiner: Arc<Examiner>,
     rollbacks: Option<Rollbacks>,
     dashboard: Option<Arc<DashboardService>>,
+    mover: Option<Arc<dyn Mover>>,
     audience: Audience,
 }
 
@@ -74,6 +76,7 @@ impl Services {
             examiner: Arc::default(),
             rollbacks: None,
             dashboard: None,
+            mover: None,
             audience: Audience::Owner,
         }
     }
@@ -130,6 +133,24 @@ impl Services {
     /// Gives the diagnosis the history that it needs: see [`Examiner::sample`].
     pub fn sample_for_diagnosis(&self) {
         self.examiner.sample(&doctor::running(self, self.audit_log()));
+    }
+
+    /// The examiner of this member.
+    #[must_use]
+    pub const fn examiner(&self) -> &Arc<Examiner> {
+        &self.examiner
+    }
+
+    /// Enables the Journal service. `mover` must not hold a clone of the result.
+    #[must_use]
+    pub fn with_mover(self, mover: Option<Arc<dyn Mover>>) -> Self {
+        Self { mover, ..self }
+    }
+
+    /// What moves this member's journal, if that can move.
+    #[must_use]
+    pub fn mover(&self) -> Option<&dyn Mover> {
+        self.mover.as_deref()
     }
 
     /// Enables the Timeline service, if the member has an archive too.
@@ -279,6 +300,10 @@ impl Services {
             Method::Rollback => {
                 self.audience.may_roll_back()?;
                 rollback::rollback(self, self.rollbacks.as_ref(), decode(message)?).await
+            }
+            Method::Move => {
+                let steps = moves::begin(self, self.mover.clone(), context, decode(message)?)?;
+                Ok(self.shutdown.interrupt_stream(steps))
             }
             Method::HealthWatch => {
                 Ok(self.shutdown.interrupt_stream(health::watch(&decode(message)?)))

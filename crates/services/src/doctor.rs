@@ -9,7 +9,7 @@ pub(super) fn running<'a>(server: &'a ServerState, audit_log: Option<&'a AuditLo
     Running {
         engine: &server.engine,
         metrics: &server.metrics,
-        journal: server.shared_journal.as_deref(),
+        journal: server.journal(),
         audit_log,
         cluster_id: server.identity.cluster_id,
         name: &server.identity.name,

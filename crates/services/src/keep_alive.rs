@@ -74,7 +74,7 @@ impl KeepAliveCall {
     /// The next response; `None` once the client has half-closed and has all its responses.
     async fn next(&mut self) -> Option<Result<Bytes, Status>> {
         // A single server has the deadlines in its own memory, so there is nothing to overlap.
-        if self.server.shared_journal.is_none() {
+        if self.server.engine.is_standalone() {
             let request = self.requests.next().await?;
             return Some(match admit(&self.server, &self.credentials, request).await {
                 Ok(renewal) => renew(&self.server, renewal).await,

@@ -130,6 +130,9 @@ methods! {
         ImportPosition "Position" Unary,
         ImportStep "Step" Unary,
     }
+    "meridian.moves.v1.Journal" {
+        Move "Move" ServerStream,
+    }
 }
 
 enum Missing {

@@ -43,6 +43,12 @@ pub struct ServerState {
 pub struct PacerSlot(pub(super) OnceLock<Pacing>);
 
 impl ServerState {
+    /// The status of the journal's backend, if members share it at present.
+    #[must_use]
+    pub fn journal(&self) -> Option<Arc<dyn SharedJournal>> {
+        self.metrics.journal.get().or_else(|| self.shared_journal.clone())
+    }
+
     pub(super) fn pacing(&self) -> &Pacing {
         self.pacer.0.get().unwrap_or(&UNPACED)
     }

@@ -81,6 +81,7 @@ fn is_exempt(command: &Command) -> bool {
             | Command::MemberPromote { .. }
             | Command::MemberPublish { .. }
             | Command::MemberUpdate { .. }
+            | Command::MembersClear
             | Command::Presence(_)
             | Command::LeaseRenew { .. }
             | Command::DigestDue

@@ -178,6 +178,10 @@ impl Cluster {
                 self.change_presence(*command)?;
                 Reply::Presence
             }
+            Command::MembersClear => {
+                self.clear_members();
+                Reply::MemberRemove
+            }
             Command::LevelRaise { level } => {
                 self.raise_level(*level)?;
                 Reply::LevelRaise

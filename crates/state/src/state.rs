@@ -175,6 +175,7 @@ impl State {
             | Command::MemberPublish { .. }
             | Command::MemberUpdate { .. }
             | Command::Presence(_)
+            | Command::MembersClear
             | Command::LevelRaise { .. }
             | Command::Downgrade { .. } => self.cluster.change(command),
             Command::LeaseRenew { ids } => {

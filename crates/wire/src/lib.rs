@@ -65,6 +65,15 @@ pub mod import {
     include!(concat!(env!("OUT_DIR"), "/meridian.import.v1.rs"));
 }
 
+/// The service behind `meridian move`.
+#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
+pub mod moves {
+    /// The beginning of the refusal of a member that does not lead.
+    pub const NOT_LEADER: &str = "meridian: only the leader moves the journal";
+
+    include!(concat!(env!("OUT_DIR"), "/meridian.moves.v1.rs"));
+}
+
 /// User options and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 pub mod authpb {

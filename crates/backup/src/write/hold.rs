@@ -31,6 +31,12 @@ impl HeldJournal {
         Self { inner, bounds: Mutex::default() }
     }
 
+    /// The newest slot that is known to be archived.
+    #[must_use]
+    pub fn archived(&self) -> Slot {
+        self.bounds.lock().archived
+    }
+
     /// Allows trims of the slots before `archived`.
     pub(super) fn release(&self, archived: Slot) {
         self.bounds.lock().archived = archived;

@@ -56,7 +56,7 @@ impl Exchange {
 
     /// Fetches the reports that have changed, and deletes those that nobody needs.
     async fn refresh(&mut self, membership: &Membership) -> Result<(), JournalError> {
-        let Some(objects) = &self.objects else { return Ok(()) };
+        let Some(objects) = journal::if_shared(self.objects.as_ref()) else { return Ok(()) };
         let listed = objects.list().await?;
         let mut listed: Vec<_> = listed.iter().filter_map(|o| parse_name(&o.name)).collect();
         listed.sort_unstable();
@@ -79,7 +79,7 @@ impl Exchange {
             if is_gone || (outdated && member == membership.local) {
                 objects.delete(&name).await?;
             } else if !outdated && !self.known.contains_key(&member) {
-                let report = fetch(&**objects, &name).await?;
+                let report = fetch(&*objects, &name).await?;
                 self.known.extend(report.map(|report| (member, Known { version, report })));
             }
         }
@@ -92,7 +92,7 @@ impl Exchange {
         member: u64,
         report: &Report,
     ) -> Result<(), StorageError> {
-        let Some(objects) = &self.objects else { return Ok(()) };
+        let Some(objects) = journal::if_shared(self.objects.as_ref()) else { return Ok(()) };
         if self.known.get(&member).is_some_and(|known| known.report == *report) {
             return Ok(());
         }

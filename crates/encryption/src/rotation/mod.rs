@@ -99,7 +99,7 @@ impl Rotation {
         encryption.keys.serving.store(true, Relaxed);
         Self {
             exchange: Exchange::new(storage.objects.clone()),
-            scan: JournalScan::new(Arc::clone(&storage.journal), storage.objects.is_some()),
+            scan: JournalScan::new(Arc::clone(&storage.journal), storage.objects.clone()),
             archived: None,
             rewrites: 0,
             next_rewrite: Instant::now(),

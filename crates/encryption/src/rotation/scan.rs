@@ -19,7 +19,7 @@ const MAX_READS: usize = 128;
 pub(super) struct JournalScan {
     journal: Arc<dyn Journal>,
     /// The journal is in a database, not in files.
-    shared: bool,
+    objects: Option<Arc<dyn journal::Objects>>,
     /// The scan has read the slots before `next`, and has to read those before `end`.
     next: Slot,
     end: Slot,
@@ -32,10 +32,13 @@ pub(super) struct JournalScan {
 }
 
 impl JournalScan {
-    pub(super) const fn new(journal: Arc<dyn Journal>, shared: bool) -> Self {
+    pub(super) const fn new(
+        journal: Arc<dyn Journal>,
+        objects: Option<Arc<dyn journal::Objects>>,
+    ) -> Self {
         Self {
             journal,
-            shared,
+            objects,
             next: Slot(1),
             end: Slot(1),
             writing: None,
@@ -76,7 +79,8 @@ impl JournalScan {
             }
             // A database keeps the row before the first readable slot, so there the entry is gone
             // only when the one after it is trimmed too.
-            match self.journal.read(if self.shared { slot.next() } else { slot }, 1).await {
+            let is_shared = journal::if_shared(self.objects.as_ref()).is_some();
+            match self.journal.read(if is_shared { slot.next() } else { slot }, 1).await {
                 Err(JournalError::Trimmed { .. }) => drop(self.newest.remove(&key)),
                 Err(error) => return Err(failed(error)),
                 Ok(_) => drop(keys.insert(key)),

@@ -55,7 +55,7 @@ impl Bases {
     /// member gets past that entry without it.
     pub fn store(&self, first: Revision, content: &Checkpoint) -> Result<(), SaveError> {
         let mut sealer = self.encryption.seal_checkpoint(Slot(0));
-        let Some(objects) = &self.objects else {
+        let Some(objects) = journal::if_shared(self.objects.as_ref()) else {
             let folder = folder(&self.checkpoints);
             let chunks = content.try_chunks();
             let written =
@@ -73,7 +73,7 @@ impl Bases {
     /// Removes a base that no entry names or will name. Best effort: the next timeline removes it
     /// too.
     pub(crate) async fn discard(&self, first: Revision) {
-        match &self.objects {
+        match journal::if_shared(self.objects.as_ref()) {
             Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
             // The folder may also hold the base of a timeline that has begun meanwhile.
             None => {

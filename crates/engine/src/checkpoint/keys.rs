@@ -67,7 +67,9 @@ impl CheckpointKeys {
 
     /// The keys of the shared checkpoints.
     pub async fn shared(&mut self) -> Result<BTreeSet<String>, StorageError> {
-        let Some(objects) = &self.objects else { return Ok(BTreeSet::new()) };
+        let Some(objects) = &journal::if_shared(self.objects.as_ref()) else {
+            return Ok(BTreeSet::new());
+        };
         let failed = |error: JournalError| {
             StorageError::new(format!("cannot read the shared checkpoints: {error}"))
         };

@@ -60,7 +60,7 @@ pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
 pub use shared::{discard_local, fetch, remove_beyond_end, replace, unreachable};
-pub(crate) use shared::{fetch_at, has_used_base, is_newest_lost, slots as shared_slots};
+pub(crate) use shared::{fetch_at, has_used_base, is_newest_lost, slots as shared_slots, upload};
 use state::{IncrementalCheckpoint, Revision, State};
 use tokio::sync::oneshot;
 
@@ -172,14 +172,13 @@ impl Checkpointer {
 
     /// Records the last applied entry, at most once per interval.
     pub(crate) fn follow(&mut self, last: EntryId, now: Duration) {
-        let Some(applied) = &self.applied else { return };
+        let Some(applied) = self.applied_file().cloned() else { return };
         if now.saturating_sub(self.kept) < self.keep_every || !applied.lacks(last) {
             return;
         }
 
         self.kept = now;
         // The write syncs, which the commit loop must not wait for.
-        let applied = Arc::clone(applied);
         if let Err(error) = self.spawner.run("applied", Box::new(move || applied.write(last))) {
             tracing::warn!(%error, "cannot start the thread that records the applied slot");
         }
@@ -193,7 +192,7 @@ impl Checkpointer {
         let is_wanted = self.folder.is_some() && self.encryption.wants_checkpoint();
         let work = Duty::busy_if(has_work || is_wanted || self.keeper.is_busy());
 
-        if self.applied.as_ref().is_some_and(|applied| applied.lacks(last)) {
+        if self.applied_file().is_some_and(|applied| applied.lacks(last)) {
             return work.min(Duty::At(self.kept.saturating_add(self.keep_every)));
         }
         work
@@ -201,15 +200,24 @@ impl Checkpointer {
 
     /// Records the last applied entry at shutdown.
     pub(crate) fn remember(&self, last: EntryId) {
-        if let Some(applied) = &self.applied {
+        if let Some(applied) = self.applied_file() {
             applied.write(last);
         }
+    }
+
+    fn shared_objects(&self) -> Option<Arc<dyn Objects>> {
+        journal::if_shared(self.objects.as_ref())
+    }
+
+    /// Only a shared journal can lose entries, so only its members record the last one.
+    fn applied_file(&self) -> Option<&Arc<AppliedFile>> {
+        self.shared_objects().and(self.applied.as_ref())
     }
 
     /// Notes that a member of a shared journal has reached a new timeline, so that its next start
     /// does not take its files for those of the history before a repair.
     pub(crate) fn enter_timeline(&self, first: Revision) {
-        if let (Some(folder), Some(_)) = (&self.folder, &self.objects) {
+        if let (Some(folder), Some(_)) = (&self.folder, self.shared_objects()) {
             repaired::enter(folder, first);
         }
     }
@@ -373,7 +381,7 @@ impl Checkpointer {
         // A sealer holds the write key, so a rotation counts that key as in use until the job has
         // stored what it encrypts.
         let sealer = || self.encryption.seal_checkpoint(state.slot());
-        let scope = match self.objects.clone() {
+        let scope = match self.shared_objects() {
             None => Scope::Alone,
             Some(objects) if is_leader && shares => Scope::Shared(objects, Box::new(sealer())),
             Some(objects) => Scope::Local(objects),

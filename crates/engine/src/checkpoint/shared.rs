@@ -14,13 +14,14 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use encryption::{CheckpointSealer, Encryption};
 use futures::channel::mpsc;
 use futures::executor::block_on;
-use futures::{StreamExt, future, stream};
+use futures::{StreamExt, TryStreamExt, future, stream};
 use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
@@ -62,6 +63,27 @@ pub(super) fn share_state(
 ) -> Result<(), SaveError> {
     let upload = |pieces| share(pieces, checkpoint.slot(), journal, objects);
     encode_during(upload, checkpoint, sealer, stopping)
+}
+
+/// Makes a state the only checkpoint among `objects`, and counts its bytes in `uploaded`. Blocks.
+pub(crate) fn upload(
+    checkpoint: &Checkpoint,
+    sealer: &mut CheckpointSealer,
+    stopping: &AtomicBool,
+    objects: &dyn Objects,
+    uploaded: Arc<AtomicU64>,
+) -> Result<(), SaveError> {
+    let count = move |piece: &Bytes| {
+        uploaded.fetch_add(piece.len() as u64, Ordering::Relaxed);
+    };
+    let put = |pieces: Pieces| async move {
+        for earlier in slots(objects).await? {
+            objects.delete(&name(earlier)).await?;
+        }
+        let counted = pieces.inspect_ok(count).boxed();
+        Ok(objects.put(&name(checkpoint.slot()), counted).await?)
+    };
+    encode_during(put, checkpoint, sealer, stopping)
 }
 
 /// Runs `upload` with the bytes of a full checkpoint, which are encoded as it takes them. Blocks.

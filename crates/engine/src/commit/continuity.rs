@@ -85,7 +85,9 @@ impl Continuity {
 
         // A database that tells no incarnation gives no reason for doubt.
         let present = self.present()?;
-        if let Some(settled) = self.settled.filter(|settled| !settled.is_same(present)) {
+        if let Some(settled) = self.settled
+            && !self.has_settled(present)
+        {
             // A leader has seen every acknowledged entry only if nobody else has appended: it has
             // led this epoch since before the change, and no member is detached. That is asked only
             // now: a member that has appended alone and connected again since the change counts as
@@ -130,7 +132,9 @@ impl Continuity {
     /// True if `present` is not in doubt. A store without any record has nothing to compare it
     /// with.
     pub(super) fn has_settled(&self, present: Incarnation) -> bool {
+        let moved_to = || self.database.as_ref()?.moved_to();
         self.settled.is_none_or(|settled| settled.is_same(present))
+            || moved_to().is_some_and(|moved_to| moved_to.is_same(present))
     }
 
     /// The present incarnation, unless the record is known to have it.

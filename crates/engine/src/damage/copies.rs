@@ -165,7 +165,9 @@ impl Copies {
 
     /// The newest shared checkpoint, or else the state before the first entry.
     fn journal_start(&self, values: ValueFolder) -> Result<State, OpenError> {
-        let Some(objects) = &self.objects else { return self.empty_state() };
+        let Some(objects) = &journal::if_shared(self.objects.as_ref()) else {
+            return self.empty_state();
+        };
         let scratch = self.scratch();
         block_on(checkpoint::fetch(&**objects, &scratch, Slot(0), &Reserve::default()))?;
 

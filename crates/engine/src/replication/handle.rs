@@ -105,6 +105,24 @@ pub(crate) struct DriverHandle {
     pub(super) leader_gone: watch::Sender<bool>,
 }
 
+/// Holds the way to the member's driver while it has one. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct DriverSlot(watch::Sender<Option<Arc<DriverHandle>>>);
+
+impl DriverSlot {
+    pub(crate) fn get(&self) -> Option<Arc<DriverHandle>> {
+        self.0.borrow().clone()
+    }
+
+    pub(crate) fn set(&self, driver: Option<Arc<DriverHandle>>) {
+        self.0.send_replace(driver);
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Arc<DriverHandle>>> {
+        self.0.subscribe()
+    }
+}
+
 impl DriverHandle {
     pub(super) fn new(
         shared: Arc<Shared>,

@@ -1,12 +1,11 @@
 //! The engine's operations that concern other members.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use state::{Level, MemberId};
 use tokio::sync::{mpsc, oneshot};
 
-use super::handle::{DriverHandle, Input};
+use super::handle::{DriverSlot, Input};
 use super::message::{FollowerMessage, Hello, LeaderMessage};
 use super::place::Standing;
 use super::{admission, followers};
@@ -19,7 +18,7 @@ use crate::status::Role;
 #[derive(Clone, Copy)]
 pub struct Membership<'a> {
     pub(crate) shared: &'a Shared,
-    pub(crate) driver: Option<&'a Arc<DriverHandle>>,
+    pub(crate) driver: &'a DriverSlot,
 }
 
 impl Membership<'_> {
@@ -45,15 +44,26 @@ impl Membership<'_> {
     /// Waits until this member has been without a working leader for about four election time-outs.
     /// A standalone member never is.
     pub async fn leader_gone(self) {
-        let Some(driver) = self.driver else { return std::future::pending().await };
-        drop(driver.leader_gone.subscribe().wait_for(|is_gone| *is_gone).await);
+        let mut drivers = self.driver.subscribe();
+        loop {
+            let driver = drivers.borrow_and_update().clone();
+            let gone = async {
+                let Some(driver) = driver else { return std::future::pending().await };
+                drop(driver.leader_gone.subscribe().wait_for(|is_gone| *is_gone).await);
+            };
+            tokio::select! {
+                biased;
+                Ok(()) = drivers.changed() => {}
+                () = gone => return,
+            }
+        }
     }
 
     /// The places and distances of this member and, as the leader has last told them, of the
     /// others. Members of earlier versions are missing, and a standalone member has none.
     #[must_use]
     pub fn overview(self) -> Vec<Standing> {
-        let Some(driver) = self.driver else { return Vec::new() };
+        let Some(driver) = self.driver.get() else { return Vec::new() };
         let mut overview = driver.overview.lock().clone();
         let status = self.shared.status.lock();
         overview.retain(|standing| status.cluster.members().contains_key(&standing.member));
@@ -75,15 +85,15 @@ impl Membership<'_> {
     pub async fn transfer_leadership(self, to: Option<MemberId>) -> Result<MemberId, EngineError> {
         let standalone = || EngineError::Unavailable("the journal has no other member".to_owned());
         let (reply, result) = oneshot::channel();
-        self.driver.ok_or_else(standalone)?.send(Input::Transfer(to, reply)).await?;
+        self.driver.get().ok_or_else(standalone)?.send(Input::Transfer(to, reply)).await?;
         result.await.unwrap_or(Err(EngineError::Stopped))
     }
 
     /// True if the sender of `hello` is a member, or proves that it may become one. This may read
     /// the journal.
     pub async fn admits(self, hello: Hello) -> bool {
-        let Some(driver) = self.driver else { return false };
-        admission::admits(driver, hello).await
+        let Some(driver) = self.driver.get() else { return false };
+        admission::admits(&driver, hello).await
     }
 
     /// Serves the leader's end of a peer connection until a channel closes, the epoch ends or the
@@ -100,7 +110,7 @@ impl Membership<'_> {
         from_follower: mpsc::Receiver<FollowerMessage>,
         to_follower: mpsc::Sender<LeaderMessage>,
     ) -> Result<(), EngineError> {
-        let driver = self.driver.ok_or_else(EngineError::not_leader)?;
-        followers::serve(driver, hello, heartbeat, from_follower, to_follower).await
+        let driver = self.driver.get().ok_or_else(EngineError::not_leader)?;
+        followers::serve(&driver, hello, heartbeat, from_follower, to_follower).await
     }
 }

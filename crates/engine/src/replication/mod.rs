@@ -56,13 +56,13 @@ mod options;
 mod place;
 mod process;
 mod protocol;
+mod regime;
 mod roster;
 mod seat;
 mod silence;
 mod tenure;
 
-pub(crate) use driver::Driver;
-pub(crate) use handle::DriverHandle;
+pub(crate) use handle::{DriverHandle, DriverSlot};
 pub(crate) use join::{Joined, join};
 pub use membership::Membership;
 pub use message::{
@@ -75,6 +75,7 @@ pub use options::{
 };
 pub use place::{Place, Standing};
 pub use process::Process;
+pub(crate) use regime::{Change, Regime};
 
 pub use crate::level::held_back;
 pub use crate::status::Role;

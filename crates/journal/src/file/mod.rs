@@ -119,11 +119,15 @@ pub struct FileOptions {
     pub on_flush: OnFlush,
     /// Receives a failed write or sync, and a panic of the journal's threads.
     pub failure: FailureSignal,
+    /// The first slot of a log that has to be created. It is later than 1 if the log continues
+    /// another.
+    pub first: Slot,
 }
 
 impl Default for FileOptions {
     fn default() -> Self {
         Self {
+            first: Slot(1),
             segment_bytes: 16 << 20,
             footprint: Footprint::Full,
             confirm_after: Duration::from_secs(1),
@@ -338,7 +342,8 @@ impl FileJournal {
         let recovered = recovery::recover(&disk, dir)?;
         let created = recovered.is_none();
         let first_size = options.footprint.segment_bytes(0, options.segment_bytes);
-        let recovered = recovered.map_or_else(|| create_log(&*disk, dir, first_size), Ok)?;
+        let recovered =
+            recovered.map_or_else(|| create_log(&*disk, dir, options.first, first_size), Ok)?;
 
         let opening = Opening {
             log: recovered.log,
@@ -513,9 +518,14 @@ fn lock(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>, JournalErro
 }
 
 /// Creates a log with one empty segment.
-fn create_log(disk: &dyn Disk, dir: &Path, size: u64) -> Result<Recovered, JournalError> {
+fn create_log(
+    disk: &dyn Disk,
+    dir: &Path,
+    first: Slot,
+    size: u64,
+) -> Result<Recovered, JournalError> {
     let random = || u128::from(RandomState::new().hash_one(std::process::id()));
-    let header = Header { log: random() << 64 | random(), first: Slot(1), size };
+    let header = Header { log: random() << 64 | random(), first, size };
     let spare = spare::prepare(disk, dir, size, FillMode::Foreground)?;
     let segment = spare::activate(disk, dir, spare, &header).map_err(|error| match error {
         ActivateSegmentError::Refused(error) => error,
@@ -524,9 +534,9 @@ fn create_log(disk: &dyn Disk, dir: &Path, size: u64) -> Result<Recovered, Journ
     let segments = VecDeque::from([segment]);
     Ok(Recovered {
         log: header.log,
-        layout: Layout { segments, tail: Slot(1), sealed: None, failure: None },
-        next: Slot(1),
-        declared: Slot(0),
+        layout: Layout { segments, tail: first, sealed: None, failure: None },
+        next: first,
+        declared: Slot(first.0 - 1),
         recent: recent::RecentNonces::default(),
         cut: None,
     })

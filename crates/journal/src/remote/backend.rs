@@ -314,6 +314,10 @@ pub trait Session: Send + Sync + 'static {
     /// ends before that slot, as it may after a loss.
     fn trim(&self, first: Slot) -> Response<()>;
 
+    /// Creates `slot` without a body and without a predecessor, unless it exists, and records that
+    /// the log begins after it.
+    fn skip_past(&self, slot: Slot, nonce: Nonce) -> Response<()>;
+
     /// Deletes some trimmed data, within a time limit of its own. Returns true if more can be
     /// deleted now.
     fn remove(&self) -> Response<bool>;

@@ -118,6 +118,11 @@ impl Background {
         self.remove().await
     }
 
+    /// Makes the log begin after `slot`, which is beyond its end.
+    pub(super) async fn skip_past(&self, slot: Slot, nonce: Nonce) -> Result<(), Failure> {
+        self.request(|session| session.skip_past(slot, nonce)).await
+    }
+
     /// Waits until there may be something for [`remove`](Self::remove) to delete.
     pub(super) async fn wait_for_trimmed_data(&self) {
         while !self.log.backend.may_have_trimmed_data() {

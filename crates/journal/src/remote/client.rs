@@ -265,6 +265,30 @@ impl<R: Remote> Journal for R {
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
         self.client().reads.state().map(|state| Ok(state?.successor)).boxed()
     }
+
+    fn end(&self) -> BoxFuture<'_, Result<(Slot, Option<Successor>), JournalError>> {
+        self.client().reads.state().map(|state| state.map(|it| (it.tail, it.successor))).boxed()
+    }
+
+    fn begin_at(&self, first: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+        let client = self.client();
+        async move {
+            // An append depends on the slot before it, also if that is trimmed.
+            let before = Slot(first.0.saturating_sub(1));
+            let nonce = Nonce(rand::rng().random());
+            let background = Arc::clone(&client.background);
+            let skip = async move {
+                background.skip_past(before, nonce).await.map_err(Failure::into_journal)
+            };
+            client.run(skip).await?;
+
+            match client.reads.state().await? {
+                State { first: found, tail, .. } if found == first && tail == first => Ok(()),
+                _ => Err(unavailable("somebody else is writing to the log")),
+            }
+        }
+        .boxed()
+    }
 }
 
 impl<R: Remote> Objects for R {

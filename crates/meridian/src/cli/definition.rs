@@ -13,8 +13,8 @@ use crate::commands::contract::{Job, Purpose, Sources, Subcommand, UsageError, p
 use crate::commands::output::OutputFlags;
 use crate::commands::remote::RemoteFlags;
 use crate::commands::{
-    account, backup, check, completion, cosmos, dashboard, doctor, hosts, import, man, probe,
-    repair, restore, revert, rollback, salvage, status, version,
+    account, backup, check, completion, cosmos, dashboard, doctor, hosts, import, man, moves,
+    probe, repair, restore, revert, rollback, salvage, status, version,
 };
 
 /// Every subcommand, in the order of `meridian -h`. A new one needs a line here, and nothing else
@@ -30,6 +30,7 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<salvage::SalvageFlags>("salvage", Stopped),
     Entry::new::<repair::RepairFlags>("repair", Stopped).with_server_flags(),
     Entry::new::<import::ImportFlags>("import", Migration),
+    Entry::new::<moves::MoveFlags>("move", Migration),
     Entry::new::<revert::RevertFlags>("revert", Migration),
     Entry::new::<hosts::HostFlags>("host", Service),
     Entry::new::<account::AccountFlags>("account", Service),

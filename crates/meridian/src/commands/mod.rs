@@ -20,6 +20,7 @@ pub(crate) mod hosts;
 pub(crate) mod import;
 mod layout;
 pub(crate) mod man;
+pub(crate) mod moves;
 pub mod output;
 mod plural;
 pub(crate) mod probe;

@@ -83,7 +83,9 @@ impl fmt::Display for Finding {
 }
 
 /// The names in a data directory besides segments.
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 11] = [
+    "moved",
+    "lock",
     crate::conversion::ORIGINAL,
     "LOCK",
     "identity",

@@ -20,8 +20,17 @@ use crate::restore::{Directory, Member, Progress, StoreError, is_directory_of_ou
 const ASIDE: &str = "meridian-original";
 /// What Meridian keeps in a data directory besides its journal. The identity goes last, because no
 /// conversion begins in a directory that has one.
-const OWN: [&str; 7] =
-    ["checkpoints", "archive", "reserve", "store", "spare.tmp", "LOCK", "identity"];
+const OWN: [&str; 9] = [
+    "moved",
+    "lock",
+    "checkpoints",
+    "archive",
+    "reserve",
+    "store",
+    "spare.tmp",
+    "LOCK",
+    "identity",
+];
 
 /// The result of [`revert`].
 #[derive(Debug)]

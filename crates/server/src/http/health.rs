@@ -133,7 +133,7 @@ fn level(services: &Services, status: &engine::Status) -> String {
 
 /// Returns informational lines on a shared journal and the leader. They are not checks.
 fn cluster_info(services: &Services) -> String {
-    let Some(journal) = &services.shared_journal else { return String::new() };
+    let Some(journal) = services.journal() else { return String::new() };
     let status = services.engine.status();
     let leader = match status.leader.0 {
         0 => "unknown".to_owned(),

@@ -7,10 +7,11 @@ use services::{ETCD_VERSION, Services};
 
 pub(super) async fn of_member(services: &Services) -> String {
     let found = services.diagnose(Asker::Scrape).await;
+    let journal = services.journal();
     let sources = gauges::Sources {
         engine: &services.engine,
         metrics: &services.metrics,
-        shared_journal: services.shared_journal.as_deref(),
+        shared_journal: journal.as_deref(),
         member_id: services.identity.member_id,
         etcd_version: ETCD_VERSION,
         cluster_version: services.cluster_version(),

@@ -137,12 +137,12 @@ impl Pages {
         }
     }
 
-    /// Serves HTTP on a peer listener: `/position` to members, and `/version` to anyone, as etcd
+    /// Serves HTTP on a peer listener: `/position` and `/move` to members, and `/version` to anyone, as etcd
     /// does.
     pub(crate) async fn handle_peers(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/version" => self.route(request).await,
-            progress::PATH => {
+            path @ (progress::PATH | progress::MOVE_PATH) => {
                 let status = self.services.engine.status();
                 let is_member = progress::Caller::of(request.headers()).is_some_and(|caller| {
                     caller.cluster == self.services.identity.cluster_id
@@ -150,6 +150,12 @@ impl Pages {
                 });
                 if !is_member {
                     return error(StatusCode::FORBIDDEN, "for members only").map(ReplyBody::plain);
+                }
+                if path == progress::MOVE_PATH
+                    && let Some(mover) = self.services.mover()
+                {
+                    let body = serde_json::json!({ "ready": mover.take_part().await });
+                    return page(StatusCode::OK, JSON, body.to_string()).map(ReplyBody::plain);
                 }
                 let overview = self.services.engine.cluster().overview();
                 let position = Position::of(&status, &overview, &self.services.metrics);

@@ -16,6 +16,14 @@ pub(crate) enum DirectoryLock {
     File(File),
     /// A file journal, which holds its lock until its last handle is dropped.
     Journal(Arc<dyn Journal>),
+    /// A journal that can move between the two kinds.
+    Movable(Box<dyn MovableLock>),
+}
+
+/// Unlocks the directory when it is dropped.
+pub(crate) trait MovableLock: Send + Sync {
+    /// Ends the use of the journal, and returns it if it is a file.
+    fn close(&self) -> Option<Arc<dyn Journal>>;
 }
 
 impl DirectoryLock {
@@ -24,6 +32,10 @@ impl DirectoryLock {
         let journal = match self {
             Self::File(file) => return drop(file),
             Self::Journal(journal) => journal,
+            Self::Movable(lock) => match lock.close() {
+                Some(journal) => journal,
+                None => return,
+            },
         };
 
         let closed = async {

@@ -181,6 +181,11 @@ impl BoundArchive {
         found.ok()
     }
 
+    /// Tells how far the archive has got.
+    pub(super) fn held_journal(&self) -> Arc<HeldJournal> {
+        Arc::clone(&self.journal)
+    }
+
     /// Lets the engine heal damaged values from the archive.
     pub(super) fn copy(&self) -> Arc<dyn engine::Archive> {
         Arc::new(backup::ArchiveCopy::new(self.store.clone(), tokio::runtime::Handle::current()))

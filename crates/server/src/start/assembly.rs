@@ -7,17 +7,18 @@ use audit::AuditLog;
 use backup::Catalog;
 use config::{AutoCompaction, Config, Identity as Ids};
 use dashboard::Dashboard;
-use diagnosis::{Examiner, Surroundings};
+use diagnosis::Examiner;
 use encryption::Encryption;
 use engine::timeline::Bases;
 use engine::{Options, SystemClock, Threads};
+use futures::future::{OptionFuture, join3};
 use journal::FailureSignal;
+use journal::Objects;
 use journal::file::{Disk, Footprint, RealDisk, Reserve};
 use observe::metrics::{Metrics, Settings};
 use observe::spans::Spans;
 use observe::store::StoreMetrics;
 use peers::Dialer;
-use peers::progress::{Caller, Inquirer};
 use services::{Audience, Authentication, Identity, Limits, Services};
 use state::MemberId;
 
@@ -25,11 +26,11 @@ use super::archive::{self, BoundArchive};
 use super::directory::{self, Directory, SharedDirectory};
 use super::hosting::Hosting;
 use super::journal::{Context, Opened, check_checkpoints};
+use super::moves::{self, Moves, Switch};
 use super::rotation::Encrypted;
 use super::store::ConfirmedStore;
 use super::{RECORD_APPLIED_EVERY, access, backend, behind, cluster, texts, values};
 use crate::announce::{Arrival, Origin};
-use crate::descriptors::connection_limit;
 use crate::http::WaitsFor;
 use crate::member::{Committer, DirectoryLock, Member, MemberError, Setup};
 
@@ -97,7 +98,7 @@ impl Assembly<'_> {
             limits: limits(config),
             metrics: Arc::clone(&metrics),
             authentication: self.authentication,
-            shared_journal: storage.opened.shared.clone(),
+            shared_journal: storage.opened.shared.clone().filter(|_| storage.switch.is_none()),
             listeners: Vec::new(),
             settings: settings(config),
             access: access(config),
@@ -108,16 +109,22 @@ impl Assembly<'_> {
             member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
 
         let encryption = storage.encrypted.encryption.clone();
-        let bases = Bases::new(&checkpoints(config), storage.opened.objects.clone(), &encryption);
+        let bases = Bases::new(&checkpoints(config), storage.objects.clone(), &encryption);
+        let movable = storage.movable(config);
         storage.hand_over(config, ids, &mut member, &metrics, hosting.as_ref()).await?;
 
         let services = member.serving.services.clone().with_audit_log(self.audit_log);
         let (examiner, audience) = if is_account {
             (Examiner::of_account(config), Audience::Tenant)
         } else {
-            (Examiner::new(surroundings(config, &services.identity, dialer)), Audience::Owner)
+            (
+                Examiner::new(cluster::surroundings(config, &services.identity, dialer.clone())),
+                Audience::Owner,
+            )
         };
         let services = services.with_examiner(examiner);
+        let mover = movable.map(|movable| Moves::start(movable, dialer, &services, &mut member));
+        let services = services.with_mover(mover);
         let dashboard = Dashboard::new(config, &services.for_audience(audience), encryption);
         member.serving.dashboard = Some(Arc::clone(&dashboard));
         member.serving.services = services.with_rollback(bases).with_dashboard(dashboard);
@@ -140,6 +147,10 @@ impl Assembly<'_> {
 /// The journal of one start of a member, with its encryption and its archive.
 struct Storage {
     opened: Opened,
+    /// The bottom of `opened`, which lets it move. An account has none.
+    switch: Option<Arc<Switch>>,
+    /// The objects beside the journal, now or after a move.
+    objects: Option<Arc<dyn Objects>>,
     encrypted: Encrypted,
     archive: Option<BoundArchive>,
     /// On a host, what the archive had before the journal was read.
@@ -164,19 +175,30 @@ impl Storage {
         let failure = context.failure.clone();
         let clients = context.clients.clone();
         waits_for(backend::waits_for(config));
-        let mut opened = backend::open_unchecked(config, context).await?;
+        let mut opened = backend::open_unchecked(config, context.clone()).await?;
+        let unchecked = opened.unchecked.take();
 
         let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
-        let checkpoints = check_checkpoints(opened.unchecked.take());
-        let store = ConfirmedStore::check(config, &opened, known_id, hosting);
-        let mut store = futures::future::join(store, checkpoints).await.0?;
-        let lock = match shared_dir {
-            Some(dir) => DirectoryLock::File(dir.lock),
-            None => DirectoryLock::Journal(Arc::clone(&opened.journal)),
+        let file_lock = shared_dir.map(|dir| dir.lock);
+        let mut switch = None;
+        let lock = match (hosting, file_lock) {
+            (Some(_), Some(file)) => DirectoryLock::File(file),
+            (Some(_), None) => DirectoryLock::Journal(Arc::clone(&opened.journal)),
+            (None, file) => switch.insert(Switch::wrap(&mut opened, config, context, file)).lock(),
         };
 
+        // The journal may have moved, and must then not be taken for a store of its own.
+        let arrival =
+            OptionFuture::from(switch.as_ref().map(|it| moves::check_arrival(it, config)));
+        let store = ConfirmedStore::check(config, &opened, known_id, hosting);
+        let (arrival, store, ()) = join3(arrival, store, check_checkpoints(unchecked)).await;
+        arrival.transpose()?;
+        let mut store = store?;
+
+        let objects = switch.clone().map(|it| it as Arc<dyn Objects>).or(opened.objects.clone());
         let unwrapped = Arc::clone(&opened.journal);
-        let encrypted = Encrypted::wrap(&mut opened, keys, hosting.and_then(|it| it.key));
+        let key = hosting.and_then(|it| it.key);
+        let encrypted = Encrypted::wrap(&mut opened, objects.clone(), keys, key);
         waits_for(WaitsFor::Archive);
         let bound = BoundArchive::bind(config, &mut opened, &encrypted.encryption, &clients).await;
 
@@ -204,7 +226,18 @@ impl Storage {
         {
             Box::pin(behind::foresee(archived, unwrapped, config, keys, hosting)).await?;
         }
-        Ok(Self { opened, encrypted, archive, archived, store, lock, reserve, failure })
+        Ok(Self {
+            opened,
+            switch,
+            objects,
+            encrypted,
+            archive,
+            archived,
+            store,
+            lock,
+            reserve,
+            failure,
+        })
     }
 
     fn engine_parts(
@@ -221,6 +254,7 @@ impl Storage {
             encryption: self.encrypted.encryption.clone(),
             archive: self.archive.as_ref().map(BoundArchive::copy),
             database: self.opened.database.clone(),
+            later_objects: self.objects.clone(),
             failure: self.failure.clone(),
             reserve: self.reserve.clone(),
             ..engine_options(config)
@@ -239,6 +273,15 @@ impl Storage {
             observer: Arc::<StoreMetrics>::clone(&metrics.store),
             options,
         }
+    }
+
+    fn movable(&self, config: &Config) -> Option<moves::Movable> {
+        Some(moves::Movable {
+            switch: self.switch.clone()?,
+            config: config.clone(),
+            journal: Arc::downgrade(&self.opened.journal),
+            held: self.archive.as_ref().map(|archive| Arc::downgrade(&archive.held_journal())),
+        })
     }
 
     fn origin(&self) -> Origin {
@@ -312,15 +355,6 @@ fn identity(config: &Config, ids: Ids) -> Identity {
         name: config.flags.name.clone(),
         client_urls: texts(&config.flags.advertise_client_urls),
         peer_urls: texts(&config.initial_advertise_peer_urls),
-    }
-}
-
-fn surroundings(config: &Config, identity: &Identity, dialer: Dialer) -> Surroundings {
-    let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
-    Surroundings {
-        config: Arc::new(config.clone()),
-        peers: Arc::new(Inquirer { dialer, caller }),
-        max_connections: connection_limit(),
     }
 }
 

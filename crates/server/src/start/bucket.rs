@@ -25,7 +25,7 @@ pub(super) async fn open(
         }
     }
 
-    let cluster = format!("{:x}", config.identity.cluster_id);
+    let cluster = config.journal_owner();
     let opened = match &context.clients.journal {
         Some(prefix) => prefix.journal(&cluster, context.failure).await,
         None => BucketJournal::open_for(address, &cluster, context.failure).await,

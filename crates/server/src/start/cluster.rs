@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use config::Config;
+use diagnosis::Surroundings;
 use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place, Process};
 use observe::peers::PeerMetrics;
 use parking_lot::Mutex;
+use peers::progress::{Caller, Inquirer};
 use peers::{Dialer, PeerClient, Timing};
 use security::Credentials;
-use services::VERSION;
+use services::{Identity, VERSION};
 use state::MemberId;
 use tokio::runtime::Handle;
 
@@ -81,4 +83,14 @@ pub(super) fn options(
 
 pub(super) fn timing(config: &Config) -> Timing {
     Timing { heartbeat: config.heartbeat_interval, election_timeout: config.election_timeout }
+}
+
+/// What the diagnosis of a member looks at besides its memory.
+pub(super) fn surroundings(config: &Config, identity: &Identity, dialer: Dialer) -> Surroundings {
+    let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
+    Surroundings {
+        config: Arc::new(config.clone()),
+        peers: Arc::new(Inquirer { dialer, caller }),
+        max_connections: crate::descriptors::connection_limit(),
+    }
 }

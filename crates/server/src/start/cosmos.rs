@@ -16,7 +16,7 @@ pub(super) async fn open(
 ) -> Result<Opened, StartError> {
     let options = Options {
         log: config.initial_cluster_token.clone(),
-        cluster: format!("{:x}", config.identity.cluster_id),
+        cluster: config.journal_owner(),
         appends_from: Some(context.commit_runtime),
         failure: context.failure,
         ..Options::default()

@@ -248,6 +248,12 @@ pub(super) fn save_ids(config: &Config, ids: Ids, keeping: Keeping) -> Result<()
     }
 }
 
+/// The ids in a data directory, and whether they are those of a shared journal's member.
+pub(super) fn read_ids(dir: &Path) -> Option<(Ids, bool)> {
+    let text = fs::read_to_string(dir.join(IDENTITY)).ok()?;
+    Some((parse_identity(&text)?, is_shared(&text)))
+}
+
 /// Returns true if the text of an identity file says that the journal is a shared one.
 pub fn is_shared(identity: &str) -> bool {
     identity.lines().any(|line| line == SHARED)

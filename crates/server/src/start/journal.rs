@@ -6,7 +6,9 @@ use std::sync::Arc;
 use config::{ArchiveUrl, Config};
 use engine::{Database, Incarnation};
 use journal::file::{Disk, Footprint, RealDisk, Reserve};
-use journal::{Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects};
+use journal::{
+    Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects, Slot,
+};
 use observe::journal::SharedJournal;
 use observe::logs::SUMMARIZED;
 use observe::store::StoreMetrics;
@@ -22,6 +24,7 @@ use super::clients::Clients;
 const HOSTED_SEGMENT_BYTES: u64 = 4 << 20;
 
 /// An open journal and, if it is shared, its additional interfaces.
+#[derive(Clone)]
 pub(crate) struct Opened {
     pub(crate) journal: Arc<dyn Journal>,
     /// Backend metrics and status.
@@ -43,6 +46,7 @@ pub(super) fn known_by(address: &impl std::fmt::Display) -> Arc<dyn Database> {
 }
 
 /// What a journal gets from the member or the subcommand that opens it.
+#[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) store: Arc<StoreMetrics>,
     /// The runtime on which a remote journal appends.
@@ -74,12 +78,22 @@ impl Context {
 }
 
 pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartError> {
+    file_from(Slot(1), config, context)
+}
+
+/// As [`file`], with the first slot of a journal that has to be created.
+pub(super) fn file_from(
+    first: Slot,
+    config: &Config,
+    context: Context,
+) -> Result<Opened, StartError> {
     let Context { store, failure, disk, reserve, footprint, .. } = context;
     let segment_bytes = match footprint {
         Footprint::Full => FileOptions::default().segment_bytes,
         Footprint::Small => HOSTED_SEGMENT_BYTES,
     };
     let options = FileOptions {
+        first,
         segment_bytes,
         footprint,
         failure,

@@ -112,6 +112,19 @@ impl<'a> Sockets<'a> {
     }
 }
 
+/// Binds the peer URLs, for a member whose journal has become a shared one.
+pub(super) fn bind_peers(
+    config: &Config,
+    credentials: Option<&Arc<Credentials>>,
+) -> Result<Vec<Listener>, StartError> {
+    let for_peers = endpoints(config)?.into_iter().filter(|it| it.traffic == Traffic::Peers);
+    let bind = |endpoint: Endpoint<'_>| {
+        let socket = bind_listener(config, endpoint.listen)?;
+        Bound { endpoint, socket }.into_listener(credentials)
+    };
+    for_peers.map(bind).collect()
+}
+
 /// The listeners of `--take-over-client-urls`.
 pub(super) fn taken_over(
     config: &Config,

@@ -26,7 +26,7 @@ pub(super) async fn open(
 ) -> Result<Opened, StartError> {
     let options = postgres_journal::Options {
         log: config.initial_cluster_token.clone(),
-        cluster: format!("{:x}", config.identity.cluster_id),
+        cluster: config.journal_owner(),
         unsafe_no_fsync: config.flags.unsafe_no_fsync,
         appends_from: Some(context.commit_runtime),
         failure: context.failure,

@@ -40,6 +40,7 @@ struct Stored {
 /// # Errors
 /// The first reason for which a member would not start with `config`.
 pub async fn preflight(config: &Config) -> Result<(), StartError> {
+    let config = &super::moves::after_moves(config)?;
     let stored = timeout(DATABASE_TIMEOUT, read_journal(config)).await.ok().flatten();
 
     // A mount that hangs blocks the thread that asks.

@@ -33,9 +33,11 @@ pub(super) struct Encrypted {
 }
 
 impl Encrypted {
-    /// Replaces the journal of `opened` with one that encrypts.
+    /// Replaces the journal of `opened` with one that encrypts. `objects` are those beside it, now
+    /// or after a move.
     pub(super) fn wrap(
         opened: &mut Opened,
+        objects: Option<Arc<dyn Objects>>,
         keys: &Encryption,
         account_key: Option<AccountKey>,
     ) -> Self {
@@ -46,7 +48,7 @@ impl Encrypted {
             encryption.adopt_stored_key();
         }
         opened.journal = encryption.journal(Arc::clone(&journal));
-        Self { encryption, journal, objects: opened.objects.clone(), account_key }
+        Self { encryption, journal, objects, account_key }
     }
 
     /// The task to run beside `engine`; `None` if there can be nothing to rotate.

@@ -62,6 +62,7 @@ impl StoppedMember {
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
 pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
+    let config = &super::moves::after_moves(config)?;
     if !config.journal.is_shared() {
         let why =
             "repair is for members that share a journal in a database: name it with --journal";

@@ -24,7 +24,7 @@ use crate::member::MemberError;
 
 /// The file in the data directory that names the store. It is not part of the identity file,
 /// because earlier versions write that one anew without the lines that they do not know.
-const FILE: &str = "store";
+pub(super) const FILE: &str = "store";
 
 /// What a data directory remembers of the last start.
 #[derive(Debug, PartialEq, Eq)]
@@ -125,6 +125,11 @@ impl ConfirmedStore {
         let contents = JournalContents::of(journal, &*objects).await?;
         check_contents(config, remembered.as_ref(), member, contents)?;
         Ok(Self::new(member, objects, remembered, contents))
+    }
+
+    /// The store of a member that has just moved its file journal to `objects`.
+    pub(super) fn moved(member: u64, objects: Arc<dyn Objects>, known: KnownStore) -> Self {
+        Self { known, ..Self::new(Some(member), objects, None, JournalContents::Unidentified) }
     }
 
     fn new(

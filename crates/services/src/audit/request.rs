@@ -40,7 +40,7 @@ const fn kind(method: M) -> RequestKind {
         M::RoleGrantPermission | M::RoleRevokePermission => RequestKind::Auth,
         M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => RequestKind::Admin,
         M::Compact | M::Alarm | M::Defragment | M::Hash | M::HashKv => RequestKind::Admin,
-        M::ImportPosition | M::ImportStep => RequestKind::Admin,
+        M::Move | M::ImportPosition | M::ImportStep => RequestKind::Admin,
         M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose | M::Rollback => {
             RequestKind::Admin
         }

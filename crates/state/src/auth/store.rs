@@ -200,6 +200,7 @@ impl Auth {
             | Command::MemberPublish { .. }
             | Command::LevelRaise { .. }
             | Command::Presence(_)
+            | Command::MembersClear
             | Command::LeaseRenew { .. }
             | Command::DigestDue
             | Command::DigestIs { .. } => Ok(()),

@@ -26,7 +26,7 @@ pub(super) fn level(command: &Command) -> Level {
         | Command::Downgrade { .. } => Level::FIRST,
         Command::LearnerAdd { .. } => Level(2),
         Command::Timeline(_) => Level(3),
-        Command::Import(_) => Level(4),
+        Command::MembersClear | Command::Import(_) => Level(4),
         Command::Presence(_) => Presence::LEVEL,
         Command::Txn(txn) => txn_level(txn),
         Command::Auth(change) => auth_level(change),

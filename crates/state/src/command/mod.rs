@@ -156,6 +156,8 @@ pub enum Command {
     },
     /// Begin a new timeline. With a base, it is the only command of its entry.
     Timeline(Timeline),
+    /// Drop the list of members, because the journal has moved into the file of the only one.
+    MembersClear,
     /// Take a step of a live import.
     Import(Box<ImportCommand>),
 }

@@ -95,6 +95,7 @@ fn tagged(reader: &mut Reader<'_>, tag: u8, at: usize) -> Result<Command, Decode
         tag::LEVEL_RAISE => Command::LevelRaise { level: fields::level(reader)? },
         tag::TIMELINE => Command::Timeline(timeline(reader)?),
         tag::IMPORT => Command::Import(Box::new(super::import::decode(reader)?)),
+        tag::MEMBERS_CLEAR => Command::MembersClear,
         tag::MEMBER_REGISTER..=tag::MEMBER_RETIRE => {
             Command::Presence(presence::decode(reader, tag)?)
         }

@@ -57,6 +57,7 @@ pub(super) fn command(out: &mut BytesMut, command: &Command) {
         Command::Timeline(timeline) => self::timeline(out, *timeline),
         Command::Import(command) => super::import::encode(out, command),
         Command::Presence(command) => presence::encode(out, *command),
+        Command::MembersClear => out.put_u8(tag::MEMBERS_CLEAR),
         Command::DigestDue => out.put_u8(tag::DIGEST_COMPUTE),
         Command::DigestIs { slot, digest } => {
             out.put_u8(tag::DIGEST_COMPARE);

@@ -64,6 +64,7 @@
 //! * `45` **member call**: u member
 //! * `46` **member retire**: u member, u number of the start, u process
 //! * `47` **step of an import**: see `import`
+//! * `48` **members clear**
 //!
 //! A command without 11 or 12 comes from an anonymous client; while authentication is off, every
 //! client is. Neither may precede itself, the other, a 13, or a claim.
@@ -141,7 +142,8 @@ mod tag {
     pub(super) const MEMBER_CALL: u8 = 45;
     pub(super) const MEMBER_RETIRE: u8 = 46;
     pub(super) const IMPORT: u8 = 47;
-    pub(super) const GREATEST: u8 = IMPORT;
+    pub(super) const MEMBERS_CLEAR: u8 = 48;
+    pub(super) const GREATEST: u8 = MEMBERS_CLEAR;
 
     /// True if this version knows the tag. 14 to 31 are reserved.
     pub(super) fn is_known(tag: u8) -> bool {

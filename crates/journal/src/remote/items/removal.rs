@@ -70,6 +70,31 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
     }
 }
 
+/// Creates `slot`, which is beyond the end, and makes the log begin after it.
+pub(super) async fn skip_past(
+    log: &ItemLog,
+    slot: u64,
+    nonce: crate::Nonce,
+) -> Result<(), Failure> {
+    let name = log.layout.slot(slot);
+    let kind = super::layout::ItemKind::BODY;
+    let item = super::Item { name, slot, nonce, kind, body: bytes::Bytes::new(), tag: None };
+    log.repeat(|| log.items.create(Purpose::Trim, item.clone())).await?;
+
+    loop {
+        let TaggedBeginning { beginning, tag } = log.beginning(Purpose::Trim).await?;
+        if slot < beginning.first {
+            return Ok(());
+        }
+
+        // The skipped slots count as deleted, or the removal would ask for each of them. Those of
+        // an earlier attempt at a move stay behind with that.
+        let item =
+            log.beginning_item(&Beginning { first: slot + 1, removed: slot, ..beginning }, tag);
+        log.repeat(|| log.items.replace(Purpose::Trim, item.clone())).await?;
+    }
+}
+
 /// Replaces the beginning if it still has `tag`. May return false although an earlier attempt
 /// succeeded.
 async fn replace(

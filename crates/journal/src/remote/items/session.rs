@@ -65,6 +65,10 @@ impl Session for ItemSession {
         self.run(|log| async move { removal::trim(&log, first.0).await })
     }
 
+    fn skip_past(&self, slot: Slot, nonce: Nonce) -> Response<()> {
+        self.run(|log| async move { removal::skip_past(&log, slot.0, nonce).await })
+    }
+
     fn remove(&self) -> Response<bool> {
         self.run(|log| async move { removal::remove(&log).await })
     }

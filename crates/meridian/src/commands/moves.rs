@@ -1,0 +1,159 @@
+//! `meridian move`: has the leader of a running store move its journal (docs/move.md).
+
+use config::{JournalPlace, Url};
+use serde_json::json;
+use tokio::runtime::Runtime;
+use wire::moves::move_response::Step;
+use wire::moves::{MoveRequest, MoveResponse, Moved, NOT_LEADER};
+
+use super::contract::{Job, Sources, Subcommand, UsageError};
+use super::output::Console;
+use super::progress::Lines;
+use super::remote::{Client, Failure, Remote, RemoteFlags, Responses};
+
+const METHOD: &str = "meridian.moves.v1.Journal/Move";
+
+const EXAMPLES: &str = "\
+Examples:
+  meridian move --to 'postgres://meridian@db/meridian?password_file=/etc/pw'
+  meridian move --to file";
+
+/// Move the journal of a running store
+///
+/// The leader copies the store to an empty journal, has every member prove that it reaches that,
+/// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
+/// remember the new journal, so their --journal can be changed later. A move that fails or is
+/// interrupted before the seal changes nothing.
+///
+/// It needs a client certificate, the root user, or a loopback endpoint.
+///
+/// Exit code: 0 if the store has moved; 1 if not, or if that is not known; 2 for wrong usage.
+#[derive(clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MoveFlags {
+    /// The new journal, as --journal names it. Its files and variables are those of the members
+    #[arg(long, value_name = "JOURNAL")]
+    to: String,
+
+    #[command(flatten)]
+    remote: RemoteFlags,
+}
+
+/// What `meridian move` is asked to do.
+#[derive(Debug)]
+pub(crate) struct Arguments {
+    to: String,
+    remote: Remote,
+}
+
+impl Subcommand for MoveFlags {
+    type Job = Arguments;
+
+    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
+        JournalPlace::parse(&self.to).map_err(|why| why.replacen("--journal", "--to", 1))?;
+        Ok(Arguments { to: self.to, remote: self.remote.resolve(&[], sources)? })
+    }
+}
+
+impl Job for Arguments {
+    fn run(&self, console: &mut Console<'_>) -> u8 {
+        let Moved { from, to, pause_ms, token } = match self.move_journal(console) {
+            Ok(moved) => moved,
+            Err(why) => {
+                console.error(&why);
+                return 1;
+            }
+        };
+
+        let mut text =
+            format!("moved from {from} to {to}; writes waited {pause_ms} ms at the seal");
+        if from == "file" {
+            text += &format!(
+                "\nfurther members join with this --journal and --initial-cluster-token {token}"
+            );
+        }
+        let json = json!({ "from": from, "to": to, "pause_ms": pause_ms, "token": token });
+        console.result(&text, &json);
+        0
+    }
+}
+
+impl Arguments {
+    /// Tries the endpoints, and the leader that one of them names.
+    fn move_journal(&self, console: &mut Console<'_>) -> Result<Moved, String> {
+        let runtime = Runtime::new().map_err(|error| format!("cannot start threads: {error}"))?;
+        let client = Client::new(&self.remote)?;
+        let mut lines = Lines::open("move", console.err, &[])?;
+
+        let mut urls = self.remote.endpoints.clone();
+        let mut failures = Vec::new();
+        while let Some(url) = urls.get(failures.len()).cloned() {
+            let request = MoveRequest { to: self.to.clone() };
+            let call = async { client.open(&url).await?.stream(METHOD, &request).await };
+            let responses = match runtime.block_on(call) {
+                Ok(responses) => responses,
+                Err(failure) => {
+                    failures.push(format!("{url}: {failure}"));
+                    continue;
+                }
+            };
+
+            match follow(&runtime, responses, &mut lines) {
+                Ok(moved) => return Ok(moved),
+                Err(Failure::Status(_, why)) if why.starts_with(NOT_LEADER) => {
+                    let unknown: Vec<_> =
+                        leader_urls(&why).filter(|it| !urls.contains(it)).collect();
+                    urls.extend(unknown);
+                    failures.push(format!("{url}: {why}"));
+                }
+                Err(Failure::Status(wire::grpc::Code::FailedPrecondition, why)) => return Err(why),
+                Err(failure @ Failure::Status(wire::grpc::Code::PermissionDenied, _)) => {
+                    return Err(format!("{url}: {failure}"));
+                }
+                Err(failure) => {
+                    return Err(format!(
+                        "{url}: {failure}\nIf the old journal was sealed, the members finish the \
+                         move by themselves. `meridian status` shows which journal they use"
+                    ));
+                }
+            }
+        }
+        Err(failures.join("\n"))
+    }
+}
+
+/// The URLs in square brackets at the end of a follower's refusal.
+fn leader_urls(refusal: &str) -> impl Iterator<Item = Url> {
+    let list = refusal.split_once('[').and_then(|(_, rest)| rest.rsplit_once(']'));
+    list.map_or("", |(list, _)| list).split(',').filter_map(|url| Url::parse(url).ok())
+}
+
+/// Shows the steps of the move until it has ended.
+fn follow(
+    runtime: &Runtime,
+    mut responses: Responses,
+    lines: &mut Lines<'_>,
+) -> Result<Moved, Failure> {
+    let mut next = || {
+        let response = runtime.block_on(responses.next::<MoveResponse>())?;
+        response.and_then(|response| response.step).ok_or(Failure::Closed)
+    };
+
+    let mut step = next()?;
+    loop {
+        step = match step {
+            Step::Moved(moved) => return Ok(moved),
+            Step::Note(note) => {
+                lines.say(&note);
+                next()?
+            }
+            mut step @ Step::Progress(_) => lines.phase("copying the store", |report| {
+                while let Step::Progress(progress) = step {
+                    report(progress.done, progress.total);
+                    step = next()?;
+                }
+                Ok::<_, Failure>(step)
+            })?,
+        };
+    }
+}

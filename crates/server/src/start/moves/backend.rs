@@ -1,0 +1,101 @@
+//! Opens the journals that a member moves to.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::{Config, JournalPlace};
+use encryption::unblock;
+use engine::Incarnation;
+use journal::{Objects, Slot, Successor};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::record;
+use crate::start::journal::{Context, Opened, file_from};
+use crate::start::{StartError, backend, directory};
+
+/// A backend would wait a minute for a database that does not answer.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+const FILE: &str = "file";
+
+/// One journal of a store, open.
+pub(super) struct Backend {
+    pub(super) place: JournalPlace,
+    /// As `--journal` would name it. Empty for the one that the member has started with.
+    pub(super) address: String,
+    pub(super) opened: Opened,
+    /// The incarnation that the move to it has recorded.
+    pub(super) moved_to: Mutex<Option<Incarnation>>,
+}
+
+impl Backend {
+    pub(super) fn objects(&self) -> Option<&Arc<dyn Objects>> {
+        self.opened.objects.as_ref()
+    }
+}
+
+/// What a member needs in order to open any journal.
+pub(super) struct Opener {
+    pub(super) config: Config,
+    pub(super) context: Context,
+}
+
+impl Opener {
+    /// The text of the seal that leads to `address`. A file is that of one member only.
+    pub(super) fn successor(&self, address: &str) -> Successor {
+        match directory::read_ids(&self.config.data_dir) {
+            Some((ids, _)) if address == FILE => Successor(format!("{FILE} {:x}", ids.member_id)),
+            _ => Successor(address.to_owned()),
+        }
+    }
+
+    /// Opens the journal that a seal names.
+    pub(super) async fn open_successor(
+        &self,
+        successor: &Successor,
+    ) -> Result<Backend, StartError> {
+        let Some(owner) = successor.0.strip_prefix("file ") else {
+            return self.open(&successor.0).await;
+        };
+        if *successor != self.successor(FILE) || !directory::has_journal(&self.config.data_dir) {
+            return Err(StartError(format!(
+                "the store has moved into the data directory of member {owner}, which is its only \
+                 member now"
+            )));
+        }
+        self.open_file(Slot(1)).await
+    }
+
+    /// Opens a shared journal.
+    pub(super) async fn open(&self, address: &str) -> Result<Backend, StartError> {
+        let place = JournalPlace::parse(address).map_err(StartError)?;
+        Ok(Backend { address: address.to_owned(), ..self.open_place(place).await? })
+    }
+
+    pub(super) async fn open_place(&self, place: JournalPlace) -> Result<Backend, StartError> {
+        let config = Config { journal: place.clone(), ..self.config.clone() };
+        let opening = timeout(OPEN_TIMEOUT, backend::open_unchecked(&config, self.context.clone()));
+        let silent = |_| StartError(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
+        let opened = opening.await.map_err(silent)??;
+        Ok(Backend { place, address: String::new(), opened, moved_to: Mutex::default() })
+    }
+
+    /// Creates a file journal that begins at `first`, in place of one from an earlier attempt.
+    pub(super) async fn create_file(&self, first: Slot) -> Result<Backend, StartError> {
+        let dir = &self.config.data_dir;
+        record::remove_file_journal(dir).map_err(|error| directory::failed(dir, &error))?;
+        self.open_file(first).await
+    }
+
+    async fn open_file(&self, first: Slot) -> Result<Backend, StartError> {
+        let config = self.config.clone();
+        let context = self.context.clone();
+        let opened = unblock(move || file_from(first, &config, context)).await;
+        Ok(Backend {
+            place: JournalPlace::File,
+            address: FILE.to_owned(),
+            opened: opened.map_err(|error| StartError(error.to_string()))??,
+            moved_to: Mutex::default(),
+        })
+    }
+}

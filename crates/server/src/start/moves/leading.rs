@@ -1,0 +1,437 @@
+//! The leader's steps in a move, from the checks to the seal.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use config::JournalPlace;
+use engine::replication::Role;
+use engine::{EngineError, StoreId, incarnation};
+use futures::future::join_all;
+use journal::{FolderObjects, INLINE_PREFIX, JournalError, Objects, Slot};
+use observe::jobs::Unit;
+use offline::restore::ARCHIVE;
+use peers::progress::{Caller, FetchError, MOVE_PATH, fetch_page};
+use serde_json::Value;
+use state::{Command, Member, MemberId};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+use wire::grpc::Status;
+use wire::moves::move_response::Step;
+use wire::moves::{Moved, NOT_LEADER, Progress};
+
+use super::backend::Backend;
+use super::member::MovingMember;
+use super::switch::Gate;
+use super::{marks, mirror, record};
+use crate::start::{StartError, check_request_limit};
+
+/// The entries by which the journal may be ahead of its copy. Writes are slowed to the target's
+/// pace, or a slower backend would never catch up. They then form larger entries, as they will
+/// after the move.
+const WINDOW: u64 = 1;
+/// A target that keeps writes waiting for this long is given up, before any request times out.
+const STALL: Duration = Duration::from_secs(3);
+/// A member may first have to open the target.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Writes wait this long at most for the members to follow the seal. A slower one finds it by itself.
+const FOLLOW_TIMEOUT: Duration = Duration::from_millis(300);
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// One attempt at a move.
+pub(super) struct Move<'a> {
+    pub(super) member: &'a MovingMember,
+    pub(super) steps: &'a mpsc::Sender<Result<Step, Status>>,
+    pub(super) source: Arc<Backend>,
+    pub(super) address: &'a str,
+    pub(super) place: JournalPlace,
+}
+
+fn engine_error(error: EngineError) -> StartError {
+    StartError(error.to_string())
+}
+
+impl Move<'_> {
+    pub(super) async fn run(&self) -> Result<Moved, StartError> {
+        self.check()?;
+
+        // Only what comes before the seal is cancelled when the operator leaves.
+        let prepared = tokio::select! {
+            prepared = self.prepare() => prepared,
+            () = self.steps.closed() => Err(StartError("the move was cancelled".to_owned())),
+        };
+        let (target, gate) = match prepared {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                self.withdraw().await;
+                return Err(StartError(format!(
+                    "{error}. The store stays in {}",
+                    self.source.place
+                )));
+            }
+        };
+
+        let paused = Instant::now();
+        let sealed = self.seal(target, gate).await;
+        let pause = paused.elapsed();
+        sealed.map_err(|error| {
+            StartError(format!(
+                "{error}. The old journal may be sealed, and the members then finish the move as \
+                 soon as they reach both journals. `meridian status` shows which one they use"
+            ))
+        })?;
+
+        let mut settled = self.member.settled.subscribe();
+        if timeout(SETTLE_TIMEOUT, settled.wait_for(|place| *place == self.place)).await.is_err() {
+            return Err(StartError(format!(
+                "the store writes to {}, but this member has not completed the move. Its log says \
+                 why. Keep the old journal until it has",
+                self.place
+            )));
+        }
+        Ok(Moved {
+            from: self.source.place.to_string(),
+            to: self.place.to_string(),
+            pause_ms: pause.as_millis() as u64,
+            token: self.member.storage.config.initial_cluster_token.clone(),
+        })
+    }
+
+    /// The refusals that need no request.
+    fn check(&self) -> Result<(), StartError> {
+        self.check_leader()?;
+        if *self.member.settled.borrow() != self.source.place {
+            return Err(StartError(
+                "the last move is still being completed: see the log".to_owned(),
+            ));
+        }
+        if self.place.to_string() == self.source.place.to_string() {
+            return Err(StartError(format!("the store is in {} already", self.place)));
+        }
+
+        let status = self.member.engine.status();
+        let is_listed = !status.cluster.members().is_empty();
+        let level =
+            if is_listed { status.cluster.level() } else { self.member.engine.cluster().level() };
+        let needed = Command::MembersClear.level();
+        if level < needed {
+            return Err(StartError(format!(
+                "a move needs level {needed}, and the store is at level {level}: upgrade all \
+                 members, and remove --hold-level"
+            )));
+        }
+
+        let config = self.member.config_for(&self.place)?;
+        check_request_limit(&config)?;
+        if self.place.is_shared() {
+            self.member.bind_peers(&config).map(drop)
+        } else {
+            self.check_alone()
+        }
+    }
+
+    fn check_leader(&self) -> Result<(), StartError> {
+        if self.member.engine.cluster().role() == Role::Leader {
+            return Ok(());
+        }
+        let status = self.member.engine.status();
+        let leader = status.cluster.members().get(&status.leader);
+        let urls = leader.map(|leader| leader.client_urls.join(",")).unwrap_or_default();
+        Err(StartError(format!("{NOT_LEADER}, which is at [{urls}]")))
+    }
+
+    fn check_alone(&self) -> Result<(), StartError> {
+        match self.others().len() {
+            0 => Ok(()),
+            others => Err(StartError(format!(
+                "a file has one member, and the cluster has {others} more: remove them with \
+                 `etcdctl member remove`"
+            ))),
+        }
+    }
+
+    fn others(&self) -> Vec<(MemberId, Member)> {
+        let status = self.member.engine.status();
+        let members = status.cluster.members().clone();
+        members.into_iter().filter(|(id, _)| *id != status.member).collect()
+    }
+
+    /// A note that finds the queue full is dropped, so that no step waits for the operator.
+    fn tell(&self, step: Step) {
+        if self.steps.capacity() > 1 {
+            drop(self.steps.try_send(Ok(step)));
+        }
+    }
+
+    /// Makes the target a copy that lacks only the last entry or two. Returns with the gate held.
+    async fn prepare(&self) -> Result<(Arc<Backend>, Gate<'_>), StartError> {
+        let switch = &self.member.storage.switch;
+        let mut shared = None;
+        if self.place.is_shared() {
+            let target = switch.opener.open(self.address).await?;
+            self.reserve(&target).await?;
+            self.have_members_prepare().await?;
+            shared = Some(target);
+        }
+
+        // An encrypted entry may refer to an earlier one for its key. After this, the next do not
+        // refer to any before this moment.
+        if let Some(journal) = self.member.storage.journal.upgrade() {
+            journal.start_segment();
+        }
+        self.member.engine.commit_nothing().await.map_err(engine_error)?;
+
+        let gate = switch.gate();
+        let (target, first) = self.without_stall(self.begin(shared)).await?;
+        self.tell(Step::Note(format!("{} gets every entry from slot {first} on", self.place)));
+        tokio::select! {
+            error = self.mirror(&target, first, &gate) => return Err(error),
+            filled = self.fill(&target, first) => filled?,
+        }
+
+        if !self.place.is_shared() {
+            self.check_alone()?;
+        }
+        Ok((Arc::new(target), gate))
+    }
+
+    async fn without_stall<T>(
+        &self,
+        request: impl Future<Output = Result<T, StartError>>,
+    ) -> Result<T, StartError> {
+        let stalled = |_| StartError(format!("a write to {} took over {STALL:?}", self.place));
+        timeout(STALL, request).await.map_err(stalled)?
+    }
+
+    /// Marks an empty journal as this store's target, or one that an earlier attempt has marked.
+    async fn reserve(&self, target: &Backend) -> Result<(), StartError> {
+        let objects = &**target.objects().expect("a shared journal stores objects");
+        let cluster_name = marks::cluster_name(self.member.identity.cluster_id);
+        let previous = Bytes::from(self.source.place.to_string());
+
+        let (tail, successor) = target.opened.journal.end().await?;
+        let names = objects.names().await?;
+        let is_own = names.contains(&cluster_name)
+            && marks::read(objects, marks::PREVIOUS).await?.as_ref() == Some(&previous);
+        let has_other_id =
+            marks::cluster_id_among(&names).is_some() && !names.contains(&cluster_name);
+        if successor.is_some() || has_other_id || (tail > Slot(1) && !is_own) {
+            return Err(StartError(format!(
+                "{} holds a store with the token {:?}, or has held one: name an empty database, \
+                 container or prefix",
+                self.place, self.member.storage.config.initial_cluster_token
+            )));
+        }
+
+        marks::write(objects, marks::PREVIOUS, previous).await?;
+        marks::write(objects, &cluster_name, Bytes::new()).await?;
+        let id = match self.source.objects() {
+            Some(own) => StoreId::random().assign(&**own).await?,
+            None => StoreId::random(),
+        };
+        Ok(marks::write(objects, StoreId::OBJECT, format!("{id}\n").into()).await?)
+    }
+
+    /// Has every member that runs prove that it reaches the target.
+    async fn have_members_prepare(&self) -> Result<(), StartError> {
+        let Some(objects) = self.source.objects() else { return Ok(()) };
+        marks::write(&**objects, marks::NEXT, self.address.to_owned().into()).await?;
+
+        let overview = self.member.engine.cluster().overview();
+        for (id, member, answer) in self.ask_members(PREPARE_TIMEOUT).await {
+            let name = format!("member {id} ({})", member.name);
+            let is_connected = overview.iter().any(|it| it.member == id && it.is_connected);
+            match answer {
+                Ok(body) if body["ready"] == true => {
+                    self.tell(Step::Note(format!("{name} reaches {}", self.place)));
+                }
+                Ok(_) => {
+                    let place = &self.place;
+                    return Err(StartError(format!("{name} cannot use {place}; its log says why")));
+                }
+                Err(error) if is_connected => {
+                    return Err(StartError(format!(
+                        "{name} does not answer at its peer URL: {error}"
+                    )));
+                }
+                Err(_) => self.tell(Step::Note(format!(
+                    "{name} is away. Keep the old journal until it is back, or give it the new \
+                     --journal"
+                ))),
+            }
+        }
+        Ok(())
+    }
+
+    async fn ask_members(
+        &self,
+        limit: Duration,
+    ) -> Vec<(MemberId, Member, Result<Value, FetchError>)> {
+        let identity = &self.member.identity;
+        let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
+        let dialer = &self.member.dialer.lock().clone();
+        let ask = async |(id, member): (MemberId, Member)| {
+            let answer = fetch_page(dialer, caller, &member.peer_urls, MOVE_PATH, limit).await;
+            (id, member, answer)
+        };
+        join_all(self.others().into_iter().map(ask)).await
+    }
+
+    /// Makes the target begin at the end of the journal, and returns that slot. Writes wait.
+    async fn begin(&self, shared: Option<Backend>) -> Result<(Backend, Slot), StartError> {
+        let source = &*self.source.opened.journal;
+        let first = encryption::first_needed(source, source.tail().await?).await?;
+        let target = match shared {
+            Some(target) => {
+                target.opened.journal.begin_at(first).await?;
+                target
+            }
+            None => self.member.storage.switch.opener.create_file(first).await?,
+        };
+        Ok((target, first))
+    }
+
+    /// Copies each entry as it is appended, and returns only an error.
+    async fn mirror(&self, target: &Backend, first: Slot, gate: &Gate<'_>) -> StartError {
+        let appended = &self.member.storage.switch.appended;
+        let mut next = first;
+        loop {
+            gate.allow_up_to(Slot(next.0 + WINDOW));
+            let round = async {
+                self.check_leader()?;
+                let records = self.source.opened.journal.read(next, mirror::READ_BYTES).await?;
+                if records.is_empty() {
+                    drop(timeout(POLL, appended.notified()).await);
+                }
+                for record in records {
+                    let slot = record.slot;
+                    mirror::copy(record, &*target.opened.journal).await?;
+                    next = slot.next();
+                    gate.allow_up_to(Slot(next.0 + WINDOW));
+                }
+                Ok(())
+            };
+            if let Err(error) = self.without_stall(round).await {
+                return error;
+            }
+        }
+    }
+
+    /// Provides all that makes the entries before `first` unnecessary.
+    async fn fill(&self, target: &Backend, first: Slot) -> Result<(), StartError> {
+        let engine = &self.member.engine;
+        engine.commit_nothing().await.map_err(engine_error)?;
+        match target.objects() {
+            Some(objects) => self.upload(objects).await?,
+            None => self.write_checkpoint(first).await?,
+        }
+        self.wait_for_archive(first).await?;
+
+        let archive = self.member.storage.config.data_dir.join(ARCHIVE);
+        match (self.source.objects(), target.objects()) {
+            (Some(from), Some(to)) => marks::carry(&**from, &**to, "").await?,
+            (None, Some(to)) if archive.exists() => {
+                marks::carry(&FolderObjects::at(archive), &**to, INLINE_PREFIX).await?;
+            }
+            (Some(from), None) if self.member.storage.held.is_some() => {
+                let folder = FolderObjects::open(&self.member.storage.config.data_dir, ARCHIVE)?;
+                marks::carry(&**from, &folder, INLINE_PREFIX).await?;
+            }
+            _ => {}
+        }
+
+        // The request for the tail shows that this incarnation has all that was copied.
+        let present = target.opened.database.as_ref().and_then(|database| database.incarnation());
+        if let (Some(objects), Some(present)) = (target.objects(), present) {
+            target.opened.journal.tail().await?;
+            incarnation::record(&**objects, present).await?;
+            *target.moved_to.lock() = Some(present);
+        }
+        Ok(())
+    }
+
+    async fn upload(&self, objects: &Arc<dyn Objects>) -> Result<(), StartError> {
+        let engine = &self.member.engine;
+        let job = self.member.metrics.jobs.start("moving the journal", Unit::Bytes);
+        let expected = engine.status().in_use_bytes;
+        let uploaded = Arc::new(AtomicU64::new(0));
+        let report = async {
+            loop {
+                let done = uploaded.load(Ordering::Relaxed);
+                let total = expected.max(done);
+                job.update(done, total);
+                self.tell(Step::Progress(Progress { done, total }));
+                sleep(PROGRESS_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = report => {}
+            done = engine.upload_checkpoint(Arc::clone(objects), Arc::clone(&uploaded)) => {
+                done.map_err(engine_error)?;
+            }
+        }
+        job.finish();
+        Ok(())
+    }
+
+    async fn write_checkpoint(&self, first: Slot) -> Result<(), StartError> {
+        let engine = &self.member.engine;
+        self.tell(Step::Note("writing a checkpoint".to_owned()));
+        engine.checkpoint_soon();
+        loop {
+            sleep(POLL).await;
+            let status = engine.status();
+            if status.checkpoint >= first {
+                return Ok(());
+            }
+            if let Some(error) = status.checkpoint_error {
+                return Err(StartError(format!("the last checkpoint has failed: {error}")));
+            }
+        }
+    }
+
+    /// The archive finds its place by its newest entry, so the target must have that one too.
+    async fn wait_for_archive(&self, first: Slot) -> Result<(), StartError> {
+        let Some(held) = &self.member.storage.held else { return Ok(()) };
+        let began = Instant::now();
+        while held.upgrade().is_none_or(|held| held.archived() < first) {
+            if began.elapsed() >= ARCHIVE_TIMEOUT {
+                let why = "the archive is behind, and would get a gap: see `meridian doctor`";
+                return Err(StartError(why.to_owned()));
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Ends the old journal, and goes on in the target.
+    async fn seal(&self, target: Arc<Backend>, gate: Gate<'_>) -> Result<(), JournalError> {
+        let switch = &self.member.storage.switch;
+        let successor = switch.opener.successor(self.address);
+        gate.allow_up_to(Slot(0));
+        switch.prepare(Some(target));
+
+        let sealing = timeout(STALL, self.source.opened.journal.seal(successor.clone())).await;
+        sealing.map_err(|_| JournalError::Unavailable("the seal got no answer".to_owned()))??;
+
+        // A follower that gets an entry of the target before it has seen the seal needs longer.
+        let following = switch.follow(Arc::clone(&self.source), Some(successor));
+        futures::future::join(following, self.ask_members(FOLLOW_TIMEOUT)).await.0
+    }
+
+    /// Tidies up after a move that has not got as far as the seal. The target keeps its mark.
+    async fn withdraw(&self) {
+        if !self.place.is_shared() {
+            drop(record::remove_file_journal(&self.member.storage.config.data_dir));
+        } else if let Some(objects) = self.source.objects()
+            && timeout(STALL, objects.delete(marks::NEXT)).await.is_ok()
+        {
+            self.ask_members(FOLLOW_TIMEOUT).await;
+        }
+    }
+}

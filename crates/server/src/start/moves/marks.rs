@@ -1,0 +1,69 @@
+//! The small objects beside a journal by which members know of a move, and those that move along.
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use journal::{JournalError, Objects};
+
+/// Beside the old journal while a move is prepared: the target's address. Members take it from
+/// here, and not from a peer's request, because only who may write the journal may choose it.
+pub(super) const NEXT: &str = "store.next";
+/// Beside the target until its copy is complete: the old journal, for people. No member starts on a
+/// journal that has it.
+pub(super) const PREVIOUS: &str = "store.previous";
+/// The beginning of a name that ends with the store's cluster id.
+const CLUSTER: &str = "store.cluster.";
+/// The objects that belong to the store, and not to one database: the binding of its archive, the
+/// members' reports about their keys, and the notice of its last repair.
+const CARRIED: [&str; 3] = [journal::INLINE_PREFIX, "keys.", "store.timeline."];
+
+pub(super) fn cluster_name(cluster_id: u64) -> String {
+    format!("{CLUSTER}{cluster_id:x}")
+}
+
+pub(super) fn cluster_id_among(names: &[String]) -> Option<u64> {
+    names.iter().find_map(|name| u64::from_str_radix(name.strip_prefix(CLUSTER)?, 16).ok())
+}
+
+pub(super) async fn read(objects: &dyn Objects, name: &str) -> Result<Option<Bytes>, JournalError> {
+    let Some(pieces) = objects.get(name).await? else { return Ok(None) };
+    let pieces: Vec<Bytes> = pieces.try_collect().await?;
+    Ok(Some(pieces.concat().into()))
+}
+
+pub(super) async fn read_text(
+    objects: &dyn Objects,
+    name: &str,
+) -> Result<Option<String>, JournalError> {
+    Ok(read(objects, name).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Makes `content` that of the object. One that has it already is never missing in between.
+pub(super) async fn write(
+    objects: &dyn Objects,
+    name: &str,
+    content: Bytes,
+) -> Result<(), JournalError> {
+    match read(objects, name).await? {
+        Some(found) if found == content => return Ok(()),
+        Some(_) => objects.delete(name).await?,
+        None => {}
+    }
+    objects.put(name, stream::iter([Ok(content)]).boxed()).await
+}
+
+/// Copies the objects that belong to the store and begin with `only`.
+pub(super) async fn carry(
+    from: &dyn Objects,
+    to: &dyn Objects,
+    only: &str,
+) -> Result<(), JournalError> {
+    for name in from.names().await? {
+        if CARRIED.iter().any(|prefix| name.starts_with(prefix))
+            && name.starts_with(only)
+            && let Some(content) = read(from, &name).await?
+        {
+            write(to, &name, content).await?;
+        }
+    }
+    Ok(())
+}

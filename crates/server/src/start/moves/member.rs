@@ -1,0 +1,219 @@
+//! What every member does about a move: at its start, when the leader asks, and after the seal.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use backup::HeldJournal;
+use basics::Backoff;
+use config::{Config, JournalPlace};
+use diagnosis::Examiner;
+use engine::{Engine, StoreId};
+use journal::Journal;
+use observe::metrics::Metrics;
+use parking_lot::Mutex;
+use peers::{Dialer, KnownStore};
+use services::Identity;
+use tokio::sync::{mpsc, watch};
+
+use super::backend::Backend;
+use super::switch::Switch;
+use super::{marks, record};
+use crate::serve::Listener;
+use crate::start::store::ConfirmedStore;
+use crate::start::{StartError, cluster, directory, listen};
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+
+/// The storage of a member whose journal can move. The weak references let it close in time.
+pub(in crate::start) struct Movable {
+    pub(in crate::start) switch: Arc<Switch>,
+    pub(in crate::start) config: Config,
+    /// The journal as the engine has it, with encryption.
+    pub(in crate::start) journal: Weak<dyn Journal>,
+    /// Present if there is an archive.
+    pub(in crate::start) held: Option<Weak<HeldJournal>>,
+}
+
+/// A running member, as far as a move concerns it.
+pub(super) struct MovingMember {
+    pub(super) storage: Movable,
+    pub(super) engine: Engine,
+    pub(super) identity: Identity,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) examiner: Arc<Examiner>,
+    pub(super) dialer: Mutex<Dialer>,
+    /// For the peer service of a member that has started on a file.
+    pub(super) known: KnownStore,
+    /// Takes the peer listeners. `None` once the member has them.
+    pub(super) listeners: Mutex<Option<mpsc::Sender<Listener>>>,
+    /// The last journal to which everything has been adapted.
+    pub(super) settled: watch::Sender<JournalPlace>,
+}
+
+/// Looks whether the journal of a starting member is still, or already, the store's. If the data
+/// directory has to note something, it does that and fails, and the start begins again.
+pub(in crate::start) async fn check_arrival(
+    switch: &Switch,
+    config: &Config,
+) -> Result<(), StartError> {
+    let dir = &config.data_dir;
+    let backend = switch.current()?;
+    let names = async {
+        match backend.objects() {
+            Some(objects) => engine::entries::object_names(&**objects).await,
+            None => Ok(Vec::new()),
+        }
+    };
+    // The switch follows a seal when it is asked for the tail.
+    let (tail, names) = futures::future::join(engine::entries::tail(switch), names).await;
+    tail.map_err(|error| StartError(error.to_string()))?;
+
+    let next = switch.current()?;
+    if !Arc::ptr_eq(&next, &backend) {
+        let ids = directory::read_ids(dir).map_or(config.identity, |(ids, _)| ids);
+        release(&next).await?;
+        record::note_move(dir, ids.cluster_id, &config.journal, &next.address)?;
+        return Err(StartError(format!("the store has moved to {}: start again", next.place)));
+    }
+
+    let names = names?;
+    if let Some(objects) = backend.objects()
+        && names.iter().any(|name| name == marks::PREVIOUS)
+        && let Some(previous) = marks::read_text(&**objects, marks::PREVIOUS).await?
+    {
+        return Err(StartError(format!(
+            "--journal is the target of a move from {previous}, which has not finished. Start a \
+             member with the earlier --journal: it finishes the move if that has got as far as \
+             the seal. Otherwise run `meridian move` again"
+        )));
+    }
+
+    // A directory that has its ids is compared with the store's identity.
+    if let Some(cluster_id) = marks::cluster_id_among(&names)
+        && cluster_id != config.identity.cluster_id
+        && directory::read_ids(dir).is_none()
+    {
+        record::note_cluster_id(dir, cluster_id)?;
+        return Err(StartError(format!(
+            "the store has the cluster id {cluster_id:x}: start again"
+        )));
+    }
+    Ok(())
+}
+
+/// Lets members start on a target whose copy is complete.
+async fn release(backend: &Backend) -> Result<(), StartError> {
+    match backend.objects() {
+        Some(objects) => Ok(objects.delete(marks::PREVIOUS).await?),
+        None => Ok(()),
+    }
+}
+
+impl MovingMember {
+    /// This member's settings for the journal `place`.
+    pub(super) fn config_for(&self, place: &JournalPlace) -> Result<Config, StartError> {
+        record::with_journal(&self.storage.config, place.clone(), self.identity.cluster_id)
+    }
+
+    /// Follows the seal, or else opens the target that the leader has announced.
+    pub(super) async fn take_part(&self) -> Result<(), StartError> {
+        let switch = &self.storage.switch;
+        if switch.follow_if_sealed().await? {
+            return Ok(());
+        }
+
+        switch.prepare(None);
+        let Some(address) = marks::read_text(&**switch, marks::NEXT).await? else { return Ok(()) };
+        let target = switch.opener.open(&address).await?;
+
+        // An address such as localhost can mean another database on each machine.
+        let own = StoreId::of(&**switch).await?;
+        let objects = target.objects().ok_or_else(|| StartError("it is not shared".to_owned()))?;
+        if StoreId::of(&**objects).await? != own {
+            let place = &target.place;
+            return Err(StartError(format!("{place} is another database here than at the leader")));
+        }
+        switch.prepare(Some(Arc::new(target)));
+        Ok(())
+    }
+
+    /// Adapts the member to each journal that its switch goes on to. Never ends.
+    pub(super) async fn adapt_to_moves(&self) {
+        let mut changes = self.storage.switch.changes();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            let mut backoff = BACKOFF;
+            loop {
+                let Some(backend) = changes.borrow_and_update().clone() else { break };
+                let Err(error) = self.adapt(&backend).await else { break };
+                tracing::warn!(%error, "cannot complete the move of the journal; trying again");
+                tokio::time::sleep(backoff.next_pause()).await;
+            }
+        }
+    }
+
+    async fn adapt(&self, backend: &Backend) -> Result<(), StartError> {
+        let previous = self.settled.borrow().clone();
+        let has_moved = previous != backend.place;
+        if has_moved {
+            self.metrics.journal.set(backend.opened.shared.clone());
+            let config = self.config_for(&backend.place)?;
+            if backend.place.is_shared() && self.engine.is_standalone() {
+                self.found_cluster(&config).await?;
+            }
+
+            // A standalone member would serve stale reads beside a second one, so others are let in
+            // only now. The record follows, because a start obeys it without looking at the seal.
+            release(backend).await?;
+            let cluster_id = self.identity.cluster_id;
+            record::note_move(&config.data_dir, cluster_id, &previous, &backend.address)?;
+            record::adapt_directory(&config)?;
+
+            let dialer = self.dialer.lock().clone();
+            self.examiner.set_surroundings(cluster::surroundings(&config, &self.identity, dialer));
+        }
+
+        // This is also left to do if the member was stopped right after a move into its file.
+        if !backend.place.is_shared() && !self.engine.status().cluster.members().is_empty() {
+            self.engine.dissolve_cluster().await.map_err(|error| StartError(error.to_string()))?;
+        }
+        self.settled.send_replace(backend.place.clone());
+        Ok(())
+    }
+
+    /// Binds the peer listeners, unless the member has them.
+    pub(super) fn bind_peers(
+        &self,
+        config: &Config,
+    ) -> Result<(Dialer, Vec<Listener>), StartError> {
+        if self.listeners.lock().is_none() {
+            return Ok((self.dialer.lock().clone(), Vec::new()));
+        }
+        let credentials = cluster::credentials(config)?;
+        let listeners = listen::bind_peers(config, credentials.as_ref())?;
+        Ok((Dialer::new(credentials), listeners))
+    }
+
+    async fn found_cluster(&self, config: &Config) -> Result<(), StartError> {
+        let switch = &self.storage.switch;
+        if let Some(id) = StoreId::of(&**switch).await? {
+            self.known.set(id);
+        }
+
+        let (dialer, listeners) = self.bind_peers(config)?;
+        *self.dialer.lock() = dialer.clone();
+        let sender = self.listeners.lock().take();
+        for (listener, sender) in listeners.into_iter().zip(sender.iter().cycle()) {
+            drop(sender.send(listener).await);
+        }
+
+        let member_id = self.identity.member_id;
+        let peer_urls = config.initial_advertise_peer_urls.clone();
+        let initial_members = vec![config::InitialMember { member_id, peer_urls }];
+        let config = Config { initial_members, ..config.clone() };
+        let store =
+            ConfirmedStore::moved(member_id, Arc::<Switch>::clone(switch), self.known.clone());
+        let options = cluster::options(&config, &store, &self.metrics.peers, dialer, None);
+        self.engine.found_cluster(options).await.map_err(|error| StartError(error.to_string()))
+    }
+}

@@ -1,0 +1,42 @@
+//! Copies entries from one journal to the same slots of another, as they are stored.
+
+use journal::{Append, Journal, JournalError, Record, Slot};
+
+pub(super) const READ_BYTES: usize = 4 << 20;
+
+/// Copies one entry. It may be there already.
+pub(super) async fn copy(record: Record, to: &dyn Journal) -> Result<(), JournalError> {
+    let Record { slot, nonce, body } = record;
+    match to.append(slot, nonce, body).await {
+        Append::Committed => Ok(()),
+        Append::Lost => Err(JournalError::Occupied(format!(
+            "slot {slot} of the target holds another entry: somebody else has written to it"
+        ))),
+        Append::Unknown(error) | Append::Refused(error) => Err(error),
+    }
+}
+
+/// Copies what `to` lacks of the sealed journal `from`, and returns the slot after its last entry.
+pub(super) async fn complete(from: &dyn Journal, to: &dyn Journal) -> Result<Slot, JournalError> {
+    let (end, mut next) = futures::future::try_join(from.tail(), to.tail()).await?;
+
+    // The leader has made the target begin later than that before it sealed. Whatever answers at
+    // this address is therefore another database, or has lost the store.
+    if next == Slot(1) {
+        let why = "the journal that the seal names is empty: check that its address means the \
+                   same database on this machine";
+        return Err(JournalError::Unavailable(why.to_owned()));
+    }
+
+    while next < end {
+        let records = from.read(next, READ_BYTES).await?;
+        if records.is_empty() {
+            return Err(JournalError::Unavailable(format!("slot {next} cannot be read yet")));
+        }
+        for record in records {
+            next = record.slot.next();
+            copy(record, to).await?;
+        }
+    }
+    Ok(end)
+}

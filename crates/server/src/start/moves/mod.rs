@@ -1,0 +1,40 @@
+//! Moves the journal of a running store to another backend (docs/move.md).
+//!
+//! The target first becomes a copy of the journal's end: it begins at the present slot, gets every
+//! further entry with the same slot and nonce, and a checkpoint that reaches it. Then the old
+//! journal is sealed with the target's address. So a finished move leaves an ordinary journal that
+//! looks as if it had been trimmed, and nothing needs the old one.
+//!
+//! ```text
+//! old      ... 7 8 9 10 11 | sealed: go to the target
+//! target         8 9 10 11   12 13 ...
+//!                  ^ checkpoint
+//! ```
+//!
+//! The seal is the one step that decides. Before it, a move that fails leaves the store where it
+//! was. After it, any member that meets the seal completes the copy, and only then appends to the
+//! target (`switch.rs`). Slots are written once, so it does no harm if several do that.
+//!
+//! | file | job |
+//! |---|---|
+//! | `switch.rs` | the journal below the engine, which follows seals |
+//! | `mirror.rs` | copies entries |
+//! | `marks.rs` | the objects by which members know of a move |
+//! | `leading.rs` | the leader's steps up to the seal |
+//! | `member.rs` | what every member does after it |
+//! | `record.rs` | remembers in the data directory where the store has gone |
+
+mod backend;
+mod leading;
+mod marks;
+mod member;
+mod mirror;
+mod record;
+mod service;
+mod switch;
+
+pub(super) use self::member::{Movable, check_arrival};
+pub(super) use self::record::adapt_directory;
+pub use self::record::after_moves;
+pub(super) use self::service::Moves;
+pub(super) use self::switch::Switch;

@@ -1,0 +1,101 @@
+//! Connects a member's moves to its gRPC and peer services.
+
+use std::sync::Arc;
+
+use config::JournalPlace;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use peers::{Dialer, KnownStore};
+use services::{MoveSteps, Mover, Services};
+use tokio::sync::{mpsc, watch};
+use wire::grpc::{Code, Status};
+use wire::moves::move_response::Step;
+use wire::moves::{Moved, NOT_LEADER};
+
+use super::leading::Move;
+use super::member::{Movable, MovingMember};
+use crate::member::Member;
+use crate::start::StartError;
+
+/// The notes and progress reports that may wait for the operator.
+const QUEUE: usize = 128;
+
+/// The moves of one member.
+pub(in crate::start) struct Moves {
+    member: Arc<MovingMember>,
+    /// Held during a move that this member leads.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Moves {
+    /// Adds the task that adapts `member` to each new journal.
+    pub(in crate::start) fn start(
+        storage: Movable,
+        dialer: Dialer,
+        services: &Services,
+        member: &mut Member,
+    ) -> Arc<dyn Mover> {
+        let shared = storage.switch.current().ok().and_then(|it| it.opened.shared.clone());
+        services.metrics.journal.set(shared);
+
+        let known = KnownStore::default();
+        let mut listeners = None;
+        if !storage.config.journal.is_shared() {
+            let (sender, added) = mpsc::channel(1);
+            listeners = Some(sender);
+            member.extras.further.added = Some(added);
+            member.serving.peers = member.serving.peers.take().map(|it| it.of_store(known.clone()));
+        }
+
+        let moving = Arc::new(MovingMember {
+            settled: watch::Sender::new(storage.config.journal.clone()),
+            storage,
+            engine: services.engine.clone(),
+            identity: services.identity.clone(),
+            metrics: Arc::clone(&services.metrics),
+            examiner: Arc::clone(services.examiner()),
+            dialer: Mutex::new(dialer),
+            known,
+            listeners: Mutex::new(listeners),
+        });
+        let adapting = Arc::clone(&moving);
+        member.add_task("the follower of moves", async move { adapting.adapt_to_moves().await });
+        Arc::new(Self { member: moving, turn: tokio::sync::Mutex::default() })
+    }
+
+    async fn lead(
+        &self,
+        address: &str,
+        steps: &mpsc::Sender<Result<Step, Status>>,
+    ) -> Result<Moved, StartError> {
+        let busy = |_| StartError("another move is under way: wait for it".to_owned());
+        let _turn = self.turn.try_lock().map_err(busy)?;
+        let place = JournalPlace::parse(address).map_err(StartError)?;
+        let source = self.member.storage.switch.current()?;
+        Move { member: &self.member, steps, source, address, place }.run().await
+    }
+}
+
+impl Mover for Moves {
+    fn begin(self: Arc<Self>, to: String) -> MoveSteps {
+        let (steps, responses) = mpsc::channel(QUEUE);
+        let failure = self.member.engine.failure().clone();
+        tokio::spawn(failure.guard_task("a move of the journal", async move {
+            let result = self.lead(&to, &steps).await.map(Step::Moved).map_err(|error| {
+                // The command goes on to the leader by itself.
+                if !error.0.starts_with(NOT_LEADER) {
+                    tracing::warn!(%error, "the journal was not moved");
+                }
+                Status::new(Code::FailedPrecondition, error.0)
+            });
+            drop(steps.try_send(result));
+        }));
+        responses
+    }
+
+    fn take_part(&self) -> BoxFuture<'_, bool> {
+        let report = |error: &StartError| tracing::warn!(%error, "cannot use the target of a move");
+        self.member.take_part().map(move |done| done.inspect_err(report).is_ok()).boxed()
+    }
+}

@@ -1,0 +1,417 @@
+//! The journal below a member's engine, encryption and archive: one backend at a time, and the next
+//! as soon as that is found sealed. Nothing above it notices a move.
+//!
+//! A member must never take the end of a sealed journal for the end of the store. So every request
+//! for the tail also asks for the seal, and an append that meets it is made again, with the same
+//! nonce, in the successor. If it had landed before the seal, its copy is found there.
+
+use std::fmt;
+use std::fs::File;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use config::Config;
+use engine::{Database, Incarnation, incarnation};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
+use journal::{
+    Append, Body, Journal, JournalError, Nonce, Object, Objects, Pieces, Record, Slot, Successor,
+};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, watch};
+
+use super::backend::{Backend, Opener};
+use super::mirror;
+use crate::member::{DirectoryLock, MovableLock};
+use crate::start::directory;
+use crate::start::journal::{Context, Opened};
+
+const OPEN: Slot = Slot(u64::MAX);
+
+/// A journal that can move. It also stands for the objects and the database of the present backend.
+pub(in crate::start) struct Switch {
+    me: Weak<Self>,
+    pub(super) opener: Opener,
+    /// Journals are opened here, because callers may have no runtime.
+    runtime: Handle,
+    /// `None` once the member has stopped.
+    current: watch::Sender<Option<Arc<Backend>>>,
+    /// A target that is open already, so that following the seal is quick.
+    prepared: Mutex<Option<Arc<Backend>>>,
+    /// Held while a seal is followed.
+    following: tokio::sync::Mutex<()>,
+    /// The newest entry that the member has from elsewhere, for the next backend to compare.
+    remembered: Mutex<Option<(Slot, Option<Nonce>)>>,
+    /// The last slot to which this member may append at present.
+    gate: watch::Sender<Slot>,
+    /// Tells a mirror of an append.
+    pub(super) appended: Notify,
+    /// The end of the previous journal. A trim up to there may rely on a checkpoint that this one
+    /// does not have.
+    moved_at: AtomicU64,
+    /// The lock of the data directory, for a shared journal. A file journal has its own.
+    directory_lock: Mutex<Option<File>>,
+}
+
+impl Switch {
+    /// Puts a switch in the place of the journal, objects and database of `opened`.
+    pub(in crate::start) fn wrap(
+        opened: &mut Opened,
+        config: &Config,
+        context: Context,
+        directory_lock: Option<File>,
+    ) -> Arc<Self> {
+        let backend = Backend {
+            place: config.journal.clone(),
+            address: String::new(),
+            opened: opened.clone(),
+            moved_to: Mutex::default(),
+        };
+        let switch = Arc::new_cyclic(|me| Self {
+            me: me.clone(),
+            opener: Opener { config: config.clone(), context },
+            runtime: Handle::current(),
+            current: watch::Sender::new(Some(Arc::new(backend))),
+            prepared: Mutex::default(),
+            following: tokio::sync::Mutex::default(),
+            remembered: Mutex::default(),
+            gate: watch::Sender::new(OPEN),
+            appended: Notify::new(),
+            moved_at: AtomicU64::new(0),
+            directory_lock: Mutex::new(directory_lock),
+        });
+
+        opened.journal = Arc::<Self>::clone(&switch);
+        opened.database = Some(Arc::<Self>::clone(&switch));
+        if opened.objects.is_some() {
+            opened.objects = Some(Arc::<Self>::clone(&switch));
+        }
+        switch
+    }
+
+    /// The member's hold on its data directory.
+    pub(in crate::start) fn lock(self: &Arc<Self>) -> DirectoryLock {
+        DirectoryLock::Movable(Box::new(Closer(Arc::clone(self))))
+    }
+
+    pub(super) fn current(&self) -> Result<Arc<Backend>, JournalError> {
+        self.current.borrow().clone().ok_or_else(closed)
+    }
+
+    pub(super) fn changes(&self) -> watch::Receiver<Option<Arc<Backend>>> {
+        self.current.subscribe()
+    }
+
+    pub(super) fn prepare(&self, target: Option<Arc<Backend>>) {
+        *self.prepared.lock() = target;
+    }
+
+    /// Lets this member append only up to a slot that the result sets, at first none. Trims are put
+    /// off meanwhile.
+    pub(super) fn gate(&self) -> Gate<'_> {
+        self.gate.send_replace(Slot(0));
+        Gate(self)
+    }
+
+    /// Follows the seal if the present journal has one, and says whether it had.
+    pub(super) async fn follow_if_sealed(&self) -> Result<bool, JournalError> {
+        let backend = self.current()?;
+        let Some(successor) = backend.opened.journal.successor().await? else { return Ok(false) };
+        self.follow(backend, Some(successor)).await.map(|()| true)
+    }
+
+    /// Leaves `old` for its successor. Without one, `old` has reported lost entries, which it also
+    /// does when the leader has sent an entry of the successor; that is checked first.
+    pub(super) async fn follow(
+        &self,
+        old: Arc<Backend>,
+        successor: Option<Successor>,
+    ) -> Result<(), JournalError> {
+        let switch = self.me.upgrade().ok_or_else(closed)?;
+        let following = async move { switch.follow_here(old, successor).await };
+        self.runtime.spawn(following).await.unwrap_or_else(|_| Err(closed()))
+    }
+
+    async fn follow_here(
+        &self,
+        old: Arc<Backend>,
+        successor: Option<Successor>,
+    ) -> Result<(), JournalError> {
+        let _alone = self.following.lock().await;
+        if !Arc::ptr_eq(&self.current()?, &old) {
+            return Ok(());
+        }
+
+        // A client that has found a loss answers nothing any more, so a new one is asked. It may
+        // also find the loss only now, if the leader is sending entries.
+        let mut source = Arc::clone(&old);
+        if successor.is_none() || old.opened.journal.tail().await.is_err_and(|it| is_loss(&it)) {
+            source =
+                Arc::new(self.opener.open_place(old.place.clone()).await.map_err(cannot_follow)?);
+        }
+        let successor = match successor {
+            Some(successor) => successor,
+            None => {
+                source.opened.journal.successor().await?.ok_or_else(|| cannot_follow("no seal"))?
+            }
+        };
+
+        let prepared = self.prepared.lock().take();
+        let next = match prepared.filter(|it| self.opener.successor(&it.address) == successor) {
+            Some(next) => next,
+            None => Arc::new(self.opener.open_successor(&successor).await.map_err(cannot_follow)?),
+        };
+        let completing = mirror::complete(&*source.opened.journal, &*next.opened.journal);
+        let (end, ()) = futures::future::try_join(completing, note_incarnation(&next)).await?;
+
+        if next.place.is_shared() && self.directory_lock.lock().is_none() {
+            let lock = directory::lock(&self.opener.config.data_dir).map_err(cannot_follow)?;
+            *self.directory_lock.lock() = Some(lock);
+        }
+        tracing::info!(from = %old.place, to = %next.place, slot = %end, "the journal has moved");
+        self.moved_at.store(end.0, Ordering::Release);
+
+        // The lock keeps `remember` from coming in between.
+        let remembered = self.remembered.lock();
+        if let Some((slot, nonce)) = *remembered {
+            next.opened.journal.remember(slot, nonce);
+        }
+        self.current.send_modify(|current| *current = current.take().and(Some(next)));
+        Ok(())
+    }
+
+    /// Makes a request of the present backend, and again of the next if that takes over meanwhile.
+    async fn request<T>(
+        &self,
+        request: impl for<'a> Fn(&'a dyn Journal) -> BoxFuture<'a, Result<T, JournalError>>,
+    ) -> Result<T, JournalError> {
+        let mut changes = self.changes();
+        loop {
+            let backend = changes.borrow_and_update().clone().ok_or_else(closed)?;
+            let result = tokio::select! {
+                biased;
+                result = request(&*backend.opened.journal) => result,
+                _ = changes.changed() => continue,
+            };
+            match result {
+                Err(JournalError::Sealed(successor)) => {
+                    self.follow(backend, Some(successor)).await?
+                }
+                Err(loss) if is_loss(&loss) && backend.place.is_shared() => {
+                    self.follow(backend, None).await.map_err(|_| loss)?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn with_objects<T: Send + 'static>(
+        &self,
+        request: impl for<'a> FnOnce(&'a dyn Objects) -> BoxFuture<'a, Result<T, JournalError>>
+        + Send
+        + 'static,
+    ) -> BoxFuture<'_, Result<T, JournalError>> {
+        async move {
+            let backend = self.current()?;
+            let none = || JournalError::Unavailable("a file journal has no objects".to_owned());
+            request(&**backend.objects().ok_or_else(none)?).await
+        }
+        .boxed()
+    }
+
+    fn database(&self) -> Option<Arc<dyn Database>> {
+        self.current.borrow().as_ref()?.opened.database.clone()
+    }
+}
+
+/// Reads which incarnation the leader has found whole.
+async fn note_incarnation(next: &Backend) -> Result<(), JournalError> {
+    let present = next.opened.database.as_ref().and_then(|database| database.incarnation());
+    let is_known = next.moved_to.lock().is_some();
+    if let (Some(objects), Some(present), false) = (next.objects(), present, is_known) {
+        let recorded = incarnation::recorded(&**objects, present).await?;
+        *next.moved_to.lock() = recorded;
+    }
+    Ok(())
+}
+
+const fn is_loss(error: &JournalError) -> bool {
+    matches!(error, JournalError::Diverged(_))
+}
+
+fn closed() -> JournalError {
+    JournalError::Unavailable("the member has stopped".to_owned())
+}
+
+fn cannot_follow(why: impl fmt::Display) -> JournalError {
+    JournalError::Unavailable(format!("it has moved, and its successor cannot be used: {why}"))
+}
+
+impl Journal for Switch {
+    fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
+        async move {
+            if *self.gate.borrow() < slot {
+                drop(self.gate.subscribe().wait_for(|allowed| *allowed >= slot).await);
+            }
+
+            let appended = self.request(|journal| {
+                let append = journal.append(slot, nonce, body.clone());
+                let outcome = append.map(|outcome| match outcome {
+                    Append::Unknown(error) | Append::Refused(error)
+                        if matches!(error, JournalError::Sealed(_) | JournalError::Diverged(_)) =>
+                    {
+                        Err(error)
+                    }
+                    outcome => Ok(outcome),
+                });
+                outcome.boxed()
+            });
+            let outcome = appended.await.unwrap_or_else(Append::Unknown);
+            self.appended.notify_one();
+            outcome
+        }
+        .boxed()
+    }
+
+    fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
+        self.request(move |journal| journal.read(from, limit)).boxed()
+    }
+
+    fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
+        let mut remembered = self.remembered.lock();
+        if remembered.is_none_or(|(newest, _)| newest <= slot) {
+            *remembered = Some((slot, nonce));
+        }
+        if let Ok(backend) = self.current() {
+            backend.opened.journal.remember(slot, nonce);
+        }
+    }
+
+    fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
+        let tail_unless_sealed = |end| match end {
+            Ok((_, Some(successor))) => Err(JournalError::Sealed(successor)),
+            Ok((tail, None)) => Ok(tail),
+            Err(error) => Err(error),
+        };
+        self.request(move |journal| journal.end().map(tail_unless_sealed).boxed()).boxed()
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<Duration, JournalError>> {
+        self.request(|journal| journal.ping()).boxed()
+    }
+
+    fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+        async move {
+            // The backend is read first: a later one must not pass with an earlier `moved_at`.
+            let backend = self.current()?;
+            let is_moving = *self.gate.borrow() != OPEN;
+            if is_moving || before.0 <= self.moved_at.load(Ordering::Acquire) {
+                return Ok(());
+            }
+            backend.opened.journal.trim(before).await
+        }
+        .boxed()
+    }
+
+    fn start_segment(&self) {
+        if let Ok(backend) = self.current() {
+            backend.opened.journal.start_segment();
+        }
+    }
+
+    fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
+        async move { self.current()?.opened.journal.seal(successor).await }.boxed()
+    }
+
+    /// A switch goes on behind every seal.
+    fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
+        ready(Ok(None)).boxed()
+    }
+}
+
+impl Objects for Switch {
+    fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        let name = name.to_owned();
+        self.with_objects(move |objects| objects.put(&name, pieces))
+    }
+
+    fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let name = name.to_owned();
+        self.with_objects(move |objects| objects.get(&name))
+    }
+
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
+        self.with_objects(|objects| objects.list())
+    }
+
+    fn names(&self) -> BoxFuture<'_, Result<Vec<String>, JournalError>> {
+        self.with_objects(|objects| objects.names())
+    }
+
+    fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
+        let name = name.to_owned();
+        self.with_objects(move |objects| objects.delete(&name))
+    }
+
+    /// True for a closed switch too: a checkpoint that thinks itself alone trims the journal.
+    fn is_shared(&self) -> bool {
+        self.current.borrow().as_ref().is_none_or(|backend| backend.place.is_shared())
+    }
+}
+
+impl Database for Switch {
+    fn incarnation(&self) -> Option<Incarnation> {
+        self.database()?.incarnation()
+    }
+
+    fn append_only_to(&self, incarnation: Incarnation) {
+        if let Some(database) = self.database() {
+            database.append_only_to(incarnation);
+        }
+    }
+
+    fn moved_to(&self) -> Option<Incarnation> {
+        *self.current.borrow().as_ref()?.moved_to.lock()
+    }
+}
+
+impl fmt::Debug for Switch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Switch").finish_non_exhaustive()
+    }
+}
+
+/// Holds a member's appends back until it is dropped.
+pub(super) struct Gate<'a>(&'a Switch);
+
+impl Gate<'_> {
+    pub(super) fn allow_up_to(&self, slot: Slot) {
+        self.0.gate.send_replace(slot);
+    }
+}
+
+impl Drop for Gate<'_> {
+    fn drop(&mut self) {
+        self.0.gate.send_replace(OPEN);
+    }
+}
+
+/// Closes the switch, which clones of the engine may keep alive for longer than the member runs.
+struct Closer(Arc<Switch>);
+
+impl MovableLock for Closer {
+    fn close(&self) -> Option<Arc<dyn Journal>> {
+        self.0.prepare(None);
+        let backend = self.0.current.send_replace(None);
+        *self.0.directory_lock.lock() = None;
+        backend.filter(|it| !it.place.is_shared()).map(|it| Arc::clone(&it.opened.journal))
+    }
+}
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        drop(self.close());
+    }
+}
