@@ -44,6 +44,7 @@ contract!(pooled_postgres, pooled!(1));
 contract!(postgres, database!(None, 4));
 contract!(one_at_a_time, database!(None, 1));
 contract!(faulty_postgres, database!(Some(11), 4));
+contract!(@ database!(None, 4), a_log_can_begin_at_a_later_slot);
 
 /// The tests in which two members meet, as they do on two hosts.
 mod two_pools {

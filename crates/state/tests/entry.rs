@@ -126,7 +126,7 @@ fn a_newer_format_is_not_reported_as_damage() {
         words,
         [
             "entry format 2 at byte 1 was made by a newer version; this one understands up to 1",
-            "command 127 at byte 4 was made by a newer version; this one understands up to 47",
+            "command 127 at byte 4 was made by a newer version; this one understands up to 48",
         ]
     );
     for tag in [14, 31, 127, 255] {

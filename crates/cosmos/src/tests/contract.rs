@@ -12,6 +12,7 @@ use crate::{CosmosJournal, Options, Stats};
 
 contract!(in_a_container, FakeLog::new(Odds { creates: 0, others: 0 }, None));
 contract!(with_faults, FakeLog::new(Odds { creates: 200, others: 50 }, None));
+contract!(@ FakeLog::new(Odds { creates: 0, others: 0 }, None), a_log_can_begin_at_a_later_slot);
 contract!(under_a_faulty_one, FakeLog::new(Odds { creates: 0, others: 0 }, Some(11)));
 
 struct FakeLog {

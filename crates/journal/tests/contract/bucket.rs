@@ -24,6 +24,7 @@ use crate::suite::{Log, assert_diverged, contract, fill};
 
 contract!(object_store, Stored::new(0));
 contract!(object_store_with_faults, Stored::new(200));
+contract!(@ Stored::new(0), a_log_can_begin_at_a_later_slot);
 
 #[test]
 fn objects_in_an_object_store() {

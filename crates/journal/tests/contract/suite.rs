@@ -303,6 +303,28 @@ pub(crate) fn trim_removes_a_prefix(log: &mut impl Log) {
     }
 }
 
+/// For the remote backends. A second attempt at a move finds the entries of the first.
+pub(crate) fn a_log_can_begin_at_a_later_slot(log: &mut impl Log) {
+    let [journal, other] = log.openers();
+    for first in [Slot(5_000), Slot(9_000)] {
+        retry(|| journal.begin_at(first)).expect("begun");
+        assert_eq!(retry(|| other.end()), Ok((first, None)));
+        assert!(commits(&*journal, first, nonce(), &body(first)));
+        assert!(commits(&*other, first.next(), nonce(), &body(first.next())));
+
+        // Nothing is made up for the slots that were skipped.
+        for skipped in [Slot(1), Slot(first.0 - 1)] {
+            assert_eq!(retry(|| other.read(skipped, 1000)), Err(JournalError::Trimmed { first }));
+        }
+        let bodies: Vec<_> = read_to_tail(&*other, first).into_iter().map(|it| it.body).collect();
+        assert_eq!(bodies, [body(first), body(first.next())]);
+    }
+
+    let successor = Successor("elsewhere".to_owned());
+    assert_eq!(retry(|| journal.seal(successor.clone())), Ok(Slot(9_002)));
+    assert_eq!(retry(|| other.end()), Ok((Slot(9_002), Some(successor))));
+}
+
 pub(crate) fn seal_ends_the_log(log: &mut impl Log) {
     let [journal, other] = log.openers();
     let nonces = fill(&*journal, 3);

@@ -21,6 +21,7 @@ use crate::suite::{Log, contract, nonce};
 use crate::{Address, BucketJournal, BucketObjects};
 
 contract!(journal_suite, Fixture::new());
+contract!(@ Fixture::new(), a_log_can_begin_at_a_later_slot);
 
 /// An empty prefix.
 struct Fixture {

@@ -208,6 +208,7 @@ fn touches_keys_or_leases(command: &Command) -> bool {
         | Command::LevelRaise { .. }
         | Command::MemberUpdate { .. }
         | Command::Presence(_)
+        | Command::MembersClear
         | Command::LeaseRenew { .. }
         | Command::DigestDue
         | Command::DigestIs { .. }

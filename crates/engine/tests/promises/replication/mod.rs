@@ -13,6 +13,7 @@ mod leadership;
 mod leases;
 mod levels;
 mod members;
+mod moving;
 mod outages;
 mod pausable_journal;
 mod pod;
