@@ -113,6 +113,6 @@ fn accepts_the_arguments_of_the_etcd_e2e_framework() {
     assert_eq!(config.flags.name, "TestPut-test-0");
     assert_eq!(config.auto_compaction, AutoCompaction::Periodic(Duration::from_secs(1)));
     assert_eq!(config.log.level, LogLevel::Debug);
-    assert_eq!(notices.len(), 7);
+    assert_eq!(notices.len(), 6);
     assert!(notices.iter().all(|n| !n.is_warning), "{notices:?}");
 }
