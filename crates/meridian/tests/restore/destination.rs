@@ -90,5 +90,5 @@ fn an_etcd_s_directory_is_named_a_source() {
     let store = Store::of("killed");
     let why = journal::FileJournal::open(&store.source, journal::FileOptions::default());
     let why = why.expect_err("an etcd's").to_string();
-    assert!(why.contains("meridian restore"), "{why}");
+    assert!(why.contains("converts it") && why.contains("meridian import"), "{why}");
 }

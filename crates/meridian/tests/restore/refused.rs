@@ -29,13 +29,13 @@ fn a_newer_schema() {
     let mut found = 0;
     for at in 0..bytes.len() - name.len() {
         if bytes[at..].starts_with(name) {
-            bytes[at + 16] = b'8';
+            bytes[at + 16] = b'9';
             found += 1;
         }
     }
     assert!(found > 0);
     fs::write(&store.source, bytes).expect("written");
-    let words = ["storage version 3.8.0", "up to 3.7 is understood", "etcdutl migrate"];
+    let words = ["storage version 3.9.0", "up to 3.8 is understood", "etcdutl migrate"];
     store.refused(&["--skip-hash-check"], &words);
 }
 

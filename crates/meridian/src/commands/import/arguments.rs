@@ -18,8 +18,7 @@ const DEFAULT_QUIET_FOR: Duration = Duration::from_secs(12);
 const EXAMPLES: &str = "\
 Examples:
   meridian import --from 10.0.0.1:2379 --to 10.0.0.1:2479
-  meridian import --from 10.0.0.1:2379 --to 10.0.0.1:2479 --cut-over \\
-      --stop-command 'systemctl stop etcd'";
+  meridian import --from 10.0.0.1:2379 --to 10.0.0.1:2479 --cut-over";
 
 /// Copy a running etcd or kine, and take over from it
 ///
