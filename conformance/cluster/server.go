@@ -39,6 +39,8 @@ type ServerOptions struct {
 	Secure *tls.Config
 	// Env is added to the server's environment.
 	Env []string
+	// WorkDir is the server's working directory; that of this program if empty.
+	WorkDir string
 }
 
 // Server is one server process, running or not. It keeps its ports and its data when it is started again.
@@ -126,7 +128,7 @@ func (s *Server) Launch() error {
 }
 
 func (s *Server) launch(args []string) (*process.Process, error) {
-	started, err := process.Start(process.Spec{Binary: s.options.Binary, Args: args, Env: s.options.Env, Log: s.LogPath()})
+	started, err := process.Start(process.Spec{Binary: s.options.Binary, Args: args, Env: s.options.Env, Dir: s.options.WorkDir, Log: s.LogPath()})
 	if err != nil {
 		return nil, err
 	}

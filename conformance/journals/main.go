@@ -11,7 +11,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,8 +24,7 @@ import (
 )
 
 const (
-	password = "password-of-the-judge"
-	keys     = `apiVersion: apiserver.config.k8s.io/v1
+	keys = `apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
 resources:
 - resources: [secrets]
@@ -64,9 +62,7 @@ func Main(ctx context.Context) (err error) {
 	r := &run{Common: common, ctx: ctx, random: rand.New(rand.NewPCG(common.Seed, 0)), bytes: *size * 1e6, bucket: *bucket}
 	r.dir = must.Get(os.MkdirTemp(process.TempDir(), "move-"))
 	must.Do(pki.Replace(r.keyFile(), []byte(keys)))
-	must.Do(pki.Replace(r.passwordFile(), []byte(password+"\n")))
-	must.Do(os.Unsetenv("PGPASSWORD"))
-	r.database = must.Get(postgres.Start(ctx, postgres.Options{Nodes: 1, Password: password}))
+	r.database = must.Get(postgres.Start(ctx, postgres.Options{Nodes: 1}))
 	defer r.database.Stop()
 
 	known := map[string]func(){"tour": r.tour, "kills": r.kills}
@@ -84,8 +80,7 @@ func Main(ctx context.Context) (err error) {
 	return nil
 }
 
-func (r *run) keyFile() string      { return filepath.Join(r.dir, "encryption.yaml") }
-func (r *run) passwordFile() string { return filepath.Join(r.dir, "password") }
+func (r *run) keyFile() string { return filepath.Join(r.dir, "encryption.yaml") }
 
 // journal is a place to which a store can move.
 type journal struct {
@@ -108,10 +103,7 @@ func (r *run) newDatabase() journal {
 	r.databases++
 	name := fmt.Sprint("journal", r.databases)
 	must.Do(r.database.Create(r.ctx, name))
-
-	address := must.Get(url.Parse(r.database.JournalURL(r.passwordFile())))
-	address.Path = name
-	return journal{"PostgreSQL", address.String()}
+	return journal{"PostgreSQL", r.database.URLOf(name)}
 }
 
 func expect(holds bool, format string, args ...any) {

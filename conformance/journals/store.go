@@ -1,7 +1,6 @@
 package journals
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -24,6 +23,7 @@ import (
 const (
 	// requestLimit ends a request that will never be answered. The server's own time-out is shorter.
 	requestLimit = time.Minute
+	moveLimit    = 20 * time.Minute
 	fillValue    = 10_000
 	fillBatch    = 50
 )
@@ -60,7 +60,7 @@ type store struct {
 func (r *run) newStore(name string, bytes int) *store {
 	s := &store{run: r, dir: filepath.Join(r.dir, name), at: file, load: newLoad()}
 	must.Do(os.MkdirAll(filepath.Join(s.dir, "archive"), 0o755))
-	first := s.newMember("m1", []string{"PGPASSWORD=" + password}, "--archive="+s.archive())
+	first := s.newMember("m1", "--archive="+s.archive())
 	s.members = []*member{first}
 	s.start(first)
 
@@ -90,10 +90,10 @@ func (s *store) fill(m *member, first int) {
 }
 
 // newMember prepares a server whose flags never change afterwards.
-func (s *store) newMember(name string, env []string, args ...string) *member {
+func (s *store) newMember(name string, args ...string) *member {
 	dir := filepath.Join(s.dir, name)
 	must.Do(os.MkdirAll(dir, 0o755))
-	server := must.Get(cluster.NewServer(cluster.ServerOptions{Binary: s.Meridian, Dir: dir, Env: env, Args: args}))
+	server := must.Get(cluster.NewServer(cluster.ServerOptions{Binary: s.Meridian, Dir: dir, WorkDir: dir, Args: args}))
 	server.Add("--name="+name, "--initial-cluster="+name+"=http://"+server.Peer(), "--encryption-config="+s.keyFile(), "--log-level=info")
 	return &member{Server: server, name: name}
 }
@@ -108,8 +108,8 @@ func (s *store) start(m *member) {
 }
 
 // join adds a member, whose --journal is the present one.
-func (s *store) join(name string, env ...string) *member {
-	m := s.newMember(name, env, "--archive="+s.archive(), "--journal="+s.at.address, "--initial-cluster-state=existing")
+func (s *store) join(name string) *member {
+	m := s.newMember(name, "--archive="+s.archive(), "--journal="+s.at.address, "--initial-cluster-state=existing")
 	s.members = append(s.members, m)
 	s.start(m)
 	return m
@@ -161,13 +161,29 @@ func (s *store) moveArguments(to journal) []string {
 	return []string{"move", "--to", to.address, "--endpoints", running[len(running)-1].Endpoint}
 }
 
+// command runs `meridian move`. On a busy machine the lead can go to a member that seems nearer to the journal, which ends a move.
+// The command is then run again, as the manual says.
+func (s *store) command(to journal) (code int, output string) {
+	ctx, cancel := context.WithTimeout(s.ctx, moveLimit)
+	defer cancel()
+	for {
+		term := s.status(s.members[0]).RaftTerm
+		command := process.Command(ctx, s.Meridian, s.moveArguments(to)...)
+		printed, _ := command.CombinedOutput()
+		code, output = command.ProcessState.ExitCode(), string(printed)
+		if code != 1 || !strings.Contains(output, "only the leader moves") || s.status(s.members[0]).RaftTerm == term {
+			return code, output
+		}
+		fmt.Println("  the leader has changed during a move")
+	}
+}
+
 // move has the store move, and checks what must stay.
 func (s *store) move(to journal) {
 	from, began := s.at, time.Now()
 	s.load.takeLongestGap()
-	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Minute)
-	defer cancel()
-	must.Get(process.Run(ctx, s.Meridian, s.moveArguments(to)...))
+	code, output := s.command(to)
+	expect(code == 0, "the move from %s to %s ended with %d:\n%s", from.kind, to.kind, code, output)
 	took := time.Since(began)
 	s.at = to
 
@@ -185,12 +201,8 @@ func (s *store) move(to journal) {
 
 // refuse expects a move to fail with these words, and the store to go on where it is.
 func (s *store) refuse(what string, to journal, words string) {
-	ctx, cancel := context.WithTimeout(s.ctx, process.Patient(time.Minute))
-	defer cancel()
-	command := process.Command(ctx, s.Meridian, s.moveArguments(to)...)
-	output, _ := command.CombinedOutput()
-	code := command.ProcessState.ExitCode()
-	expect(code == 1 && bytes.Contains(output, []byte(words)), "%s: expected exit code 1 and %q, got %d and:\n%s", what, words, code, output)
+	code, output := s.command(to)
+	expect(code == 1 && strings.Contains(output, words), "%s: expected exit code 1 and %q, got %d and:\n%s", what, words, code, output)
 
 	// Members follow a seal at their next write, so they would show another journal after this.
 	s.load.awaitProgress(s.ctx)
@@ -274,7 +286,7 @@ func (s *store) checkWhole() (revision int64) {
 
 // checkArchive restores the archive, as soon as it has the revision, and compares the keys.
 func (s *store) checkArchive(revision int64) {
-	restored := s.newMember("restored", nil)
+	restored := s.newMember("restored")
 	encryption := "--encryption-config=" + s.keyFile()
 	must.Do(process.Await(s.ctx, time.Minute, "the archive to have the last revision", func(ctx context.Context) (bool, string) {
 		must.Do(os.RemoveAll(restored.Data()))

@@ -3,12 +3,14 @@ package journals
 import (
 	"fmt"
 	"net/url"
+	"path/filepath"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"conformance/cosmos"
 	"conformance/must"
 	"conformance/objectstore"
+	"conformance/pki"
 	"conformance/process"
 )
 
@@ -39,12 +41,12 @@ func (r *run) tour() {
 	s.move(database)
 
 	m2 := s.join("m2")
-	m3 := s.join("m3", "PGPASSWORD="+password)
+	m3 := s.join("m3")
 	s.load.use(m1, m2, m3)
 	s.refuse("the database that it is in", database, "already")
 	s.refuse("a file for three members", file, "a file has one member")
 	s.refuseUnreachable()
-	s.refuseWithoutPassword(m2)
+	s.refuseWithoutPassword()
 
 	s.load.use(m1, m2)
 	must.Do(m3.Stop())
@@ -80,7 +82,7 @@ func (r *run) tour() {
 // refuseOccupied tries a database in which another store has the same token. That store must keep its key.
 func (s *store) refuseOccupied() {
 	occupied := s.newDatabase()
-	other := s.newMember("other", nil, "--journal="+occupied.address)
+	other := s.newMember("other", "--journal="+occupied.address)
 	s.start(other)
 	defer other.Kill()
 	defer other.conn.Close()
@@ -99,16 +101,19 @@ func (s *store) refuseUnreachable() {
 	s.refuse("a database that does not answer", journal{"PostgreSQL", address.String()}, "The store stays in")
 }
 
-// refuseWithoutPassword tries an address without password_file, which only members that have PGPASSWORD can use.
-func (s *store) refuseWithoutPassword(lacking *member) {
-	address := must.Get(url.Parse(s.newDatabase().address))
-	parameters := address.Query()
-	parameters.Del("password_file")
-	address.RawQuery = parameters.Encode()
-
-	words := "(" + lacking.name + ") cannot use"
+// refuseWithoutPassword tries an address whose password_file is in the working directory of every member but one follower.
+func (s *store) refuseWithoutPassword() {
+	lacking := s.members[1]
 	if s.leader() == lacking {
-		words = "The store stays in"
+		lacking = s.members[2]
 	}
-	s.refuse("a database whose password one member lacks", journal{"PostgreSQL", address.String()}, words)
+	for _, m := range s.members {
+		if m != lacking {
+			must.Do(pki.Replace(filepath.Join(m.Dir, "password"), []byte("unchecked\n")))
+		}
+	}
+
+	target := s.newDatabase()
+	target.address += "&password_file=password"
+	s.refuse("a database whose password one member lacks", target, "("+lacking.name+") cannot use")
 }
