@@ -148,6 +148,18 @@ async fn a_conversion_that_was_interrupted_after_the_exchange_is_completed() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_outside_the_directory_is_read_where_the_flag_says() {
+    let dir = etcd_directory();
+    let elsewhere = tempfile::tempdir().unwrap();
+    let log = elsewhere.path().join("wal");
+    fs::rename(dir.path().join("member/wal"), &log).unwrap();
+    start_fails(&dir, &["member/wal is not there", "--wal-dir"]);
+
+    let flag = format!("--wal-dir={}", log.display());
+    assert_is_etcds(&serve(dir, &[&flag]).await).await;
+}
+
 #[test]
 fn half_built_files_are_not_served_when_etcds_are_gone() {
     let dir = tempfile::tempdir().unwrap();
