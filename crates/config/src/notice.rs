@@ -11,7 +11,8 @@ pub struct Notice {
     pub text: String,
 }
 
-/// The text of a notice about a flag for clusters, which is untrue once the store has left its file.
+/// The text of a notice about a flag for clusters, which is untrue once the store has left its
+/// file.
 pub const NO_EFFECT_ON_A_FILE: &str = "flag has no effect: a file journal has one member";
 
 impl Notice {

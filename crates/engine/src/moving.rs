@@ -72,7 +72,8 @@ impl Engine {
         self.change_regime(Some(Box::new(options))).await
     }
 
-    /// Makes the only member of a cluster a standalone one. Its journal must be its own file by now.
+    /// Makes the only member of a cluster a standalone one. Its journal must be its own file by
+    /// now.
     ///
     /// # Errors
     /// As [`Engine::commit`].

@@ -137,8 +137,8 @@ impl Pages {
         }
     }
 
-    /// Serves HTTP on a peer listener: `/position` and `/move` to members, and `/version` to anyone, as etcd
-    /// does.
+    /// Serves HTTP on a peer listener: `/position` and `/move` to members, and `/version` to
+    /// anyone, as etcd does.
     pub(crate) async fn handle_peers(&self, request: Request<RequestBody>) -> Response<ReplyBody> {
         match request.uri().path() {
             "/version" => self.route(request).await,

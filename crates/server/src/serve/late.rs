@@ -55,8 +55,9 @@ impl LateListener {
             tracing::info!(address = url, "listening on a further address");
 
             let listener = Handover { socket, entrance: entrance.clone(), waiting: JoinSet::new() };
+            let serving = Acceptor::run(Arc::clone(&handlers), listener, stopping.clone(), drain);
             tokio::select! {
-                () = Acceptor::run(Arc::clone(&handlers), listener, stopping.clone(), drain) => return,
+                () = serving => return,
                 // This closes the connections too, so that their clients find the address's next
                 // owner.
                 () = until(false, &mut wanted) => {}

@@ -121,8 +121,8 @@ impl Geography {
         }
     }
 
-    /// The member holds back a claim because it seems to be far from the journal. One slow ping must
-    /// not decide that, and the first ones after a failover of the database are often slow.
+    /// The member holds back a claim because it seems to be far from the journal. One slow ping
+    /// must not decide that, and the first ones after a failover of the database are often slow.
     pub(super) fn measure_urgently(&mut self, now: Duration) {
         if let Some(at) = &mut self.next_ping {
             *at = (*at).min(now + URGENT_PING_INTERVAL);

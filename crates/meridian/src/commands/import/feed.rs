@@ -1,7 +1,7 @@
 //! The changes of the source, read from a watch as fast as they come.
 //!
-//! A watcher that falls behind is costly for etcd, which then reads its history again and again, and
-//! a compaction ends it. So a task keeps reading while the importer copies or compares.
+//! A watcher that falls behind is costly for etcd, which then reads its history again and again,
+//! and a compaction ends it. So a task keeps reading while the importer copies or compares.
 
 use std::sync::Arc;
 use std::time::Duration;

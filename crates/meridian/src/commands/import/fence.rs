@@ -32,7 +32,8 @@ impl Fence<'_> {
         Ok(alarms.iter().any(|alarm| alarm.member_id == self.id))
     }
 
-    /// Refuses an etcd with another alarm. In 3.4 and 3.5, a change of NOSPACE would undo the fence.
+    /// Refuses an etcd with another alarm. In 3.4 and 3.5, a change of NOSPACE would undo the
+    /// fence.
     pub(super) fn check_alone(&self) -> Result<(), Halt> {
         let alarms = self.call(AlarmAction::Get, AlarmType::None)?;
         let Some(other) = alarms.iter().find(|alarm| alarm.member_id != self.id) else {

@@ -157,8 +157,8 @@ impl<'a> Importer<'a> {
                 Some(_) => Halt::Displaced,
                 None => Halt::Refused(format!(
                     "{} serves a store at revision {}, and an import needs an empty one. If a \
-                     cut-over into it was interrupted, that had succeeded. Otherwise start a member \
-                     with a new data directory or journal, or create a new account",
+                     cut-over into it was interrupted, that had succeeded. Otherwise start a \
+                     member with a new data directory or journal, or create a new account",
                     store.url, position.revision
                 )),
             });
@@ -376,8 +376,8 @@ impl<'a> Importer<'a> {
         match self.try_to_undo() {
             Ok(()) => format!("{cause}\nThe cut-over is undone: the source serves as before"),
             Err(halt) => format!(
-                "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be fenced. \
-                 To finish, stop all its members and run the same command again. {WAY_BACK}"
+                "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be \
+                 fenced. To finish, stop all its members and run the same command again. {WAY_BACK}"
             ),
         }
     }
@@ -395,8 +395,8 @@ impl<'a> Importer<'a> {
     }
 }
 
-/// Fails if the users of the source are seen to have changed. Once its members begin to stop, it may
-/// not answer.
+/// Fails if the users of the source are seen to have changed. Once its members begin to stop, it
+/// may not answer.
 fn check_users(follower: &Follower<'_>) -> Result<(), Halt> {
     let link = &follower.source.link;
     let asked = link.try_call::<AuthStatusResponse>("etcdserverpb.Auth/AuthStatus", &());

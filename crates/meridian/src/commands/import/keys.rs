@@ -9,7 +9,8 @@ use super::driver::Link;
 use super::halt::Halt;
 
 pub(super) const RANGE: &str = "etcdserverpb.KV/Range";
-/// etcd and kine count all remaining keys for each page, so pages are as large as their bytes allow.
+/// etcd and kine count all remaining keys for each page, so pages are as large as their bytes
+/// allow.
 const PAGE_BYTES: usize = 8 << 20;
 const FIRST_PAGE_KEYS: usize = 100;
 const MAX_PAGE_KEYS: usize = 10_000;

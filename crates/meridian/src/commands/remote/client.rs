@@ -75,9 +75,9 @@ impl<'a> Client<'a> {
         Ok(channel)
     }
 
-    /// Makes a call that stays open for long, on a connection of its own with the user of `channel`.
-    /// The request is not ended, because kine ends a watch with it. A server that stops answering
-    /// is noticed by pings.
+    /// Makes a call that stays open for long, on a connection of its own with the user of
+    /// `channel`. The request is not ended, because kine ends a watch with it. A server that stops
+    /// answering is noticed by pings.
     pub(in crate::commands) async fn open_stream(
         &self,
         url: &Url,

@@ -35,7 +35,8 @@ const WINDOW: u64 = 1;
 const STALL: Duration = Duration::from_secs(3);
 /// A member may first have to open the target.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Writes wait this long at most for the members to follow the seal. A slower one finds it by itself.
+/// Writes wait this long at most for the members to follow the seal. A slower one finds it by
+/// itself.
 const FOLLOW_TIMEOUT: Duration = Duration::from_millis(300);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(60);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
