@@ -58,7 +58,8 @@ impl Recent {
         Totals {
             appends: now.appends - before.appends,
             append_seconds: now.append_seconds - before.append_seconds,
-            throttled_requests: now.throttled_requests - before.throttled_requests,
+            // The journal counts anew after a move.
+            throttled_requests: now.throttled_requests.saturating_sub(before.throttled_requests),
         }
     }
 }

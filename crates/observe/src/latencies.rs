@@ -35,9 +35,14 @@ impl Latencies {
         total
     }
 
-    /// What was recorded after an earlier reading of the same histograms.
+    /// What was recorded after an earlier reading. If a count has gone down, these are new
+    /// histograms, such as those of the journal after a move, and all of them is new.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
+        if self.buckets.iter().zip(&earlier.buckets).any(|(now, before)| now.count < before.count) {
+            return self.clone();
+        }
+
         let mut interval = self.clone();
         interval.seconds -= earlier.seconds;
         for (bucket, before) in interval.buckets.iter_mut().zip(&earlier.buckets) {
@@ -99,6 +104,13 @@ mod tests {
         let interval = record(&histogram, 1.5, 1).since(&before);
         assert_eq!(interval.percentile(50), Some(1.0));
         assert_eq!(interval.percentile(99), Some(2.0));
+    }
+
+    #[test]
+    fn a_histogram_that_began_anew_counts_whole() {
+        let before = record(&Histogram::seconds(1.0, 3), 2.0, 100);
+        let interval = record(&Histogram::seconds(1.0, 3), 0.5, 3).since(&before);
+        assert_eq!((interval.count(), interval.mean()), (3, Some(0.5)));
     }
 
     #[test]
