@@ -1,6 +1,7 @@
 //! Opens the journals that a member moves to.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use config::{Config, JournalPlace};
@@ -26,9 +27,22 @@ pub(super) struct Backend {
     pub(super) opened: Opened,
     /// The incarnation that the move to it has recorded.
     pub(super) moved_to: Mutex<Option<Incarnation>>,
+    /// This member has seen its seal.
+    pub(super) is_sealed: AtomicBool,
 }
 
 impl Backend {
+    pub(super) fn new(place: JournalPlace, opened: Opened) -> Self {
+        let address = String::new();
+        Self {
+            place,
+            address,
+            opened,
+            moved_to: Mutex::default(),
+            is_sealed: AtomicBool::new(false),
+        }
+    }
+
     pub(super) fn objects(&self) -> Option<&Arc<dyn Objects>> {
         self.opened.objects.as_ref()
     }
@@ -77,7 +91,7 @@ impl Opener {
         let opening = timeout(OPEN_TIMEOUT, backend::open_unchecked(&config, self.context.clone()));
         let silent = |_| StartError(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
         let opened = opening.await.map_err(silent)??;
-        Ok(Backend { place, address: String::new(), opened, moved_to: Mutex::default() })
+        Ok(Backend::new(place, opened))
     }
 
     /// Creates a file journal that begins at `first`, in place of one from an earlier attempt.
@@ -91,11 +105,7 @@ impl Opener {
         let config = self.config.clone();
         let context = self.context.clone();
         let opened = unblock(move || file_from(first, &config, context)).await;
-        Ok(Backend {
-            place: JournalPlace::File,
-            address: FILE.to_owned(),
-            opened: opened.map_err(|error| StartError(error.to_string()))??,
-            moved_to: Mutex::default(),
-        })
+        let opened = opened.map_err(|error| StartError(error.to_string()))??;
+        Ok(Backend { address: FILE.to_owned(), ..Backend::new(JournalPlace::File, opened) })
     }
 }

@@ -175,7 +175,6 @@ impl Move<'_> {
         if self.place.is_shared() {
             let target = switch.opener.open(self.address).await?;
             self.reserve(&target).await?;
-            self.have_members_prepare().await?;
             shared = Some(target);
         }
 
@@ -327,7 +326,11 @@ impl Move<'_> {
         let engine = &self.member.engine;
         engine.commit_nothing().await.map_err(engine_error)?;
         match target.objects() {
-            Some(objects) => self.upload(objects).await?,
+            Some(objects) => {
+                // A client that was opened earlier would go on believing that the log begins at 1.
+                self.have_members_prepare().await?;
+                self.upload(objects).await?;
+            }
             None => self.write_checkpoint(first).await?,
         }
         self.wait_for_archive(first).await?;
@@ -422,7 +425,7 @@ impl Move<'_> {
 
         // A follower that gets an entry of the target before it has seen the seal needs longer.
         let following = switch.follow(Arc::clone(&self.source), Some(successor));
-        futures::future::join(following, self.ask_members(FOLLOW_TIMEOUT)).await.0
+        futures::future::join(following, self.ask_members(FOLLOW_TIMEOUT)).await.0.map(drop)
     }
 
     /// Tidies up after a move that has not got as far as the seal. The target keeps its mark.

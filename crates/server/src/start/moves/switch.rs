@@ -25,8 +25,8 @@ use tokio::sync::{Notify, watch};
 use super::backend::{Backend, Opener};
 use super::mirror;
 use crate::member::{DirectoryLock, MovableLock};
-use crate::start::directory;
 use crate::start::journal::{Context, Opened};
+use crate::start::{StartError, directory};
 
 const OPEN: Slot = Slot(u64::MAX);
 
@@ -63,12 +63,7 @@ impl Switch {
         context: Context,
         directory_lock: Option<File>,
     ) -> Arc<Self> {
-        let backend = Backend {
-            place: config.journal.clone(),
-            address: String::new(),
-            opened: opened.clone(),
-            moved_to: Mutex::default(),
-        };
+        let backend = Backend::new(config.journal.clone(), opened.clone());
         let switch = Arc::new_cyclic(|me| Self {
             me: me.clone(),
             opener: Opener { config: config.clone(), context },
@@ -119,16 +114,17 @@ impl Switch {
     pub(super) async fn follow_if_sealed(&self) -> Result<bool, JournalError> {
         let backend = self.current()?;
         let Some(successor) = backend.opened.journal.successor().await? else { return Ok(false) };
-        self.follow(backend, Some(successor)).await.map(|()| true)
+        self.follow(backend, Some(successor)).await
     }
 
     /// Leaves `old` for its successor. Without one, `old` has reported lost entries, which it also
-    /// does when the leader has sent an entry of the successor; that is checked first.
+    /// does when the leader has sent an entry of the successor. The result is then false if it has
+    /// no seal, so that the loss is real.
     pub(super) async fn follow(
         &self,
         old: Arc<Backend>,
         successor: Option<Successor>,
-    ) -> Result<(), JournalError> {
+    ) -> Result<bool, JournalError> {
         let switch = self.me.upgrade().ok_or_else(closed)?;
         let following = async move { switch.follow_here(old, successor).await };
         self.runtime.spawn(following).await.unwrap_or_else(|_| Err(closed()))
@@ -138,39 +134,60 @@ impl Switch {
         &self,
         old: Arc<Backend>,
         successor: Option<Successor>,
-    ) -> Result<(), JournalError> {
+    ) -> Result<bool, JournalError> {
+        if successor.is_some() {
+            old.is_sealed.store(true, Ordering::Relaxed);
+        }
         let _alone = self.following.lock().await;
         if !Arc::ptr_eq(&self.current()?, &old) {
-            return Ok(());
+            return Ok(true);
         }
 
-        // A client that has found a loss answers nothing any more, so a new one is asked. It may
-        // also find the loss only now, if the leader is sending entries.
-        let mut source = Arc::clone(&old);
-        if successor.is_none() || old.opened.journal.tail().await.is_err_and(|it| is_loss(&it)) {
-            source =
-                Arc::new(self.opener.open_place(old.place.clone()).await.map_err(cannot_follow)?);
-        }
-        let successor = match successor {
-            Some(successor) => successor,
-            None => {
-                source.opened.journal.successor().await?.ok_or_else(|| cannot_follow("no seal"))?
-            }
+        let is_expected = old.is_sealed.load(Ordering::Relaxed) || self.prepared.lock().is_some();
+        let (source, successor) = match self.find_seal(&old, successor).await {
+            Ok(Some(sealed)) => sealed,
+            Err(error) if is_expected => return Err(cannot_follow(error)),
+            Ok(None) | Err(_) => return Ok(false),
         };
+        old.is_sealed.store(true, Ordering::Relaxed);
 
+        // Whatever fails from here on is tried again with the next request, and is no loss.
+        self.take_over(&source, &successor).await.map_err(cannot_follow)?;
+        Ok(true)
+    }
+
+    /// A client of `old` that works, and the successor if there is one. A client that has found a
+    /// loss answers nothing any more, so a new one is opened then.
+    async fn find_seal(
+        &self,
+        old: &Arc<Backend>,
+        known: Option<Successor>,
+    ) -> Result<Option<(Arc<Backend>, Successor)>, StartError> {
+        if let Some(successor) = known
+            && !old.opened.journal.tail().await.is_err_and(|error| is_loss(&error))
+        {
+            return Ok(Some((Arc::clone(old), successor)));
+        }
+        let source = Arc::new(self.opener.open_place(old.place.clone()).await?);
+        let successor = source.opened.journal.successor().await?;
+        Ok(successor.map(|successor| (source, successor)))
+    }
+
+    /// Completes the successor's copy of the sealed `source`, and makes it the present backend.
+    async fn take_over(&self, source: &Backend, successor: &Successor) -> Result<(), StartError> {
         let prepared = self.prepared.lock().take();
-        let next = match prepared.filter(|it| self.opener.successor(&it.address) == successor) {
+        let next = match prepared.filter(|it| self.opener.successor(&it.address) == *successor) {
             Some(next) => next,
-            None => Arc::new(self.opener.open_successor(&successor).await.map_err(cannot_follow)?),
+            None => Arc::new(self.opener.open_successor(successor).await?),
         };
         let completing = mirror::complete(&*source.opened.journal, &*next.opened.journal);
         let (end, ()) = futures::future::try_join(completing, note_incarnation(&next)).await?;
 
         if next.place.is_shared() && self.directory_lock.lock().is_none() {
-            let lock = directory::lock(&self.opener.config.data_dir).map_err(cannot_follow)?;
+            let lock = directory::lock(&self.opener.config.data_dir)?;
             *self.directory_lock.lock() = Some(lock);
         }
-        tracing::info!(from = %old.place, to = %next.place, slot = %end, "the journal has moved");
+        tracing::info!(from = %source.place, to = %next.place, slot = %end, "the journal has moved");
         self.moved_at.store(end.0, Ordering::Release);
 
         // The lock keeps `remember` from coming in between.
@@ -197,10 +214,14 @@ impl Switch {
             };
             match result {
                 Err(JournalError::Sealed(successor)) => {
-                    self.follow(backend, Some(successor)).await?
+                    if !self.follow(backend, Some(successor)).await? {
+                        return Err(cannot_follow("its seal is gone"));
+                    }
                 }
                 Err(loss) if is_loss(&loss) && backend.place.is_shared() => {
-                    self.follow(backend, None).await.map_err(|_| loss)?;
+                    if !self.follow(backend, None).await? {
+                        return Err(loss);
+                    }
                 }
                 result => return result,
             }
@@ -284,7 +305,11 @@ impl Journal for Switch {
         if remembered.is_none_or(|(newest, _)| newest <= slot) {
             *remembered = Some((slot, nonce));
         }
-        if let Ok(backend) = self.current() {
+
+        // A sealed journal would take an entry of its successor for one that it has lost.
+        if let Ok(backend) = self.current()
+            && !backend.is_sealed.load(Ordering::Relaxed)
+        {
             backend.opened.journal.remember(slot, nonce);
         }
     }
