@@ -15,6 +15,7 @@ use crate::process::running::free_address;
 use crate::support::{Client, everything, refused, soon};
 
 const UNDONE: &str = "The cut-over is undone";
+const UNDO: &str = "--undo-cut-over";
 
 async fn assert_fenced(source: &Store) {
     refused(source.put("fenced").await, Code::DataLoss, "etcdserver: corrupt cluster");
@@ -100,16 +101,30 @@ async fn a_member_that_still_answers_keeps_the_store_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_kill_under_the_fence_following_lifts_it() {
+async fn after_a_kill_under_the_fence_the_cut_over_can_be_undone() {
     let source = small_source().await;
     let target = Store::start(&[]).await;
     drop(fence(&source, &target));
     assert_fenced(&source).await;
 
-    let follower = import(&source, &target, &[]);
+    let follower = import(&source, &target, &[UNDO]);
     follower.says(&["the source takes writes again"]);
     assert_undone(&source, &target).await;
     target.reaches(|position| position.revision == 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_starts_under_the_fence_leaves_the_cut_over_alone() {
+    let source = small_source().await;
+    let expected = source.contents().await;
+    let target = Store::start(&[]).await;
+    let importer = fence(&source, &target);
+
+    fails(import(&source, &target, &[]), &["a cut-over is under way", UNDO]);
+    assert_fenced(&source).await;
+    source.kill();
+    importer.ended().said(0, &[]);
+    assert_eq!(target.contents().await, expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,12 +146,12 @@ async fn after_a_kill_under_the_fence_a_source_that_has_gone_is_not_needed() {
 
     let to = target.address();
     let target = Store::start_in(target.kill(), to, &[]).await;
-    let late = ["--cut-over", "--stop-timeout=1ms"];
-    fails(import_between(from, to, &late), &["cannot be compared again", "--trust-fence"]);
+    let doubting = import_between(from, to, &["--cut-over"]);
+    fails(doubting, &["cannot be compared again", "--trust-fence"]);
     assert_eq!(target.phase().await, Some(Phase::Verified));
 
     // The stop command would fail, as `pkill` does when nothing is left to stop.
-    let trusting = ["--cut-over", "--stop-timeout=1ms", "--trust-fence", "--stop-command=false"];
+    let trusting = ["--cut-over", "--trust-fence", "--stop-command=false"];
     import_between(from, to, &trusting).ended().said(0, &[]);
     assert_eq!(target.contents().await, expected);
 }
@@ -210,7 +225,7 @@ async fn the_address_is_released_when_the_cut_over_is_undone() {
     // This stands for another member of the source, which has an address of its own.
     let source = Store::start_in(dir, free_address(), &[]).await;
     let other_member = format!("--from={}", source.address());
-    import_between(address, target.address(), &[&other_member])
+    import_between(address, target.address(), &[&other_member, UNDO])
         .says(&["the source takes writes again"]);
     target.process.says(&["no longer listening on this address"]);
     let source = Store::start_in(source.kill(), address, &[]).await;
@@ -230,6 +245,6 @@ async fn a_source_whose_address_was_taken_over_returns_while_the_store_is_stoppe
     let target_dir = target.kill();
     let source = Store::start_in(source_dir, address, &[]).await;
     let target = Store::start_in(target_dir, free_address(), &[&take_over]).await;
-    import(&source, &target, &[]).says(&["the source takes writes again"]);
+    import(&source, &target, &[UNDO]).says(&["the source takes writes again"]);
     assert_undone(&source, &target).await;
 }

@@ -69,9 +69,13 @@ pub(crate) struct ImportFlags {
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     quiet_for: Option<String>,
 
-    /// Finish an interrupted cut-over of long ago: the source has taken no write since
+    /// Finish an interrupted cut-over whose source has stopped, and has taken no write since
     #[arg(long, requires = "cut_over", hide_short_help = true)]
     trust_fence: bool,
+
+    /// Undo an interrupted cut-over, so that the source takes writes again, and follow the source
+    #[arg(long, conflicts_with = "cut_over", hide_short_help = true)]
+    undo_cut_over: bool,
 
     /// The CAs of the store [default: --cacert]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, hide_short_help = true)]
@@ -102,6 +106,8 @@ pub(crate) struct Arguments {
     pub(super) prefix: Option<String>,
     /// `None` to follow only.
     pub(super) cut_over: Option<CutOver>,
+    /// A run that only follows may undo the cut-over of another run.
+    pub(super) undoes_cut_over: bool,
     pub(super) dashboard: Vec<Listen>,
 }
 
@@ -147,7 +153,8 @@ impl Subcommand for ImportFlags {
             quiet_for: quiet_for.unwrap_or(DEFAULT_QUIET_FOR),
         });
         let dashboard = self.progress.resolve()?;
-        Ok(Arguments { from, to, prefix: self.prefix, cut_over, dashboard })
+        let undoes_cut_over = self.undo_cut_over;
+        Ok(Arguments { from, to, prefix: self.prefix, cut_over, undoes_cut_over, dashboard })
     }
 }
 

@@ -32,9 +32,9 @@ const CUT_OVER_ATTEMPTS: usize = 8;
 const USERS_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How to return to a source of which some members have stopped.
-const WAY_BACK: &str = "To go back, start all members of the source, and run the command without \
-                        --cut-over. If the store has taken over their addresses, stop its members \
-                        first, and start them again afterwards";
+const WAY_BACK: &str = "To go back, start all members of the source, and run the command with \
+                        --undo-cut-over in place of --cut-over. If the store has taken over their \
+                        addresses, stop its members first, and start them again afterwards";
 
 /// How a run ends without an error.
 pub(super) enum Ending {
@@ -138,8 +138,24 @@ impl<'a> Importer<'a> {
                 intake.source, source.name
             )));
         }
+        self.check_may_undo(intake)?;
         let target = self.begin_session(store, &source.name, intake.session + 1)?;
         self.go_on(source, target, lines)
+    }
+
+    /// A supervisor starts a follower again when a cut-over displaces it. If that follower lifted
+    /// the fence, the cut-over's stop command would go on, and then neither side would serve.
+    fn check_may_undo(&self, intake: &Intake) -> Result<(), Halt> {
+        let is_asked_to = self.arguments.cut_over.is_some() || self.arguments.undoes_cut_over;
+        if is_asked_to || !is_in_cut_over(intake) {
+            return Ok(());
+        }
+        Err(Halt::Refused(
+            "a cut-over is under way, so this run leaves the import alone. If that cut-over was \
+             interrupted, add --cut-over to finish it, or --undo-cut-over to let the source take \
+             writes again"
+                .to_owned(),
+        ))
     }
 
     /// Begins the import, or finds that it has ended.
@@ -186,7 +202,7 @@ impl<'a> Importer<'a> {
         }
         Err(Halt::Refused(format!(
             "the source has stopped, and the store has taken over its address. To finish, run the \
-             command with --cut-over. {WAY_BACK}"
+             command with --cut-over and --trust-fence. {WAY_BACK}"
         )))
     }
 
@@ -198,7 +214,8 @@ impl<'a> Importer<'a> {
     ) -> Result<Target<'a>, Halt> {
         self.session = Some(number);
         let target = Target::begin(store, source, number)?;
-        self.is_cutting_over = matches!(target.intake.phase(), Phase::Fencing | Phase::Verified);
+        self.check_may_undo(&target.intake)?;
+        self.is_cutting_over = is_in_cut_over(&target.intake);
         Ok(target)
     }
 
@@ -281,16 +298,15 @@ impl<'a> Importer<'a> {
         settings: &CutOver,
         lines: &mut Lines<'_>,
     ) -> Result<Revision, Halt> {
-        // Nobody has watched the source meanwhile. In a long time, an operator may have lifted the
-        // fence by hand.
-        let age =
-            Duration::from_millis(SystemClock::new().wall().0.saturating_sub(intake.verified_at));
-        if age > settings.stop_timeout && !settings.trusts_fence && !self.has_source_gone {
+        // Nobody has watched the source meanwhile, and an operator may have lifted the fence.
+        if !settings.trusts_fence && !self.has_source_gone {
+            let age = SystemClock::new().wall().0.saturating_sub(intake.verified_at);
             return Err(Halt::Refused(format!(
-                "a cut-over was interrupted {} s ago, and the source cannot be compared again, \
-                 because not all of its members answer. Start them, and run the command again. If \
-                 you know that the source has taken no write since, add --trust-fence",
-                age.as_secs()
+                "the source was last compared {} s ago, and cannot be compared again, because not \
+                 all of its members answer. If nobody has lifted the fence since, so that the \
+                 source has taken no write, add --trust-fence. Otherwise start the members, and \
+                 run the command again",
+                Duration::from_millis(age).as_secs()
             )));
         }
 
@@ -368,7 +384,7 @@ impl<'a> Importer<'a> {
         if self.has_source_gone {
             return format!(
                 "{cause}\nThe source has stopped, and the store may not serve yet: run the same \
-                 command again"
+                 command again with --trust-fence"
             );
         }
 
@@ -377,7 +393,8 @@ impl<'a> Importer<'a> {
             Ok(()) => format!("{cause}\nThe cut-over is undone: the source serves as before"),
             Err(halt) => format!(
                 "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be \
-                 fenced. To finish, stop all its members and run the same command again. {WAY_BACK}"
+                 fenced. To finish, stop all its members and run the same command again with \
+                 --trust-fence. {WAY_BACK}"
             ),
         }
     }
@@ -393,6 +410,10 @@ impl<'a> Importer<'a> {
         let target = self.begin_session(store, &source.name, intake.session + 1)?;
         self.undo_cut_over(&source, &target)
     }
+}
+
+fn is_in_cut_over(intake: &Intake) -> bool {
+    matches!(intake.phase(), Phase::Fencing | Phase::Verified)
 }
 
 /// Fails if the users of the source are seen to have changed. Once its members begin to stop, it
