@@ -16,6 +16,7 @@ use crate::options::AutoCompaction;
 use crate::provenance::Provenance;
 use crate::readers::Readers;
 use crate::replication::{Change, DriverSlot, Membership};
+use crate::spawner::Spawner;
 use crate::status::Status;
 use crate::watch::{Hub, Stream};
 
@@ -32,6 +33,7 @@ pub struct Engine {
     pub(crate) hub: Hub,
     /// Holds the shared checkpoints; `None` for a standalone member.
     pub(crate) objects: Option<Arc<dyn Objects>>,
+    pub(crate) spawner: Arc<dyn Spawner>,
 }
 
 impl Engine {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use encryption::unblock;
 use journal::{Objects, Slot};
 use state::{Command, State};
 use tokio::sync::oneshot;
@@ -51,10 +50,20 @@ impl Engine {
 
         let cancel = SetOnDrop(Arc::default());
         let stopping = Arc::clone(&cancel.0);
-        let upload =
-            move || checkpoint::upload(&pinned, &mut sealer, &stopping, &*objects, uploaded);
+        let (done, result) = oneshot::channel();
+        let upload = move || {
+            drop(done.send(checkpoint::upload(
+                &pinned,
+                &mut sealer,
+                &stopping,
+                &*objects,
+                uploaded,
+            )));
+        };
+
         let failed = |error: &dyn std::fmt::Display| EngineError::Unavailable(error.to_string());
-        unblock(upload).await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+        self.spawner.run("upload", Box::new(upload)).map_err(|error| failed(&error))?;
+        result.await.map_err(|_| EngineError::Stopped)?.map_err(|error| failed(&error))
     }
 
     /// True if this member runs without a cluster.

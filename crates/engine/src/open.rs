@@ -149,8 +149,13 @@ impl Engine {
         node.publish_status();
 
         let driver = DriverSlot::default();
-        let (regime, changes) =
-            Regime::new(&mut node, cluster, driver.clone(), Arc::clone(&journal), spawner);
+        let (regime, changes) = Regime::new(
+            &mut node,
+            cluster,
+            driver.clone(),
+            Arc::clone(&journal),
+            Arc::clone(&spawner),
+        );
         let mut commit_loop = commit::run(node, regime).boxed();
         if let Some(objects) = objects.clone() {
             // The recording never ends by itself, so it is dropped when the commit loop does.
@@ -160,7 +165,7 @@ impl Engine {
 
         let compactor = compactor::run(&shared, notebook).boxed();
         let tasks = Tasks { commit_loop, watches: watches.boxed(), compactor };
-        Ok((Self { shared, driver, changes, hub, objects }, tasks))
+        Ok((Self { shared, driver, changes, hub, objects, spawner }, tasks))
     }
 }
 
