@@ -44,7 +44,7 @@ pub use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
 pub(crate) use self::hosting::Hosting;
 use self::journal::Context;
 pub use self::listen::bind_listener;
-pub use self::moves::after_moves;
+pub use self::moves::{SuppliedJournal, Supplier, after_moves};
 pub use self::preflight::preflight;
 pub(crate) use self::rotation::AccountKey;
 pub use self::stopped::{StoppedMember, repair, shared_store};

@@ -85,6 +85,7 @@ impl Assembly<'_> {
             footprint,
             pool: hosting.as_ref().and_then(|hosting| hosting.pool.clone()),
             clients: hosting.as_ref().map(|hosting| hosting.clients.clone()).unwrap_or_default(),
+            supplier: None,
         };
         let shared_dir = self.directory.shared;
         let storage =

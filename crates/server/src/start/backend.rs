@@ -2,7 +2,8 @@
 
 use config::{Config, JournalPlace};
 
-use super::journal::{Context, Opened, check_checkpoints, file};
+use super::journal::{Context, Opened, check_checkpoints, file, known_by};
+use super::moves::Supplier;
 use super::{StartError, bucket, cosmos, postgres};
 use crate::http::WaitsFor;
 
@@ -26,10 +27,24 @@ pub(super) async fn open_unchecked(
     config: &Config,
     context: Context,
 ) -> Result<Opened, StartError> {
+    if let Some(supplier) = &context.supplier {
+        return Ok(supplied(&**supplier, &config.journal));
+    }
     match &config.journal {
         JournalPlace::File => file(config, context),
         JournalPlace::Postgres(address) => postgres::open(config, address, context).await,
         JournalPlace::Bucket(address) => bucket::open(config, address, context).await,
         JournalPlace::Cosmos(address) => cosmos::open(config, address, context).await,
+    }
+}
+
+fn supplied(supplier: &dyn Supplier, place: &JournalPlace) -> Opened {
+    Opened {
+        journal: supplier.journal(place),
+        shared: None,
+        objects: Some(supplier.objects(place)),
+        unchecked: None,
+        database: Some(known_by(place)),
+        is_new_file: false,
     }
 }

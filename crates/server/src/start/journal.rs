@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 
 use super::StartError;
 use super::clients::Clients;
+use super::moves::Supplier;
 
 /// The size to which the segments of a hosted store grow. Only whole segments are trimmed, so this
 /// is about the space that an account keeps after it was busy once.
@@ -59,6 +60,8 @@ pub(crate) struct Context {
     /// The connections to PostgreSQL that the journals of a host share.
     pub(crate) pool: Option<Pool>,
     pub(crate) clients: Clients,
+    /// Opens every journal in place of the real backends.
+    pub(crate) supplier: Option<Arc<dyn Supplier>>,
 }
 
 impl Context {
@@ -73,6 +76,7 @@ impl Context {
             footprint: Footprint::Full,
             pool: None,
             clients: Clients::default(),
+            supplier: None,
         }
     }
 }

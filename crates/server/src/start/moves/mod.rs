@@ -23,6 +23,7 @@
 //! | `leading.rs` | the leader's steps up to the seal |
 //! | `member.rs` | what every member does after it |
 //! | `record.rs` | remembers in the data directory where the store has gone |
+//! | `supplied.rs` | lets the simulation run all this on its own databases |
 
 mod backend;
 mod leading;
@@ -31,10 +32,12 @@ mod member;
 mod mirror;
 mod record;
 mod service;
+mod supplied;
 mod switch;
 
 pub(super) use self::member::{Movable, check_arrival};
 pub(super) use self::record::adapt_directory;
 pub use self::record::after_moves;
 pub(super) use self::service::Moves;
+pub use self::supplied::{SuppliedJournal, Supplier};
 pub(super) use self::switch::Switch;

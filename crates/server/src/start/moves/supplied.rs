@@ -1,0 +1,80 @@
+//! Gives a member from [`Member::open`] a journal that can move, between databases that its owner
+//! supplies. The simulation runs the real moves in this way.
+
+use std::fs::File;
+use std::sync::Arc;
+
+use config::{Config, JournalPlace};
+use journal::{Journal, Objects};
+use observe::store::StoreMetrics;
+use peers::Dialer;
+use services::Mover;
+
+use super::{Movable, Moves, Switch, after_moves, check_arrival};
+use crate::member::{DirectoryLock, Member};
+use crate::start::journal::Context;
+use crate::start::{StartError, backend, directory};
+
+/// Stands in for the shared backends. Each call returns a new client.
+pub trait Supplier: Send + Sync {
+    /// The journal at `place`.
+    fn journal(&self, place: &JournalPlace) -> Arc<dyn Journal>;
+
+    /// The objects beside it.
+    fn objects(&self, place: &JournalPlace) -> Arc<dyn Objects>;
+}
+
+/// The journal of a member that is starting. It is closed when this, or the member, is dropped.
+pub struct SuppliedJournal {
+    switch: Arc<Switch>,
+    config: Config,
+    lock: DirectoryLock,
+}
+
+impl SuppliedJournal {
+    /// Opens the shared journal that `config` names, or the one to which its data directory knows
+    /// the store to have moved. The caller keeps other processes out of that directory.
+    ///
+    /// # Errors
+    /// As a server's start. If the journal is sealed, the next call opens its successor.
+    pub async fn open(
+        config: &Config,
+        supplier: Arc<dyn Supplier>,
+        store: Arc<StoreMetrics>,
+    ) -> Result<Self, StartError> {
+        let config = after_moves(config)?;
+        let dir = &config.data_dir;
+        directory::create(dir)?;
+        // A switch that holds no file would take the directory's lock at the first move.
+        let unlocked = File::open(dir).map_err(|error| directory::failed(dir, &error))?;
+
+        let context = Context { supplier: Some(supplier), ..Context::of_command(store) };
+        let mut opened = backend::open_unchecked(&config, context.clone()).await?;
+        let switch = Switch::wrap(&mut opened, &config, context, Some(unlocked));
+        let lock = switch.lock();
+        check_arrival(&switch, &config).await?;
+        Ok(Self { switch, config, lock })
+    }
+
+    /// Makes this the journal, the objects and the database of an engine.
+    pub fn put_into(&self, parts: &mut engine::Parts) {
+        parts.journal = Arc::<Switch>::clone(&self.switch);
+        parts.options.database = Some(Arc::<Switch>::clone(&self.switch));
+        if let Some(cluster) = &mut parts.cluster {
+            cluster.objects = Arc::<Switch>::clone(&self.switch);
+        }
+    }
+
+    /// Lets the member with that engine take part in moves. The result begins one.
+    pub fn hand_over(self, member: &mut Member, dialer: Dialer) -> Arc<dyn Mover> {
+        let Self { switch, config, lock } = self;
+        let journal = Arc::<Switch>::downgrade(&switch);
+        let movable = Movable { switch, config, journal, held: None };
+
+        let services = member.serving.services.clone();
+        let mover = Moves::start(movable, dialer, &services, member);
+        member.serving.services = services.with_mover(Some(Arc::clone(&mover)));
+        member.extras.lock = Some(lock);
+        mover
+    }
+}
