@@ -18,7 +18,7 @@ fn main() -> ExitCode {
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
                  [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
                  [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
-                 [--no-regions]"
+                 [--no-regions] [--moves] [--no-moves]"
             ));
             return ExitCode::FAILURE;
         }
@@ -45,6 +45,7 @@ struct Args {
     trace: bool,
     kind: Option<Deployment>,
     regions: Option<bool>,
+    moves: Option<bool>,
 }
 
 impl Args {
@@ -61,6 +62,7 @@ impl Args {
             trace: false,
             kind: None,
             regions: None,
+            moves: None,
         };
         let mut arguments = arguments;
         while let Some(argument) = arguments.next() {
@@ -89,6 +91,11 @@ impl Args {
                     args.kind.get_or_insert(Deployment::Cluster);
                 }
                 "--no-regions" => args.regions = Some(false),
+                "--moves" => {
+                    args.moves = Some(true);
+                    args.kind = Some(Deployment::Cluster);
+                }
+                "--no-moves" => args.moves = Some(false),
                 seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
             }
         }
@@ -97,7 +104,8 @@ impl Args {
 
     fn plan(&self, seed: u64, readable: bool) -> Plan {
         let length = Duration::from_secs(self.seconds);
-        Plan { seed, length, readable, faults: !self.calm, kind: self.kind, regions: self.regions }
+        let Self { kind, regions, moves, .. } = *self;
+        Plan { seed, length, readable, faults: !self.calm, kind, regions, moves }
     }
 
     fn command(&self, seed: u64) -> String {
@@ -118,8 +126,13 @@ impl Args {
             Some(true) => " --regions",
             Some(false) => " --no-regions",
         };
+        let moves = match self.moves {
+            None => "",
+            Some(true) => " --moves",
+            Some(false) => " --no-moves",
+        };
         let seconds = self.seconds;
-        format!("just sim --only {seed} --seconds {seconds}{calm}{kind}{regions} --trace")
+        format!("just sim --only {seed} --seconds {seconds}{calm}{kind}{regions}{moves} --trace")
     }
 }
 

@@ -71,6 +71,21 @@ fn a_run_with_regions_is_deterministic_and_takes_the_far_ways() {
 }
 
 #[test]
+fn a_run_with_moves_is_deterministic_and_finishes_some() {
+    let mut counts = Counts::default();
+    for seed in 1..=3 {
+        let plan = Plan { kind: Some(Deployment::Cluster), moves: Some(true), ..plan(seed) };
+        let one = run(plan);
+        assert!(one.findings.is_empty(), "seed {seed}: {:?}", one.findings);
+
+        let other = run(plan);
+        assert_eq!((one.digest, one.counts), (other.digest, other.counts), "seed {seed}");
+        counts.add(&one.counts);
+    }
+    assert!(counts.moves_finished > 0, "{counts:?}");
+}
+
+#[test]
 fn a_run_with_hosts_is_deterministic_and_moves_accounts() {
     let counts = run_twice(Deployment::Hosts, 2).counts;
     assert!(counts.accounts_moved > 0 && counts.accounts_unloaded > 0, "{counts:?}");

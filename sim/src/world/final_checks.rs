@@ -13,8 +13,8 @@ use super::client::Client;
 use super::stream::NodeNetwork;
 use super::truth::{Replayed, differing, pack_digest, replay};
 use super::{
-    CLIENTS, Deployment, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal,
-    journal_loss, levels, memory_cap, nemesis, placement,
+    CLIENTS, Deployment, Nanos, Node, SECOND, World, bit_flips, calls, filler, journal_loss,
+    levels, memory_cap, nemesis, placement,
 };
 use crate::oracle;
 use crate::oracle::history::{DigestAt, GroundTruth, HashAt, LeaseTolerance, Revision};
@@ -132,7 +132,7 @@ fn all_members_serve(world: &mut World) -> bool {
 }
 
 fn is_idle(world: &mut World) -> bool {
-    let tail = world.database.lock().tail().0;
+    let tail = world.databases.tail().0;
     let in_cluster = world.members.iter().filter(|member| !member.is_removed());
     let mut engines = in_cluster.map(super::members::Member::engine);
     let mut leases = 0;
@@ -147,7 +147,7 @@ fn is_idle(world: &mut World) -> bool {
 }
 
 fn describe_members(world: &World) -> String {
-    let tail = world.database.lock().tail().0;
+    let tail = world.databases.tail().0;
     let one = |member: &super::members::Member| {
         let status = member.engine().map(|engine| engine.status());
         let summary = status.map(|status| {
@@ -161,7 +161,7 @@ fn describe_members(world: &World) -> String {
 
 /// Checks the state of each member and the history against the replayed journal.
 fn compare(world: &mut World) {
-    let replayed = match replay(&journal::bodies(&world.database)) {
+    let replayed = match world.databases.bodies().and_then(|bodies| replay(&bodies)) {
         Ok(replayed) => replayed,
         Err(reason) => {
             return world.findings.push(format!("the journal cannot be replayed: {reason}"));

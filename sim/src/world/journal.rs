@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::journal_message::{Caller, JournalMessage, Operation, Reply};
+use super::moves::Databases;
 use super::net::{Event, Net, State};
 use super::rng::Rng;
 use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, capture};
@@ -151,12 +152,93 @@ impl Database {
                 let tail = if net.rng.chance(self.rates.other) { Err(failed()) } else { tail };
                 respond(from, reply, tail, net);
             }
+            Operation::End { reply } => {
+                let end = caller.client.end().now_or_never().unwrap_or_else(|| Err(failed()));
+                let end = if net.rng.chance(self.rates.other) { Err(failed()) } else { end };
+                respond(from, reply, end, net);
+            }
+            Operation::Seal { successor, reply } => self.seal(caller, successor, reply, net),
+            Operation::BeginAt { first, reply } => self.begin_at(caller, first, reply, net),
             Operation::Trim { before, reply } => {
                 net.trace.record(from, format_args!("trims before slot {before}"));
                 let done = caller.client.trim(before).now_or_never();
                 let done = done.unwrap_or_else(|| Err(failed()));
                 respond(from, reply, done, net);
             }
+        }
+    }
+
+    fn seal(
+        &mut self,
+        caller: Caller,
+        successor: Successor,
+        reply: Reply<Result<Slot, JournalError>>,
+        net: &mut State,
+    ) {
+        let from = caller.node;
+        if reply.is_some() && net.rng.chance(self.rates.late) {
+            net.counts.seals_late += 1;
+            self.unanswered.push(Box::new(reply));
+            return send_late(caller, Operation::Seal { successor, reply: None }, net);
+        }
+
+        let was_sealed = self.successor().is_some();
+        let sealed = caller.client.seal(successor.clone()).now_or_never();
+        let sealed = sealed.unwrap_or_else(|| Err(failed()));
+        net.counts.moves_sealed += u64::from(!was_sealed);
+        let number = self.number;
+        net.trace.record(from, format_args!("seals database {number}, {successor:?}: {sealed:?}"));
+        self.poll_waiting(net);
+        self.respond_unreliably(from, reply, sealed, net);
+    }
+
+    fn begin_at(
+        &mut self,
+        caller: Caller,
+        first: Slot,
+        reply: Reply<Result<(), JournalError>>,
+        net: &mut State,
+    ) {
+        let from = caller.node;
+        if reply.is_some() && net.rng.chance(self.rates.late) {
+            self.unanswered.push(Box::new(reply));
+            return send_late(caller, Operation::BeginAt { first, reply: None }, net);
+        }
+
+        let begun = self.skip_to(first);
+        let number = self.number;
+        net.trace.record(from, format_args!("begins database {number} at slot {first}: {begun:?}"));
+        self.poll_waiting(net);
+        self.respond_unreliably(from, reply, begun, net);
+    }
+
+    /// Fills the slots before `first`, and trims them.
+    fn skip_to(&self, first: Slot) -> Result<(), JournalError> {
+        if let Some(successor) = self.successor() {
+            return Err(JournalError::Sealed(successor));
+        }
+        if self.tail() > first {
+            return Err(JournalError::Unavailable("somebody else is writing to the log".into()));
+        }
+
+        let filler = MemoryJournal::clone(&self.log);
+        while self.tail() < first {
+            drop(filler.append(self.tail(), Nonce(0), Body::new()));
+        }
+        filler.trim(first).now_or_never().unwrap_or_else(|| Err(failed()))
+    }
+
+    fn respond_unreliably<T: Send + 'static>(
+        &mut self,
+        to: Node,
+        reply: Reply<T>,
+        value: T,
+        net: &mut State,
+    ) {
+        if net.rng.chance(self.rates.unanswered) {
+            self.unanswered.push(Box::new(reply));
+        } else {
+            respond(to, reply, value, net);
         }
     }
 
@@ -191,7 +273,8 @@ impl Database {
         let rates = self.rates;
         let slot = record.slot;
         let from = caller.node;
-        if !retry && net.rng.chance(rates.refused) {
+        // After a move, the first append of an entry may find its copy.
+        if !retry && net.rng.chance(rates.refused) && !self.has_committed(slot, record.nonce) {
             net.counts.journal_refused += 1;
             net.trace.record(from, format_args!("slot {slot} is refused"));
             return respond(
@@ -312,6 +395,16 @@ impl Database {
         lost.len()
     }
 
+    pub(crate) fn has_committed(&self, slot: Slot, nonce: Nonce) -> bool {
+        let found = self.committed.binary_search_by_key(&slot, |record| record.slot);
+        found.is_ok_and(|at| self.committed[at].nonce == nonce)
+    }
+
+    /// What the seal names, if there is one.
+    pub(crate) fn successor(&self) -> Option<Successor> {
+        self.log.successor().now_or_never()?.ok()?
+    }
+
     /// The first free slot.
     pub(crate) fn tail(&self) -> Slot {
         if self.is_single {
@@ -329,6 +422,13 @@ fn respond<T: Send + 'static>(to: Node, reply: Reply<T>, value: T, net: &mut Sta
     net.after(delay, Event::Journal(JournalMessage::Response { to, deliver, tries: 0 }));
 }
 
+/// Delivers a request again, long after its caller has given up.
+fn send_late(caller: Caller, operation: Operation, net: &mut State) {
+    let delay = net.rng.between(SECOND, MAX_DELAY);
+    net.trace.record(caller.node, format_args!("a request comes {} ms late", delay / MILLISECOND));
+    net.after(delay, Event::Journal(JournalMessage::Request { from: caller, operation, tries: 0 }));
+}
+
 fn failed() -> JournalError {
     JournalError::Unavailable("the journal does not answer".into())
 }
@@ -344,6 +444,8 @@ pub(crate) struct SimJournal {
     client: Arc<MemoryJournal>,
     /// Appends already sent once. A retry must not be reported as refused.
     sent: Mutex<std::collections::BTreeSet<(Slot, u128)>>,
+    /// All databases of the store, if it moves.
+    pub(crate) databases: Option<Databases>,
 }
 
 impl SimJournal {
@@ -352,7 +454,24 @@ impl SimJournal {
         let number = database.lock().number;
         let net = net.clone();
         let database = Arc::clone(database);
-        Self { node, net, database, number, client, sent: Mutex::default() }
+        Self { node, net, database, number, client, sent: Mutex::default(), databases: None }
+    }
+
+    /// Answers a request of a blocking job. A member that hears of a seal or a loss waits for a
+    /// task, which cannot run until the job has ended. So the job only hears that its request failed.
+    fn answer_job<T: Send + 'static>(
+        &self,
+        answer: impl FnOnce() -> Option<Result<T, JournalError>>,
+    ) -> BoxFuture<'static, Result<T, JournalError>> {
+        let answer = match self.is_reached().then(answer).flatten() {
+            Some(Err(JournalError::Sealed(_) | JournalError::Diverged(_)))
+                if self.databases.is_some() =>
+            {
+                None
+            }
+            answer => answer,
+        };
+        ready(answer.unwrap_or_else(|| Err(failed()))).boxed()
     }
 
     fn is_reached(&self) -> bool {
@@ -386,7 +505,9 @@ impl SimJournal {
 
 impl Journal for SimJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        if self.net.0.lock().machine(self.node).is_observing {
+        // Any member may complete the copy of a sealed journal.
+        let is_copy = || self.databases.as_ref().is_some_and(|all| all.have_committed(slot, nonce));
+        if self.net.0.lock().machine(self.node).is_observing && !is_copy() {
             capture::fail(format!(
                 "{} appends to slot {slot}, though it is an observer",
                 self.node
@@ -400,8 +521,7 @@ impl Journal for SimJournal {
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
         if IS_BLOCKING.get() {
-            let read = || self.client.read(from, limit);
-            return if self.is_reached() { read() } else { ready(Err(failed())).boxed() };
+            return self.answer_job(|| self.client.read(from, limit).now_or_never());
         }
         let answered = self.wait(|reply| Operation::Read { from, limit, reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
@@ -413,11 +533,7 @@ impl Journal for SimJournal {
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
         if IS_BLOCKING.get() {
-            return if self.is_reached() {
-                self.client.tail()
-            } else {
-                ready(Err(failed())).boxed()
-            };
+            return self.answer_job(|| self.client.tail().now_or_never());
         }
         let answered = self.wait(|reply| Operation::Tail { reply });
         async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
@@ -437,12 +553,30 @@ impl Journal for SimJournal {
         ready(Ok(())).boxed()
     }
 
-    fn seal(&self, _: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        ready(Err(failed())).boxed()
+    fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
+        let answered = self.wait(|reply| Operation::Seal { successor, reply });
+        async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
     }
 
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
-        ready(Ok(None)).boxed()
+        self.end().map(|end| Ok(end?.1)).boxed()
+    }
+
+    fn end(&self) -> BoxFuture<'_, Result<(Slot, Option<Successor>), JournalError>> {
+        if IS_BLOCKING.get() {
+            let unless_sealed = |end| match end {
+                Ok((_, Some(successor))) => Err(JournalError::Sealed(successor)),
+                end => end,
+            };
+            return self.answer_job(|| self.client.end().now_or_never().map(unless_sealed));
+        }
+        let answered = self.wait(|reply| Operation::End { reply });
+        async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
+    }
+
+    fn begin_at(&self, first: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+        let answered = self.wait(|reply| Operation::BeginAt { first, reply });
+        async move { answered.await.unwrap_or_else(|| Err(failed())) }.boxed()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use journal::{Append, Body, JournalError, MemoryJournal, Nonce, Record, Slot};
+use journal::{Append, Body, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use tokio::sync::oneshot;
 
 use super::Node;
@@ -29,5 +29,8 @@ pub(crate) enum Operation {
     Append { slot: Slot, nonce: Nonce, body: Body, retry: bool, reply: Reply<Append> },
     Read { from: Slot, limit: usize, reply: Reply<Result<Vec<Record>, JournalError>> },
     Tail { reply: Reply<Result<Slot, JournalError>> },
+    End { reply: Reply<Result<(Slot, Option<Successor>), JournalError>> },
+    Seal { successor: Successor, reply: Reply<Result<Slot, JournalError>> },
+    BeginAt { first: Slot, reply: Reply<Result<(), JournalError>> },
     Trim { before: Slot, reply: Reply<Result<(), JournalError>> },
 }

@@ -58,6 +58,7 @@ impl Member {
             skew: Arc::default(),
             level: Level::NEWEST,
             single: None,
+            databases: None,
         };
         let running = None;
         let restart_at = None;

@@ -24,6 +24,7 @@ mod journal_thread;
 mod levels;
 mod members;
 mod memory_cap;
+mod moves;
 mod nemesis;
 mod net;
 mod placement;
@@ -58,6 +59,7 @@ use host::Host;
 use journal::Database;
 use levels::Levels;
 use members::Member;
+use moves::{Databases, Operator};
 use nemesis::Nemesis;
 use net::{Event, Links, Net};
 use parking_lot::Mutex;
@@ -137,6 +139,8 @@ pub struct Plan {
     pub kind: Option<Deployment>,
     /// Whether the members of a cluster are in several regions; `None` derives it from the seed.
     pub regions: Option<bool>,
+    /// Whether a cluster of one version moves its journal; `None` derives it from the seed.
+    pub moves: Option<bool>,
 }
 
 /// The kinds of simulated deployment.
@@ -193,12 +197,18 @@ impl Plan {
     #[must_use]
     pub fn of(seed: u64) -> Self {
         let length = Duration::from_secs(60);
-        Self { seed, length, readable: false, faults: true, kind: None, regions: None }
+        Self { seed, length, readable: false, faults: true, kind: None, regions: None, moves: None }
     }
 
     /// True for a third of the seeds, unless the plan says otherwise.
     fn has_regions(&self) -> bool {
         self.regions.unwrap_or(self.seed % 3 == 2)
+    }
+
+    /// True for half of the seeds of a cluster, unless the plan says otherwise.
+    fn has_moves(&self) -> bool {
+        let is_drawn = Rng::new(self.seed, 12).chance(500);
+        Deployment::of(self) == Deployment::Cluster && self.moves.unwrap_or(is_drawn)
     }
 }
 
@@ -266,7 +276,11 @@ pub fn run(plan: Plan) -> Report {
 struct World {
     plan: Plan,
     net: Net,
+    /// The one of `databases` that has the store at present.
     database: Arc<Mutex<Database>>,
+    databases: Databases,
+    /// Present if the store moves.
+    operator: Option<Operator>,
     /// Decides the scheduling order.
     rng: Rng,
     members: Vec<Member>,
@@ -319,7 +333,9 @@ impl World {
         trace.ignore_folder(folder.path().file_name().unwrap_or_default().as_encoded_bytes());
         let links = Links { geography, ..random_links(&mut rng, &scenario) };
         let net = Net(Arc::new(Mutex::new(net::State::new(Rng::new(plan.seed, 2), links, trace))));
-        let database = Arc::new(Mutex::new(Database::default()));
+        let operator = plan.has_moves().then(|| Operator::new(Rng::new(plan.seed, 11)));
+        let databases = Databases::new(if plan.has_moves() { moves::DATABASES } else { 1 });
+        let database = databases.present();
         let server_config = server::ServerConfig::of(&mut rng, kind, &scenario);
 
         let count = *rng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5]);
@@ -337,6 +353,7 @@ impl World {
             .collect();
         for member in &mut members {
             member.spec.initial_members.clone_from(&initial_members);
+            member.spec.databases = plan.has_moves().then(|| databases.clone());
         }
         let mixed = kind == Deployment::Mixed;
         let mut levels = Levels::new(Rng::new(plan.seed, 6), mixed && plan.faults);
@@ -363,6 +380,8 @@ impl World {
             plan,
             net,
             database,
+            databases,
+            operator,
             rng,
             members,
             clients,
@@ -476,6 +495,7 @@ impl World {
         nemesis::repair_expired(self, now);
         levels::step(self, now);
         region_faults::step(self, now);
+        moves::step(self, now);
         if !self.nemesis.take_due(now) {
             return;
         }
@@ -497,6 +517,7 @@ impl World {
         };
         entropy::set_time(now, 0);
         self.deliver();
+        self.database = self.databases.present();
         let mut order: Vec<usize> = (0..=self.members.len()).collect();
         self.rng.shuffle(&mut order);
         for at in order {
@@ -533,7 +554,7 @@ impl World {
                 time: Time(now),
                 applied: status.applied.0,
                 durable: status.durable.0,
-                tail: self.database.lock().tail().0.saturating_sub(1),
+                tail: self.databases.tail().0.saturating_sub(1),
             };
             self.workload.history.lock().positions.push(sample);
         }
@@ -547,7 +568,7 @@ impl World {
             while let Some(event) = net.due() {
                 match event {
                     Event::Packet(packet) => net.arrive(packet, &mut wakers),
-                    Event::Journal(message) => self.database.lock().arrive(message, &mut net),
+                    Event::Journal(message) => self.databases.arrive(message, &mut net),
                 }
             }
         }

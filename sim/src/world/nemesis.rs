@@ -10,7 +10,7 @@ use super::journal::FaultRates;
 use super::members::Member;
 use super::rng::Rng;
 use super::scenario::Fault;
-use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, TICK, World, bit_flips};
+use super::{JOURNAL, MILLISECOND, Nanos, Node, SECOND, TICK, World, bit_flips, moves};
 
 /// The time within which a member must have stopped after a panic.
 const STOP_AFTER_PANIC: Nanos = 10 * SECOND;
@@ -82,9 +82,14 @@ fn apply_repair(world: &mut World, repair: Repair) {
         }
         Repair::EndJournalOutage => {
             net.trace.record(JOURNAL, format_args!("answers again"));
-            world.database.lock().is_down = false;
+            world.databases.iter().for_each(|database| database.lock().is_down = false);
         }
-        Repair::EndJournalFaults => world.database.lock().rates = FaultRates::default(),
+        Repair::EndJournalFaults => {
+            world
+                .databases
+                .iter()
+                .for_each(|database| database.lock().rates = FaultRates::default());
+        }
         Repair::ResetClock(at) => *world.members[at].spec.skew.lock() = 0,
     }
 }
@@ -277,14 +282,14 @@ fn journal_faults(world: &mut World) {
     let rates = FaultRates::random(&mut world.nemesis.rng);
     let duration = schedule_repair(world, SECOND, 15 * SECOND, Repair::EndJournalFaults);
     world.record(JOURNAL, format_args!("unreliable for {} ms: {rates:?}", duration / MILLISECOND));
-    world.database.lock().rates = rates;
+    moves::struck(world).iter().for_each(|database| database.lock().rates = rates);
 }
 
 fn journal_outage(world: &mut World) {
     let duration = schedule_repair(world, 200 * MILLISECOND, 20 * SECOND, Repair::EndJournalOutage);
     world.net.0.lock().counts.journal_outages += 1;
     world.record(JOURNAL, format_args!("down for {} ms", duration / MILLISECOND));
-    world.database.lock().is_down = true;
+    moves::struck(world).iter().for_each(|database| database.lock().is_down = true);
 }
 
 pub(super) fn jump_clock(world: &mut World, at: usize) {
@@ -359,6 +364,7 @@ fn add_member(world: &mut World) {
     let node = Node(world.members.len() as u8 + 1);
     let folder = world.folder.path();
     let mut member = Member::new(node, &world.net, &world.database, folder, &world.server_config);
+    member.spec.databases.clone_from(&world.members[0].spec.databases);
     member.restart_at = Some(world.now());
     world.members.push(member);
     world.workload.endpoints.lock().push(node);

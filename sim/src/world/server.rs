@@ -15,13 +15,14 @@ use server::http::Access;
 use server::member::{Member, Setup, Stopped};
 use server::serve::{Encryption, Listener, Socket, Traffic};
 use services::VERSION;
-use services::{Authentication, Identity, Limits, Services};
+use services::{Authentication, Identity, Limits, Mover, Services};
 use state::{Level, MemberId, Timestamp};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::journal::{Database, SimJournal, SimObjects};
 use super::journal_thread::JournalThread;
+use super::moves::{self, Databases};
 use super::net::Net;
 use super::rng::Rng;
 use super::scenario::{Scenario, ServerLimits};
@@ -54,6 +55,8 @@ pub(crate) struct Spec {
     pub(crate) level: Level,
     /// Set if the server runs on the file journal.
     pub(crate) single: Option<SingleServer>,
+    /// Set if the store moves. `database` is then the one that `--journal` names.
+    pub(crate) databases: Option<Databases>,
 }
 
 /// The settings shared by all members of a run.
@@ -100,6 +103,8 @@ impl ServerConfig {
 pub(crate) struct ProcessState {
     /// Set once the engine is open.
     pub(crate) engine: Option<Engine>,
+    /// Set with the engine, if the store moves.
+    pub(crate) mover: Option<Arc<dyn Mover>>,
     /// The reason why the process exited.
     pub(crate) ended: Option<String>,
     pub(crate) journal_thread: Option<JournalThread>,
@@ -180,6 +185,10 @@ impl Spec {
             state.lock().journal_thread = Some(journal_thread);
             (parts.journal, parts.cluster, parts.member) = (journal, None, MemberId(1));
         }
+        let movable = moves::open_journal(&self, &metrics.store).await?;
+        if let Some(movable) = &movable {
+            movable.put_into(&mut parts);
+        }
         let setup = Setup {
             engine: parts,
             identity: self.identity(),
@@ -200,6 +209,7 @@ impl Spec {
         if let Some(single) = self.single.clone() {
             tokio::spawn(single.check(member.engine().clone()));
         }
+        state.lock().mover = movable.map(|it| it.hand_over(&mut member, self.dialer()));
         state.lock().engine = Some(member.engine().clone());
         {
             let mut net = self.net.0.lock();
@@ -221,12 +231,14 @@ impl Spec {
         member.run(stop).await.map_err(|error| error.to_string())
     }
 
+    fn dialer(&self) -> Dialer {
+        Dialer::on(Arc::new(NodeNetwork { net: self.net.clone(), node: self.node }))
+    }
+
     pub(crate) fn parts(&self, spawner: SimSpawner, observer: Arc<StoreMetrics>) -> Parts {
         let Self { node, net, database, .. } = self;
-        let network = NodeNetwork { net: net.clone(), node: *node };
-        let dialer = Dialer::on(Arc::new(network));
         let mut peers: Arc<dyn Peers> =
-            Arc::new(PeerClient::new(CLUSTER, dialer, Handle::current()));
+            Arc::new(PeerClient::new(CLUSTER, self.dialer(), Handle::current()));
         if net.0.lock().links.geography.region_of(*node).is_some() {
             peers = Arc::new(Tap { peers, net: net.clone() });
         }

@@ -82,6 +82,7 @@ impl Machine {
             skew: Arc::default(),
             level: Level::NEWEST,
             single: None,
+            databases: None,
         };
         Self {
             node,
