@@ -531,7 +531,7 @@ pub fn from_checkpoint(
     Ok((state, written))
 }
 
-/// Appends claims for the next epoch until one is granted.
+/// Appends claims for the next epoch until one is granted, or another member leads a later epoch.
 ///
 /// A member that led before its restart claims too. It has forgotten which forwarded commands it
 /// had accepted, so their senders must see that epoch end. And an append of its previous run may
@@ -544,11 +544,19 @@ pub(crate) async fn claim(
     member: MemberId,
     own_level: Level,
 ) -> Result<(), OpenError> {
+    let found = state.epoch();
+
     // A learner's claim is never granted: it follows the voter that claims instead.
     while state.cluster().may_lead(member) {
         let claim = Command::Claim { epoch: Epoch(state.epoch().0 + 1), member };
         let appended = append_and_note(state, provenance, journal, clock, vec![claim], own_level);
         if appended.await?.is_some() {
+            break;
+        }
+
+        // A busy leader wins every slot, so this member would never finish its start.
+        let has_other_leader = state.cluster().leader().is_some_and(|leader| leader != member);
+        if state.epoch() > found && has_other_leader {
             break;
         }
     }
