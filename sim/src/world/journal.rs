@@ -458,7 +458,8 @@ impl SimJournal {
     }
 
     /// Answers a request of a blocking job. A member that hears of a seal or a loss waits for a
-    /// task, which cannot run until the job has ended. So the job only hears that its request failed.
+    /// task, which cannot run until the job has ended. So the job only hears that its request
+    /// failed.
     fn answer_job<T: Send + 'static>(
         &self,
         answer: impl FnOnce() -> Option<Result<T, JournalError>>,

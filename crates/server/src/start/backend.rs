@@ -2,8 +2,7 @@
 
 use config::{Config, JournalPlace};
 
-use super::journal::{Context, Opened, check_checkpoints, file, known_by};
-use super::moves::Supplier;
+use super::journal::{Context, Opened, Supplier, check_checkpoints, file, known_by};
 use super::{StartError, bucket, cosmos, postgres};
 use crate::http::WaitsFor;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use config::{ArchiveUrl, Config};
+use config::{ArchiveUrl, Config, JournalPlace};
 use engine::{Database, Incarnation};
 use journal::file::{Disk, Footprint, RealDisk, Reserve};
 use journal::{
@@ -18,7 +18,6 @@ use tokio::runtime::Handle;
 
 use super::StartError;
 use super::clients::Clients;
-use super::moves::Supplier;
 
 /// The size to which the segments of a hosted store grow. Only whole segments are trimmed, so this
 /// is about the space that an account keeps after it was busy once.
@@ -171,4 +170,13 @@ async fn checkpoint_folder(
         return Ok(FolderObjects::at(FolderObjects::subfolder(mounted, token)?));
     }
     FolderObjects::open(mounted, token).map_err(crate::archive::cannot_create)
+}
+
+/// Stands in for the shared backends in the simulation. Each call returns a new client.
+pub trait Supplier: Send + Sync {
+    /// The journal at `place`.
+    fn journal(&self, place: &JournalPlace) -> Arc<dyn Journal>;
+
+    /// The objects beside it.
+    fn objects(&self, place: &JournalPlace) -> Arc<dyn Objects>;
 }

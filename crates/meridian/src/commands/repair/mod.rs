@@ -34,6 +34,13 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Valu
     drop(writeln!(console.err, "reading the database and the data directory"));
     let repair = start::repair(&arguments.config).await?;
     console.say(&report::describe(repair.comparison()));
+    if let Some(previous) = repair.unfinished_move() {
+        console.say(&format!(
+            "warning: this journal is the target of a move from {previous}, which has not \
+             finished. If that journal still exists, start a member with it instead. After --keep, \
+             it must never be used again"
+        ));
+    }
 
     let mut json = report::json(repair.comparison());
     json["repaired"] = Value::Null;

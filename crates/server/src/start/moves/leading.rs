@@ -142,6 +142,11 @@ impl Move<'_> {
         let status = self.member.engine.status();
         let leader = status.cluster.members().get(&status.leader);
         let urls = leader.map(|leader| leader.client_urls.join(",")).unwrap_or_default();
+        if urls.is_empty() {
+            return Err(StartError(format!(
+                "{NOT_LEADER}, and this member knows of none: `meridian doctor` says why"
+            )));
+        }
         Err(StartError(format!("{NOT_LEADER}, which is at [{urls}]")))
     }
 

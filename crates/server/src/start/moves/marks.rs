@@ -67,3 +67,15 @@ pub(super) async fn carry(
     }
     Ok(())
 }
+
+/// The journal from which a move to this one has begun, unless that move has finished.
+pub(in crate::start) async fn unfinished_move(
+    objects: &dyn Objects,
+) -> Result<Option<String>, JournalError> {
+    read_text(objects, PREVIOUS).await
+}
+
+/// Lets members start on the target of a move.
+pub(in crate::start) async fn release(objects: &dyn Objects) -> Result<(), JournalError> {
+    objects.delete(PREVIOUS).await
+}

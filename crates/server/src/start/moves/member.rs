@@ -79,12 +79,13 @@ pub(in crate::start) async fn check_arrival(
     let names = names?;
     if let Some(objects) = backend.objects()
         && names.iter().any(|name| name == marks::PREVIOUS)
-        && let Some(previous) = marks::read_text(&**objects, marks::PREVIOUS).await?
+        && let Some(previous) = marks::unfinished_move(&**objects).await?
     {
         return Err(StartError(format!(
             "--journal is the target of a move from {previous}, which has not finished. Start a \
              member with the earlier --journal: it finishes the move if that has got as far as \
-             the seal. Otherwise run `meridian move` again"
+             the seal. Otherwise run `meridian move` again. Only if that journal is lost for good, \
+             stop all members and run `meridian repair` with the present --journal"
         )));
     }
 
@@ -104,7 +105,7 @@ pub(in crate::start) async fn check_arrival(
 /// Lets members start on a target whose copy is complete.
 async fn release(backend: &Backend) -> Result<(), StartError> {
     match backend.objects() {
-        Some(objects) => Ok(objects.delete(marks::PREVIOUS).await?),
+        Some(objects) => Ok(marks::release(&**objects).await?),
         None => Ok(()),
     }
 }

@@ -35,9 +35,10 @@ mod service;
 mod supplied;
 mod switch;
 
+pub(super) use self::marks::{release, unfinished_move};
 pub(super) use self::member::{Movable, check_arrival};
 pub(super) use self::record::adapt_directory;
 pub use self::record::after_moves;
 pub(super) use self::service::Moves;
-pub use self::supplied::{SuppliedJournal, Supplier};
+pub use self::supplied::SuppliedJournal;
 pub(super) use self::switch::Switch;

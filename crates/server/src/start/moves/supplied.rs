@@ -4,25 +4,15 @@
 use std::fs::File;
 use std::sync::Arc;
 
-use config::{Config, JournalPlace};
-use journal::{Journal, Objects};
+use config::Config;
 use observe::store::StoreMetrics;
 use peers::Dialer;
 use services::Mover;
 
 use super::{Movable, Moves, Switch, after_moves, check_arrival};
 use crate::member::{DirectoryLock, Member};
-use crate::start::journal::Context;
+use crate::start::journal::{Context, Supplier};
 use crate::start::{StartError, backend, directory};
-
-/// Stands in for the shared backends. Each call returns a new client.
-pub trait Supplier: Send + Sync {
-    /// The journal at `place`.
-    fn journal(&self, place: &JournalPlace) -> Arc<dyn Journal>;
-
-    /// The objects beside it.
-    fn objects(&self, place: &JournalPlace) -> Arc<dyn Objects>;
-}
 
 /// The journal of a member that is starting. It is closed when this, or the member, is dropped.
 pub struct SuppliedJournal {

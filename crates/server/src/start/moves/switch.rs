@@ -187,7 +187,12 @@ impl Switch {
             let lock = directory::lock(&self.opener.config.data_dir)?;
             *self.directory_lock.lock() = Some(lock);
         }
-        tracing::info!(from = %source.place, to = %next.place, slot = %end, "the journal has moved");
+        tracing::info!(
+            from = %source.place,
+            to = %next.place,
+            slot = %end,
+            "the journal has moved"
+        );
         self.moved_at.store(end.0, Ordering::Release);
 
         // The lock keeps `remember` from coming in between.
