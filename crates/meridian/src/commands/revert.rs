@@ -65,13 +65,23 @@ impl Job for Arguments {
         };
 
         let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
-        let flag = if other_voters > 0 { ", and once with --force-new-cluster" } else { "" };
-        let text = format!(
-            "{} is etcd's again{at}: start the same version of etcd with its former flags{flag}\n\
-             Meridian's files are in {}, which you can delete",
-            self.directory.path.display(),
-            aside.display()
+        let mut text = format!(
+            "{} is etcd's again{at}: start the same version of etcd with its former flags",
+            self.directory.path.display()
         );
+        if other_voters > 0 {
+            text.push_str(
+                ", and once with --force-new-cluster\n\
+                 Never start its former peers again: they would give the same revisions to other \
+                 writes, and etcd would not notice",
+            );
+        }
+        if let Some(aside) = &aside {
+            text = format!(
+                "{text}\nMeridian's files are in {}, which you can delete",
+                aside.display()
+            );
+        }
         let revision = revision.map(|revision| revision.0);
         console.result(&text, &json!({ "revision": revision, "aside": aside }));
         0

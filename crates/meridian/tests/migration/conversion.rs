@@ -214,7 +214,8 @@ async fn the_way_back_keeps_the_writes_since_the_conversion() {
     revert(dir.path()).said(0, &[]);
     assert_eq!(names(dir.path()), ["member", "meridian-original"]);
     assert!(is_as_recorded(&dir.path().join("member"), LOG));
-    revert(dir.path()).said(1, &["is etcd's already"]);
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(names(dir.path()), ["member", "meridian-original"]);
 
     // A conversion reads the database and the log as etcd does, so it would apply an entry twice
     // where etcd would.
@@ -267,4 +268,11 @@ async fn the_way_back_needs_a_stopped_server_and_a_converted_directory() {
 
     let native = Store::start(&[]).await.kill();
     revert(native.path()).said(1, &["was not converted from etcd"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_etcds_log_the_way_back_is_a_snapshot() {
+    let dir = serve(etcd_directory(), &[]).await.kill();
+    std::fs::remove_dir_all(dir.path().join("etcd-original/wal")).unwrap();
+    revert(dir.path()).said(1, &["--wal-dir", "go back by a snapshot"]);
 }

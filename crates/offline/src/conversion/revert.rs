@@ -40,7 +40,8 @@ pub struct Reverted {
     /// The voters that etcd's files list besides this member.
     pub other_voters: usize,
     /// The folder with Meridian's files, and with etcd's database from before the conversion.
-    pub aside: PathBuf,
+    /// `None` if nothing was left to do.
+    pub aside: Option<PathBuf>,
 }
 
 /// Gives `dir` back to etcd. `wal_dir` is that etcd's `--wal-dir`. It may be interrupted and
@@ -59,11 +60,16 @@ pub async fn revert(
     if !conversion.needs_building() {
         conversion.complete()?;
     }
-    if dir.join(MEMBER).is_dir() && dir.join(REVERTING).exists() {
-        let aside = move_aside(dir).map_err(failed)?;
-        return Ok(Reverted { revision: None, other_voters: 0, aside });
+    let is_interrupted = dir.join(REVERTING).exists();
+    if dir.join(MEMBER).is_dir() && (is_interrupted || !is_directory_of_ours(dir)) {
+        let aside = is_interrupted.then(|| move_aside(dir)).transpose().map_err(failed)?;
+        // An etcd that runs again has the directory locked, and needs no advice about its start.
+        let etcd = Member::open(dir, wal_dir, &mut |_, _| {});
+        let other_voters = etcd.and_then(|etcd| etcd.other_voters()).unwrap_or(0);
+        return Ok(Reverted { revision: None, other_voters, aside });
     }
     check_converted(dir)?;
+    check_log(dir, wal_dir)?;
 
     // The lock is held until the exchange, so that no server takes writes that etcd would lack.
     let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
@@ -77,13 +83,14 @@ pub async fn revert(
     exchange(&dir.join(MEMBER), &dir.join(ORIGINAL)).and_then(|()| sync(dir)).map_err(failed)?;
     drop(lock);
 
-    let aside = move_aside(dir).map_err(failed)?;
+    let aside = Some(move_aside(dir).map_err(failed)?);
     Ok(Reverted { revision: Some(state.revision()), other_voters, aside })
 }
 
 fn check_converted(dir: &Path) -> Result<(), StoreError> {
     let why = if dir.join(MEMBER).is_dir() {
-        "is etcd's already"
+        "holds both Meridian's store and a folder `member`, which an etcd has made since the \
+         conversion. Start the server there: it says what to do"
     } else if !is_directory_of_ours(dir) {
         "holds no file journal. Go back by a snapshot, as docs/migration.md describes"
     } else if !dir.join(ORIGINAL).is_dir() {
@@ -93,6 +100,19 @@ fn check_converted(dir: &Path) -> Result<(), StoreError> {
         return Ok(());
     };
     Err(StoreError(format!("{} {why}", dir.display())))
+}
+
+/// The advice of [`Member::open`] would lead to etcd's old database, which lacks the later writes.
+fn check_log(dir: &Path, wal_dir: Option<&Path>) -> Result<(), StoreError> {
+    let log = wal_dir.map_or_else(|| dir.join(ORIGINAL).join("wal"), Path::to_path_buf);
+    if log.exists() {
+        return Ok(());
+    }
+    Err(StoreError(format!(
+        "{} is not there. If that etcd ran with --wal-dir, give the same one here. If its \
+         write-ahead log is lost, go back by a snapshot, as docs/migration.md describes",
+        log.display()
+    )))
 }
 
 fn replace_database(
