@@ -189,8 +189,17 @@ async fn a_prefix_is_imported_with_its_revisions_and_leaves_the_source_serving()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_prefix_without_keys_is_refused_and_leaves_the_store_empty() {
+    let source = small_source().await;
+    let target = Store::start(&[]).await;
+    fails(import(&source, &target, &["--prefix=/t/"]), &["no key of the source begins"]);
+    assert!(target.position().await.is_empty);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_prefix_that_is_still_written_is_not_taken_over() {
     let source = small_source().await;
+    source.put("/t/first").await.unwrap();
     let target = Store::start(&[]).await;
     let importer = import(&source, &target, &["--prefix=/t/", "--cut-over", "--quiet-for=10m"]);
     importer.says(&["that no client writes"]);

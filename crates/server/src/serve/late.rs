@@ -19,6 +19,8 @@ use super::{Encryption, Socket, Traffic};
 /// The pause between attempts to bind an address that is in use. A gRPC client whose connection is
 /// refused waits a second before its next attempt, so the address should be closed only briefly.
 const BIND_RETRY: Duration = Duration::from_millis(2);
+/// The attempts of about ten seconds, after which the log has a warning.
+const WARNING_ATTEMPTS: u32 = 3_000;
 /// After this many attempts, the address is not just being handed over, and they get rarer.
 const QUICK_ATTEMPTS: u32 = 300_000;
 const SLOW_RETRY: Duration = Duration::from_secs(1);
@@ -91,6 +93,13 @@ async fn bind_when_free(
             Ok(socket) => return socket,
             Err(error) if attempts == 0 => {
                 tracing::info!(address = url, %error, "waiting until the address can be bound");
+            }
+            Err(error) if attempts == WARNING_ATTEMPTS => {
+                tracing::warn!(
+                    address = url,
+                    %error,
+                    "cannot take the address over: stop and disable the etcd that still has it"
+                );
             }
             Err(_) => {}
         }

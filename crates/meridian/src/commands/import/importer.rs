@@ -182,7 +182,7 @@ impl<'a> Importer<'a> {
 
         // Nothing is written before the source is known to answer this user.
         let source = self.connect_source(None)?;
-        source.revision()?;
+        source.check_prefix(source.revision()?)?;
         if source.kind == SourceKind::Etcd {
             source.users()?;
         }
@@ -193,7 +193,14 @@ impl<'a> Importer<'a> {
 
     /// Connects to a member of the source. Where one has stopped, the store of `intake` may answer.
     fn connect_source(&self, intake: Option<&Intake>) -> Result<Source<'a>, Halt> {
-        let from = &self.arguments.from;
+        // During a cut-over, the store knows the members that --from leaves out.
+        let mut from = self.arguments.from.clone();
+        let known =
+            intake.iter().flat_map(|intake| &intake.addresses).flat_map(|it| Url::parse(it));
+        let others: Vec<Url> = known.filter(|url| !from.endpoints.contains(url)).collect();
+        from.endpoints.extend(others);
+
+        let from = &from;
         for turn in self.failures..self.failures + from.endpoints.len() {
             let link = Link::to_any(self.driver, &self.from, from, turn)?;
             if !intake.is_some_and(|intake| target::is_store_of(&link, intake)) {
@@ -390,7 +397,9 @@ impl<'a> Importer<'a> {
 
         self.driver.resume();
         match self.try_to_undo() {
-            Ok(()) => format!("{cause}\nThe cut-over is undone: the source serves as before"),
+            Ok(()) => format!(
+                "{cause}\nThe cut-over is undone. Start any member of the source that has stopped"
+            ),
             Err(halt) => format!(
                 "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be \
                  fenced. To finish, stop all its members and run the same command again with \

@@ -160,6 +160,22 @@ impl<'a> Source<'a> {
         self.link.driver.wait(asked.try_collect())?.map_err(|failure| self.link.failed(&failure))
     }
 
+    /// Refuses a prefix without keys, which is mistyped. Its tenant would get an empty store.
+    pub(super) fn check_prefix(&self, revision: Revision) -> Result<(), Halt> {
+        if self.kind != SourceKind::Tenant {
+            return Ok(());
+        }
+        let request = RangeRequest { count_only: true, ..self.span.request(revision) };
+        if self.link.patient().call::<RangeResponse>(RANGE, &request)?.count > 0 {
+            return Ok(());
+        }
+        Err(Halt::Refused(
+            "no key of the source begins with --prefix: compare it with the tenant's \
+             --etcd-prefix. A tenant without keys needs no import"
+                .to_owned(),
+        ))
+    }
+
     /// Refuses a kine with keys that the import would leave out.
     pub(super) fn check_span(&self, revision: Revision) -> Result<(), Halt> {
         if self.kind != SourceKind::Kine {

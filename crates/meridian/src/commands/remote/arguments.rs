@@ -76,7 +76,7 @@ pub(crate) struct RemoteFlags {
 }
 
 /// The way to running members.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(in crate::commands) struct Remote {
     pub(in crate::commands) endpoints: Vec<Url>,
     pub(in crate::commands) tls: ClientTls,
@@ -85,7 +85,7 @@ pub(in crate::commands) struct Remote {
     pub(in crate::commands) command_timeout: Duration,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(in crate::commands) enum Login {
     Password { name: String, password: String },
     Token(String),
