@@ -36,7 +36,7 @@ fn etcd_data_directory_is_left_untouched() {
         std::fs::create_dir_all(dir.path().join("member").join(part)).expect("member");
         match FileJournal::open(dir.path(), small()) {
             Err(JournalError::Occupied(message)) => {
-                assert!(message.contains("--data-dir"), "{message}")
+                assert!(message.contains("meridian import"), "{message}")
             }
             other => panic!("{other:?}"),
         }

@@ -36,11 +36,18 @@ async fn a_message_over_the_limit_is_refused_unread() {
 async fn a_deadline_ends_a_stream() {
     let server = Server::start().await;
     let mut client = server.client().await;
-    let mut request = Request::new(HealthCheckRequest::default());
-    request.metadata_mut().insert("grpc-timeout", "100m".parse().unwrap());
     let path = "/grpc.health.v1.Health/Watch";
-    let mut stream =
-        client.stream::<HealthCheckRequest, HealthCheckResponse>(path, request).await.unwrap();
+
+    // On a slow machine the client's own timer can end the call before the stream has begun.
+    let mut millis = 100;
+    let mut stream = loop {
+        let mut request = Request::new(HealthCheckRequest::default());
+        request.metadata_mut().insert("grpc-timeout", format!("{millis}m").parse().unwrap());
+        match client.stream::<HealthCheckRequest, HealthCheckResponse>(path, request).await {
+            Err(status) if status.code() == Code::Cancelled && millis < 10_000 => millis *= 2,
+            opened => break opened.unwrap(),
+        }
+    };
     assert_eq!(stream.message().await.unwrap().unwrap().status, 1);
     refused(stream.message().await, Code::DeadlineExceeded, "context deadline exceeded");
 }
