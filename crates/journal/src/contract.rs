@@ -175,8 +175,8 @@ pub trait Journal: Send + Sync + 'static {
 
     /// Makes the log begin at `first`, which must be after its tail, as if all earlier slots had
     /// been filled and trimmed. That prepares it to continue another log, so no member may use it
-    /// yet, and another client that has seen it empty must be opened anew. A file journal is
-    /// created with its first slot instead.
+    /// yet. Other clients must be opened anew, because they may remember for a while where the log
+    /// began. A file journal is created with its first slot instead.
     fn begin_at(&self, first: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
         let why = format!("this kind of journal cannot skip to slot {first}");
         Box::pin(async { Err(JournalError::Unavailable(why)) })

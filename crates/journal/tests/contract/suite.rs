@@ -306,14 +306,9 @@ pub(crate) fn trim_removes_a_prefix(log: &mut impl Log) {
 /// For the remote backends. A second attempt at a move finds the entries of the first.
 pub(crate) fn a_log_can_begin_at_a_later_slot(log: &mut impl Log) {
     let [journal, _] = log.openers();
-    retry(|| journal.begin_at(Slot(5_000))).expect("begun");
-
-    // This stands for a member that has opened the target during the first attempt.
-    let [_, other] = log.openers();
     for first in [Slot(5_000), Slot(9_000)] {
-        if first == Slot(9_000) {
-            retry(|| journal.begin_at(first)).expect("begun again");
-        }
+        retry(|| journal.begin_at(first)).expect("begun");
+        let [_, other] = log.openers();
         assert_eq!(retry(|| other.end()), Ok((first, None)));
         assert!(commits(&*journal, first, nonce(), &body(first)));
         assert!(commits(&*other, first.next(), nonce(), &body(first.next())));
@@ -328,6 +323,7 @@ pub(crate) fn a_log_can_begin_at_a_later_slot(log: &mut impl Log) {
 
     let successor = Successor("elsewhere".to_owned());
     assert_eq!(retry(|| journal.seal(successor.clone())), Ok(Slot(9_002)));
+    let [_, other] = log.openers();
     assert_eq!(retry(|| other.end()), Ok((Slot(9_002), Some(successor))));
 }
 
