@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join};
+use futures::future::{BoxFuture, join3};
 use futures::{FutureExt, TryFutureExt};
 use journal::remote::{
     self, Backend, BatchResult, Created, Limits, ReadBatch, Response, Retry, Role, Session, Stored,
@@ -23,6 +23,7 @@ use crate::log_session::{LogSession, Route};
 use crate::lookout::Spare;
 use crate::query::{SqlResult, Value};
 use crate::scouts;
+use crate::witnesses::Witnesses;
 
 /// The time after which a connection that used to answer quickly is given up. A new one takes many
 /// round trips, so dropping a connection whose latency has risen to a second or two would turn a
@@ -59,6 +60,7 @@ pub(crate) struct PostgresBackend {
     second: Mutex<Option<Spare>>,
     /// The read connection, which is also used to recheck the server's settings.
     reading: Mutex<Weak<Connection>>,
+    witnesses: Arc<Witnesses>,
 }
 
 impl PostgresBackend {
@@ -75,6 +77,7 @@ impl PostgresBackend {
             first: Mutex::new(Some(first)),
             second: Mutex::new(second.map(Spare::new)),
             reading: Mutex::default(),
+            witnesses: Arc::default(),
         }
     }
 
@@ -102,19 +105,21 @@ impl PostgresBackend {
         Ok(connection)
     }
 
-    /// Rechecks the server's settings, and looks out for a failover. Never ends.
+    /// Rechecks the server's settings and standbys, and looks out for a failover. Never ends.
     pub(crate) async fn monitor(self: Arc<Self>) {
         let database = &self.database;
         let reading = || self.reading.lock().upgrade().filter(|reading| reading.is_open());
         let scouts = scouts::run(database, SPARES);
-        join(monitor_settings(database, reading), scouts).await;
+        let witnesses = self.witnesses.maintain(database, reading);
+        join3(monitor_settings(database, reading), scouts, witnesses).await;
     }
 }
 
 impl Backend for PostgresBackend {
     fn connect(&self, role: Role) -> BoxFuture<'_, Result<Arc<dyn Session>, remote::Failure>> {
         async move {
-            let route = self.open(role).await?;
+            let connection = self.open(role).await?;
+            let route = OwnConnection { connection, witnesses: Arc::clone(&self.witnesses) };
             let session: Arc<dyn Session> =
                 Arc::new(LogSession { log: Arc::clone(&self.log), route });
             Ok(session)
@@ -139,24 +144,36 @@ impl Backend for PostgresBackend {
     }
 }
 
-impl Route for Arc<Connection> {
+/// The route of a session that has a connection to itself.
+struct OwnConnection {
+    connection: Arc<Connection>,
+    witnesses: Arc<Witnesses>,
+}
+
+impl Route for OwnConnection {
     const VACUUMS: bool = true;
 
     fn is_open(&self) -> bool {
-        Connection::is_open(self)
+        self.connection.is_open()
     }
 
     fn append(&self, log: &Arc<Log>, entry: Stored, before: Value) -> Response<Created> {
         // Send now instead of on first poll, so that statements keep the order of the calls.
-        let answer = entries::append(self, log, entry, before);
+        let answer = entries::append(&self.connection, log, entry, before);
         async move { Ok(answer.await?) }.boxed()
     }
 
     fn read_batch(&self, log: &Arc<Log>, batch: ReadBatch) -> Response<BatchResult> {
         let log = Arc::clone(log);
-        let connection = Arc::clone(self);
+        let connection = Arc::clone(&self.connection);
+        let witnesses = Arc::clone(&self.witnesses);
         async move {
-            let result = entries::read_batch(&connection, &log, batch);
+            let result = async {
+                match witnesses.tail(&connection, &log, &batch).await {
+                    Some(result) => Ok(result),
+                    None => entries::read_batch(&connection, &log, batch).await,
+                }
+            };
             let result = connection.unless_replaced(result).await;
             result.inspect_err(|_| connection.set_broken()).map_err(Failure::of_read)
         }
@@ -165,7 +182,7 @@ impl Route for Arc<Connection> {
 
     /// The server answers in order, so a batch that follows does not delay this.
     fn ping(&self) -> Response<Duration> {
-        Connection::ping(Arc::clone(self)).map_err(Failure::of_read).boxed()
+        Arc::clone(&self.connection).ping().map_err(Failure::of_read).boxed()
     }
 
     /// Dropping the future abandons the work.
@@ -174,7 +191,7 @@ impl Route for Arc<Connection> {
         T: Send + 'static,
         F: Future<Output = SqlResult<T>> + Send + 'static,
     {
-        let answer = work(Arc::clone(self));
+        let answer = work(Arc::clone(&self.connection));
         async move { Ok(answer.await?) }.boxed()
     }
 }

@@ -37,6 +37,8 @@
 //! waits for it, so the barrier polls the condition on which the server's `SyncRepReleaseWaiters`
 //! releases a commit ([`sql::REACHED`]). It commits where that cannot be observed or takes too
 //! long. Polling costs a second round trip, so a session far from its server always commits.
+//!
+//! A read that finds no new entry can often do without any record: see `witnesses.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

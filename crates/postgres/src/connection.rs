@@ -16,7 +16,7 @@ use crate::query::{SqlResult, Value, change, query};
 use crate::statement::Statement;
 use crate::statements::{self as sql, Sql};
 
-const READ: [Sql; 4] = [sql::READ, sql::HELD, sql::STATE, sql::TRIMMED];
+const READ: [Sql; 5] = [sql::READ, sql::HELD, sql::STATE, sql::TRIMMED, sql::END];
 
 const BACKGROUND: [Sql; 17] = [
     sql::TRIM,

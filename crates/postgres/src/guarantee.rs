@@ -197,9 +197,14 @@ fn derive_guarantee(settings: &Settings) -> Result<Guarantee, Failure> {
 /// commits go on after one of them was promoted. The setting reads `s2, s3` or `[FIRST | ANY] N
 /// (s2, s3)`, and `*` stands for every standby.
 fn has_spare_standby(names: &str) -> bool {
-    let (number, list) = names.split_once('(').unwrap_or(("1", names));
-    let needed = number.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or(1);
-    list.contains('*') || list.split(',').count() > needed
+    let list = names.split_once('(').map_or(names, |(_, list)| list);
+    list.contains('*') || list.split(',').count() > needed_standbys(names)
+}
+
+/// The number of standbys that a commit waits for, if `synchronous_standby_names` is not empty.
+pub(crate) fn needed_standbys(names: &str) -> usize {
+    let number = names.split_once('(').map_or("1", |(number, _)| number);
+    number.trim_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or(1)
 }
 
 /// Reads all relevant settings in one row.

@@ -7,7 +7,8 @@
 //! What the journal's promises rest on, in the order in which to read it:
 //!
 //! * `entries` appends and reads, with the SQL of `statements`.
-//! * `barrier` explains why a read returns only what is durable.
+//! * `barrier` explains why a read returns only what is durable, and `witnesses` when it needs no
+//!   write for that.
 //! * `session` keeps the server's settings, or a pooler, from weakening either.
 //! * `guarantee` finds out what "durable" means on this server, and `lifetime` whether it is still
 //!   the same server.
@@ -52,7 +53,9 @@ mod session;
 mod statement;
 mod statements;
 mod stats;
+mod survey;
 mod tls;
+mod witnesses;
 
 pub use ::journal::remote::MAX_BODY;
 pub use address::{Address, AddressError, ClientCertificate};

@@ -21,6 +21,7 @@ use tokio_postgres::tls::NoTls;
 use tokio_postgres::{AsyncMessage, Client, Config, Connection};
 
 use crate::address::{Address, ChannelBinding, SslMode};
+use crate::barrier::Identity;
 use crate::failure::{Failure, FailureKind, POOLER, is_durability_warning};
 use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
 use crate::host::Host;
@@ -382,6 +383,26 @@ impl Link {
     /// Returns true if a barrier has noticed a configuration reload since the last call.
     pub(crate) fn is_reconfigured(&self) -> bool {
         self.session.as_ref().is_some_and(Session::take_reconfigured)
+    }
+
+    /// See [`Session::had_barrier_within`].
+    pub(crate) fn had_barrier_within(&self, time: Duration) -> bool {
+        self.session.as_ref().is_some_and(|session| session.had_barrier_within(time))
+    }
+
+    /// See [`Session::is_configured_at`].
+    pub(crate) fn is_configured_at(&self, time: &str) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_configured_at(time))
+    }
+
+    /// True for PostgreSQL itself, unless a managed service runs it.
+    pub(crate) fn has_own_disk(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.has_own_disk)
+    }
+
+    /// `None` where the server is not PostgreSQL itself.
+    pub(crate) fn session_identity(&self) -> Option<&Identity> {
+        self.session.as_ref().map(|session| &session.identity)
     }
 
     /// The value of `meridian.session`; empty where the server is not PostgreSQL itself.

@@ -26,6 +26,7 @@ use crate::address::Timeouts;
 use crate::barrier::{Barrier, Identity, Passed, Supported};
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Durability, Server, is_postgres};
+use crate::managed::Service;
 use crate::query::{SqlResult, Value, column, nonce_of, query};
 use crate::requirements;
 use crate::statement::Statement;
@@ -36,7 +37,7 @@ const MAX_BARRIER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// From this round trip on, a session is far from its server, and saves round trips instead of
 /// transaction ids. It cannot take more than a hundred of them a second.
-const FAR: Duration = Duration::from_millis(10);
+pub(crate) const FAR: Duration = Duration::from_millis(10);
 
 /// The settings that let the parameters of statements into the server's log.
 const VALUE_SETTINGS: [&str; 3] =
@@ -52,6 +53,8 @@ pub(crate) struct LastEntry {
 #[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) identity: Identity,
+    /// False for a managed service, whose storage may be elsewhere.
+    pub(crate) has_own_disk: bool,
     /// `None` if the server lacks the function that writes one.
     barrier: Option<Barrier>,
     /// With `durability=standby`, runs after each append and barrier.
@@ -101,6 +104,7 @@ impl Session {
         requirements::check_version(server.version);
         Ok(Self {
             identity: settled.identity,
+            has_own_disk: server.service == Service::Unknown,
             barrier: Barrier::new(settled.barrier, server)?,
             check: (durability == Durability::Standby).then(|| sql::CONFIGURED.statement()),
             configured: Arc::new(Mutex::new(server.configured.clone())),
@@ -127,6 +131,15 @@ impl Session {
     /// Returns true if the configuration was reloaded since the last call.
     pub(crate) fn take_reconfigured(&self) -> bool {
         self.changed.swap(false, Ordering::Relaxed)
+    }
+
+    /// True if the last barrier, or else the set-up, has found this time of the configuration.
+    pub(crate) fn is_configured_at(&self, time: &str) -> bool {
+        *self.configured.lock() == time
+    }
+
+    pub(crate) fn had_barrier_within(&self, time: Duration) -> bool {
+        self.last_barrier.lock().is_some_and(|at| at.elapsed() <= time)
     }
 
     fn note_configuration(&self, now: String) {
@@ -204,7 +217,7 @@ impl Session {
         log: Value,
     ) -> SqlResult<Option<LastEntry>> {
         // A former primary would answer "nothing new" for ever. A barrier now and then exposes it.
-        if self.last_barrier.lock().is_none_or(|at| at.elapsed() > MAX_BARRIER_INTERVAL) {
+        if !self.had_barrier_within(MAX_BARRIER_INTERVAL) {
             return Ok(None);
         }
 

@@ -175,6 +175,31 @@ pub(crate) const LAST: Sql = Sql {
     types: &[Type::TEXT],
 };
 
+/// PostgreSQL only: the session's identity and the time of its configuration, the slot, nonce and
+/// kind of the last row, and the first slot that is kept. $1 log.
+pub(crate) const END: Sql = Sql {
+    text: "SELECT current_setting('meridian.session', true), pg_conf_load_time()::text, slot, \
+           nonce, kind, (SELECT trim_to FROM meridian_log WHERE log = $1) FROM meridian_journal \
+           WHERE log = $1 ORDER BY slot DESC LIMIT 1",
+    types: &[Type::TEXT],
+};
+
+/// PostgreSQL only: the session's identity and the time of its configuration, the setting for
+/// synchronous standbys, the names of those that are connected, and whether the role may not see
+/// some of them.
+pub(crate) const SENDERS: &str = "SELECT current_setting('meridian.session', true), \
+    pg_conf_load_time()::text, current_setting('synchronous_standby_names'), \
+    ARRAY(SELECT application_name FROM pg_stat_replication WHERE sync_priority > 0), \
+    EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS NULL)";
+
+/// On a standby: the process that receives the log, NULL if there is none, and the server's start.
+pub(crate) const RECEIVER: Sql =
+    Sql { text: "SELECT (pg_stat_get_wal_receiver()).pid, pg_postmaster_start_time()", types: &[] };
+
+/// [`RECEIVER`], with the timeline that it receives and the settings of its connection.
+pub(crate) const UPSTREAM: &str = "SELECT pid, pg_postmaster_start_time(), received_tli, conninfo \
+    FROM pg_stat_wal_receiver WHERE status = 'streaming'";
+
 /// PostgreSQL only: whether the role may vacuum each of the tables that are trimmed. The right to
 /// it is asked for only where the version knows it.
 pub(crate) const MAY_VACUUM: &str = "SELECT CASE WHEN pg_has_role(relowner, 'USAGE') THEN true \

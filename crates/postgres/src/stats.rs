@@ -10,10 +10,11 @@ use journal::remote;
 /// The counters of one journal.
 #[derive(Debug)]
 pub struct Stats {
-    /// From sending reads to the end of the barrier behind them.
+    /// From sending reads to the end of the barrier behind them, or to the witnesses' answers.
     pub barrier: Histogram,
     pub(crate) client: Arc<remote::Stats>,
     warnings: AtomicU64,
+    witnessed: AtomicU64,
     /// A fact about the server, which the journals of a pool share.
     weakened: Arc<AtomicU64>,
 }
@@ -24,6 +25,7 @@ impl Default for Stats {
             barrier: remote::Stats::latency(),
             client: Arc::default(),
             warnings: AtomicU64::new(0),
+            witnessed: AtomicU64::new(0),
             weakened: Arc::default(),
         }
     }
@@ -45,6 +47,16 @@ impl Stats {
 
     pub(crate) fn count_warning(&self) {
         self.warnings.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_witnessed(&self) {
+        self.witnessed.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The rounds of linearizable reads that have written nothing.
+    #[must_use]
+    pub fn witnessed(&self) -> u64 {
+        self.witnessed.load(Ordering::Relaxed)
     }
 
     pub(crate) fn weakened(&self) {

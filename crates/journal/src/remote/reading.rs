@@ -191,8 +191,12 @@ impl Reader {
                 Err(why) => next.into_iter().for_each(|request| request.fail(why.clone())),
             }
 
-            // Requests that arrive meanwhile share the next round trip.
-            sleep_until(began + self.log.limits.batch_interval).await;
+            // Requests that arrive meanwhile share the next round trip. Even a timer that is due
+            // waits for the runtime's next millisecond.
+            let interval = self.log.limits.batch_interval;
+            if !interval.is_zero() {
+                sleep_until(began + interval).await;
+            }
         }
     }
 

@@ -48,6 +48,11 @@ impl SharedJournal for PostgresJournal {
                 stats.reconnects(),
             ),
             (
+                "meridian_postgres_reads_without_write_total",
+                "Rounds of linearizable reads that have written nothing to the database's log.",
+                stats.witnessed(),
+            ),
+            (
                 "meridian_postgres_doubts_total",
                 "Warnings of the server that an answer is not to be relied on.",
                 stats.warnings(),

@@ -1,0 +1,176 @@
+//! Confirms the tail without a write, by asking the synchronous standbys.
+//!
+//! The [barrier](crate::barrier) proves two things: that what was read is durable, and that the
+//! server was still the primary. Most linearizable reads find the log ending with an entry that the
+//! member already has, which is therefore durable. Only the second proof is left for them.
+//!
+//! # The argument
+//!
+//! A *witness* is a synchronous standby, with the process that received the primary's write-ahead
+//! log when it was last surveyed. After a read has arrived, the primary is asked for its last row,
+//! and each witness whether that process still runs.
+//!
+//! 1. A failover that loses nothing promotes a synchronous standby, and all of them are witnesses.
+//! 2. A standby ends its receiver before it ends its recovery (`FinishWalRecovery`). A receiver
+//!    connects only once, so a standby that follows another primary has another process too.
+//! 3. So if all the processes still run, no successor had acknowledged a write when the read
+//!    arrived. Every acknowledged write is then on the primary, which has been asked since.
+//!
+//! That holds for the configuration under which the witnesses were chosen, so the primary's answer
+//! names the time at which it was loaded. A standby that was not connected during the survey is no
+//! witness. If the primary could commit without it, a barrier would not notice its promotion
+//! either. If it could not, there are no witnesses. A server without synchronous standbys needs
+//! none, because its barrier would wait for nobody.
+//!
+//! No time takes part in this. A barrier is still due every second, so that reads fail as writes do
+//! when the primary loses its standbys or its disk. And whenever an answer is missing or
+//! unexpected, the read takes the barrier.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join, join_all};
+use journal::Slot;
+use journal::remote::{BatchResult, EntryId, KnownSlot, ReadBatch, State};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::Row;
+
+use crate::connection::Connection;
+use crate::database::Database;
+use crate::log::Log;
+use crate::query::{SqlResult, column, nonce_of, query, slot_of};
+use crate::schema::{ERASED, kind};
+use crate::statements as sql;
+use crate::survey::{Survey, Surveyor};
+
+/// The longest time between two barriers while reads arrive.
+const BARRIER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A survey of this age is repeated, to find standbys that have connected since.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The pause after a survey that has found its witnesses. Without them it is [`SURVEY_INTERVAL`].
+const SURVEY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A witness that takes longer is not waited for, because the barrier may need only the others.
+const ANSWER_WITHIN: Duration = Duration::from_millis(50);
+
+/// The most reads that go straight to the barrier after attempts in vain.
+const MAX_SKIPPED: u32 = 16;
+
+/// The witnesses of a journal's read connection.
+#[derive(Default)]
+pub(crate) struct Witnesses {
+    survey: Mutex<Option<Arc<Survey>>>,
+    /// Signalled by a read that finds no survey, or an old one.
+    wanted: Notify,
+    /// The attempts in a row that have found a new entry, as they do while others write much.
+    in_vain: AtomicU32,
+    /// The reads that make no attempt for that reason.
+    to_skip: AtomicU32,
+}
+
+impl Witnesses {
+    /// Surveys the standbys whenever reads need that, over the connection that `reading` returns.
+    pub(crate) async fn maintain(
+        &self,
+        database: &Database,
+        reading: impl Fn() -> Option<Arc<Connection>>,
+    ) -> Infallible {
+        let mut surveyor = Surveyor { database, links: BTreeMap::new(), logged: None };
+        loop {
+            self.wanted.notified().await;
+            let Some(connection) = reading() else { continue };
+            let survey = surveyor.survey(&connection.link).await;
+            drop(connection);
+
+            let pause = if survey.is_some() { SURVEY_PAUSE } else { SURVEY_INTERVAL };
+            *self.survey.lock() = survey.map(Arc::new);
+            sleep(pause).await;
+        }
+    }
+
+    /// Answers a batch that asks only for the tail. `None` if it needs the barrier.
+    pub(crate) async fn tail(
+        &self,
+        connection: &Connection,
+        log: &Log,
+        batch: &ReadBatch,
+    ) -> Option<BatchResult> {
+        let known = *batch.known.last()?;
+        let is_only_tail = batch.tail && batch.reads.is_empty() && batch.slots.is_empty();
+        // Far from the server, an attempt in vain would cost more than a successful one saves.
+        if !is_only_tail || known.nonce.is_none() || connection.link.is_far() {
+            return None;
+        }
+        let survey = self.survey_for(connection)?;
+        if !connection.link.had_barrier_within(BARRIER_INTERVAL) || self.skips() {
+            return None;
+        }
+
+        let began = Instant::now();
+        let statement = connection.statement(sql::END).ok()?;
+        let end = query(connection.link.client(), statement, [log.text()]);
+        let receivers = survey.witnesses.iter().map(|witness| witness.is_receiving());
+        let (end, receivers) = join(end, all_in_time(receivers.collect())).await;
+
+        // If the query has failed, the full read finds out why.
+        let end = end.ok()?;
+        if !receivers || !survey.is_configuration_of(&end) {
+            *self.survey.lock() = None;
+            return None;
+        }
+
+        let state = state_ending_with(known, end.first()?).ok()?;
+        self.note_attempt(state.is_some());
+        let state = connection.validate(connection.link.warnings(), Ok(state?)).ok()?;
+        log.stats.barrier.observe(began.elapsed());
+        log.stats.count_witnessed();
+        let known = vec![KnownSlot { known, stored: known.nonce }];
+        Some(BatchResult { state, reads: Vec::new(), slots: Vec::new(), known })
+    }
+
+    /// The survey, if it was made over `connection`. Another one may lead to another primary.
+    fn survey_for(&self, connection: &Connection) -> Option<Arc<Survey>> {
+        let survey = self.survey.lock().clone().filter(|survey| survey.is_of(&connection.link));
+        if survey.as_ref().is_none_or(|survey| survey.made.elapsed() >= SURVEY_INTERVAL) {
+            self.wanted.notify_one();
+        }
+        survey
+    }
+
+    fn skips(&self) -> bool {
+        let fewer = |left: u32| left.checked_sub(1);
+        self.to_skip.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_ok()
+    }
+
+    fn note_attempt(&self, has_succeeded: bool) {
+        if has_succeeded {
+            self.in_vain.store(0, Ordering::Relaxed);
+            return;
+        }
+        let before = self.in_vain.fetch_add(1, Ordering::Relaxed);
+        self.to_skip.store(before.min(MAX_SKIPPED), Ordering::Relaxed);
+    }
+}
+
+async fn all_in_time(answers: Vec<BoxFuture<'static, bool>>) -> bool {
+    let answers = timeout(ANSWER_WITHIN, join_all(answers)).await;
+    answers.is_ok_and(|answers| answers.into_iter().all(|is_receiving| is_receiving))
+}
+
+/// The bounds of the log from a row of [`sql::END`], if that is the entry `known`.
+fn state_ending_with(known: EntryId, row: &Row) -> SqlResult<Option<State>> {
+    let last = EntryId { slot: Slot(slot_of(row, 2)?), nonce: Some(nonce_of(row, 3)?) };
+    let is_sealed = column::<i64>(row, 4)? == kind::END;
+    let first = slot_of(row, 5)?;
+    if last != known || is_sealed || first == ERASED.cast_unsigned() {
+        return Ok(None);
+    }
+    Ok(Some(State { first: Slot(first), tail: last.slot.next(), successor: None }))
+}

@@ -1,0 +1,103 @@
+//! Linearizable reads without a write, on real servers: they are taken only while every synchronous
+//! standby still follows the primary.
+
+#[allow(dead_code, reason = "shared with other tests")]
+mod standby;
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use journal::{Append, Journal, Nonce, Slot};
+use postgres_journal::{Address, Options, PostgresJournal};
+
+use crate::standby::Pair;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A primary that waits for its standby, which has `application_name` if that is not empty.
+fn synchronous_pair(application_name: &str) -> Option<Pair> {
+    let pair = Pair::start()?;
+    let upstream = format!("host=127.0.0.1 port={} user=postgres", pair.ports[0]);
+    let name = match application_name {
+        "" => String::new(),
+        name => format!(" application_name={name}"),
+    };
+    pair.ask(1, &format!("ALTER SYSTEM SET primary_conninfo = '{upstream}{name}'"));
+    pair.ask(1, "SELECT pg_reload_conf()");
+    pair.until(1, "SELECT count(*) = 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'");
+    if !application_name.is_empty() {
+        let named = format!("application_name = '{application_name}'");
+        pair.until(0, &format!("SELECT count(*) = 1 FROM pg_stat_replication WHERE {named}"));
+    }
+    pair.ask(0, "ALTER SYSTEM SET synchronous_standby_names = '*'");
+    pair.ask(0, "SELECT pg_reload_conf()");
+    pair.until(0, "SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'");
+    Some(pair)
+}
+
+async fn open(url: &str) -> PostgresJournal {
+    let options = Options { deadline: Duration::from_secs(3), ..Options::default() };
+    PostgresJournal::open(Address::parse(url).expect("an address"), options).await.expect("open")
+}
+
+async fn append(journal: &PostgresJournal, slot: u64) {
+    let outcome = journal.append(Slot(slot), Nonce(slot.into()), Bytes::from_static(b"body")).await;
+    assert!(matches!(outcome, Append::Committed), "{outcome:?}");
+}
+
+/// Asks for the tail until one answer has needed no write.
+async fn until_witnessed(journal: &PostgresJournal, tail: u64) {
+    let began = Instant::now();
+    let before = journal.stats().witnessed();
+    while journal.stats().witnessed() == before {
+        assert_eq!(journal.tail().await, Ok(Slot(tail)));
+        assert!(began.elapsed() < TIMEOUT, "every read has written");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_without_a_write_sees_the_appends_of_others() {
+    let Some(pair) = synchronous_pair("second") else { return };
+    let [writer, reader] = [open(&pair.url()).await, open(&pair.url()).await];
+    for slot in 1..=20 {
+        append(&writer, slot).await;
+        assert_eq!(reader.tail().await, Ok(Slot(slot + 1)));
+        reader.remember(Slot(slot), Some(Nonce(slot.into())));
+        until_witnessed(&reader, slot + 1).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_primary_answers_no_read_once_its_standby_is_promoted() {
+    let Some(pair) = synchronous_pair("second") else { return };
+    let reader = open(&pair.url()).await;
+    append(&reader, 1).await;
+    until_witnessed(&reader, 2).await;
+    let end = pair.ask(0, "SELECT pg_current_wal_flush_lsn()");
+    pair.until(1, &format!("SELECT pg_last_wal_replay_lsn() >= '{end}'"));
+
+    // A read of entries passes a barrier, so the next is not due when the standby is promoted. The
+    // old primary runs on.
+    assert_eq!(reader.read(Slot(1), 1).await.expect("read").len(), 1);
+    let witnessed = reader.stats().witnessed();
+    pair.promote();
+
+    let answer = reader.tail().await;
+    assert_eq!(reader.stats().witnessed(), witnessed, "the former primary has answered {answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_write_if_the_standby_cannot_be_told_from_others_or_is_not_in_the_address() {
+    for (name, hosts) in [("", 2), ("second", 1)] {
+        let Some(pair) = synchronous_pair(name) else { return };
+        let hosts: Vec<_> =
+            pair.ports[..hosts].iter().map(|it| format!("127.0.0.1:{it}")).collect();
+        let url = format!("postgres://postgres@{}/postgres?sslmode=disable", hosts.join(","));
+        let journal = open(&url).await;
+        append(&journal, 1).await;
+        for _ in 0..300 {
+            assert_eq!(journal.tail().await, Ok(Slot(2)));
+        }
+        assert_eq!(journal.stats().witnessed(), 0);
+    }
+}
