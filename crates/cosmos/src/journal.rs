@@ -126,6 +126,8 @@ impl CosmosJournal {
             inline: INLINE,
             chunk: CHUNK,
             known_for: options.known_for,
+            // The write region can change from one request to the next.
+            trusted_for: Duration::ZERO,
             removed_after: options.removed_after,
             remove_every: options.remove_every,
             removes_on_demand: options.removes_on_demand,

@@ -26,6 +26,10 @@ pub(crate) const LOG: &str = "journal";
 /// The most bytes of an entry or a checkpoint in one object.
 pub(crate) const OBJECT_SIZE: usize = 4 << 20;
 
+/// A control plane renews the leases of its controllers every two seconds, so all its appends take
+/// one round trip.
+const TRUSTED_FOR: Duration = Duration::from_secs(5);
+
 /// The time that the start waits for a store that does not answer, the limit of each attempt, and
 /// the pause after it.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -46,7 +50,8 @@ impl std::fmt::Debug for BucketJournal {
 
 pub(crate) fn options(cluster: &str) -> ItemOptions {
     let sizes = ItemSizes { inline: OBJECT_SIZE, chunk: OBJECT_SIZE };
-    ItemOptions::new(LOG.to_owned(), cluster.to_owned(), sizes)
+    let options = ItemOptions::new(LOG.to_owned(), cluster.to_owned(), sizes);
+    ItemOptions { trusted_for: TRUSTED_FOR, ..options }
 }
 
 impl BucketJournal {

@@ -38,10 +38,10 @@
 //!    [`JournalError::Diverged`]. The client does not even trim or store an object any more.
 //!
 //! PostgreSQL checks the predecessor and creates the slot in one statement. A document store or a
-//! bucket needs two requests, and the loss can fall between them: entry n is then created, and
-//! acknowledged, although n-1 is gone. That breaks step 3 for one link of the chain. The client
-//! therefore keeps the [last two](LastTwo) known entries, and on such a service it compares both
-//! before it appends or returns anything further.
+//! bucket needs two requests (`items/append.rs`), and the loss can fall between them: entry n is
+//! then created, and acknowledged, although n-1 is gone. That breaks step 3 for one link of the
+//! chain. The client therefore keeps the [last two](LastTwo) known entries, and on such a service
+//! it compares both before it appends or returns anything further.
 //!
 //! # The engine's half
 //!

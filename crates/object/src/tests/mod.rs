@@ -9,6 +9,7 @@ mod formats;
 mod memory;
 mod opening;
 mod prefixes;
+mod round_trips;
 mod settings;
 mod simulation;
 mod slow_link;

@@ -45,6 +45,13 @@ pub(super) struct Tail {
     pub(super) known: Vec<KnownSlot>,
 }
 
+/// An append of this client that has created its slot.
+pub(super) struct Appended {
+    pub(super) entry: EntryId,
+    /// When its first request was sent.
+    pub(super) began: Moment,
+}
+
 /// One client's access to a log, with its cached first slot and tail. The client's sessions share
 /// it.
 pub(super) struct ItemLog {
@@ -56,6 +63,8 @@ pub(super) struct ItemLog {
     pub(super) has_trimmed_slots: AtomicBool,
     /// Reads in a row that found the next slot taken.
     pub(super) found: AtomicU32,
+    /// The last append, if it has succeeded.
+    pub(super) appended: Mutex<Option<Appended>>,
     extent: Mutex<Extent>,
     /// The last ping, or any quicker read since; `None` before the first response.
     distance: Mutex<Option<Duration>>,
@@ -73,6 +82,7 @@ impl ItemLog {
             distance: Mutex::default(),
             has_searched: AtomicBool::new(false),
             trims: Mutex::default(),
+            appended: Mutex::default(),
             has_trimmed_slots: AtomicBool::new(false),
             found: AtomicU32::new(0),
             connected: Default::default(),

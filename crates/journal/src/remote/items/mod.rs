@@ -9,6 +9,7 @@
 //! [`Beginning`]. That item is what makes it safe to delete trimmed slots, as `removal.rs`
 //! explains.
 
+mod append;
 mod erasure;
 mod extent;
 mod layout;
@@ -236,6 +237,9 @@ pub struct ItemOptions {
     pub chunk: usize,
     /// The time for which the [`Beginning`] is cached.
     pub known_for: Duration,
+    /// For how long after a successful append the next one checks for lost entries beside its
+    /// create instead of before it: see `append.rs`.
+    pub trusted_for: Duration,
     /// The time between trimming a slot and deleting it. Must be far above `known_for`: see
     /// `removal.rs`.
     pub removed_after: Duration,
@@ -266,6 +270,7 @@ impl ItemOptions {
             inline,
             chunk,
             known_for: Duration::from_secs(5 * 60),
+            trusted_for: Duration::ZERO,
             removed_after: Duration::from_secs(40 * 60),
             remove_every: Duration::from_secs(2 * 60),
             removes_on_demand: false,

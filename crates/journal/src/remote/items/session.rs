@@ -8,13 +8,14 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::join;
 
+use super::append::append;
 use super::layout::{ItemKind, damaged, segment_end};
 use super::log::{ItemLog, SlotState, Tail};
 use super::{Item, Purpose, Range, records, removal};
 use crate::remote::Failure;
 use crate::remote::backend::{
-    BatchResult, Content, Created, Expected, Key, KnownSlot, Occupant, Owner, ReadBatch, ReadRange,
-    Record, RecordKind, Response, Session, State, Stored,
+    BatchResult, Content, Created, Expected, Key, Occupant, Owner, ReadBatch, ReadRange, Record,
+    RecordKind, Response, Session, State, Stored,
 };
 use crate::{Nonce, Slot};
 
@@ -117,52 +118,6 @@ impl Session for ItemSession {
             log.items.delete(Purpose::Objects, records::record_name(&log, &key)?).await
         })
     }
-}
-
-/// Creates a slot. The one before it is known to be taken.
-async fn append(log: &ItemLog, entry: Stored, expected: Expected) -> Result<Created, Failure> {
-    let slot = entry.slot.0;
-
-    // A trimmed slot may have been deleted, so creating it would prove nothing.
-    if slot < log.refresh(Purpose::Append).await? {
-        return Ok(Created::Nothing);
-    }
-
-    // Rules out that the entry continues another history than the member's. The service cannot make
-    // the create depend on this check, so a loss can fall between the two. The next append or read
-    // notices it, because it compares the entry before the last too; see `known.rs`.
-    if log.items.may_lose() && !holds(log, expected).await? {
-        return Ok(Created::Nothing);
-    }
-
-    let name = log.layout.slot(slot);
-    let kind = match entry.content {
-        Content::Body => ItemKind::BODY,
-        Content::Chunks => ItemKind::CHUNKS,
-        Content::End => ItemKind::END,
-    };
-    let item = Item { name, slot, nonce: entry.nonce, kind, body: entry.bytes, tag: None };
-    if !log.items.create(Purpose::Append, item.clone()).await? {
-        return Ok(Created::Nothing);
-    }
-
-    // The first check is not enough, because the create may have been delayed until the slot was
-    // trimmed and deleted. If this one fails, the item exists, and the error must not deny that.
-    let first = log.refresh(Purpose::Append).await.map_err(Failure::after_effect)?;
-    if slot < first {
-        return Ok(Created::Nothing);
-    }
-    log.saw(&item);
-    Ok(Created::New)
-}
-
-/// Returns true if the log still holds both expected entries, as far as they are not trimmed.
-async fn holds(log: &ItemLog, expected: Expected) -> Result<bool, Failure> {
-    let compared = log.compared(Purpose::Append, &[expected.older, expected.predecessor]).await?;
-    let is_same = |KnownSlot { known, stored }: &KnownSlot| {
-        stored.is_some() && (known.nonce.is_none() || known.nonce == *stored)
-    };
-    Ok(compared.iter().all(is_same))
 }
 
 /// Executes a batch as a sequence of requests.

@@ -1,0 +1,93 @@
+//! The round trips of an append, in virtual time, and what the quick kind leaves after a loss.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use journal::{Append, Journal, JournalError, Nonce, Object, Slot};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep};
+
+use super::memory::MemoryStore;
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::journal::options;
+use crate::store::{Blob, Condition, Store};
+use crate::{Address, BucketJournal};
+
+const ROUND_TRIP: Duration = Duration::from_millis(20);
+
+#[derive(Clone)]
+struct Distant(MemoryStore);
+
+#[async_trait]
+impl Store for Distant {
+    async fn put(&self, key: &str, bytes: Bytes, condition: Condition) -> Result<(), Error> {
+        sleep(ROUND_TRIP).await;
+        self.0.put(key, bytes, condition).await
+    }
+
+    async fn get(&self, key: &str, limit: Option<u64>) -> Result<Blob, Error> {
+        sleep(ROUND_TRIP).await;
+        self.0.get(key, limit).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
+        self.0.list(prefix).await
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), Error> {
+        self.0.delete(key).await
+    }
+
+    fn name(&self) -> String {
+        self.0.name()
+    }
+}
+
+async fn open(store: &MemoryStore) -> BucketJournal {
+    let distant = Distant(store.clone());
+    let connect = Box::new(move || Ok(Arc::new(distant.clone()) as Arc<dyn Store>));
+    let bucket = Bucket::new(Address::parse("s3://b/p").unwrap(), &Handle::current(), connect);
+    BucketJournal::open_in(bucket.unwrap(), options("c"), Default::default()).await.unwrap()
+}
+
+async fn append(journal: &BucketJournal, slot: u64) -> Append {
+    journal.append(Slot(slot), Nonce(slot.into()), Bytes::from_static(b"body")).await
+}
+
+async fn round_trips(journal: &BucketJournal, slot: u64) -> u128 {
+    let began = Instant::now();
+    assert!(matches!(append(journal, slot).await, Append::Committed));
+    began.elapsed().as_millis() / ROUND_TRIP.as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_append_takes_one_round_trip_unless_it_follows_a_pause() {
+    let journal = open(&MemoryStore::new(0.0)).await;
+    round_trips(&journal, 1).await;
+    for slot in 2..10 {
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(round_trips(&journal, slot).await, 1);
+    }
+
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(round_trips(&journal, 10).await, 2);
+    assert_eq!(round_trips(&journal, 11).await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_append_right_after_a_loss_is_not_committed_and_leaves_no_gap() {
+    let store = MemoryStore::new(0.0);
+    let journal = open(&store).await;
+    for slot in 1..=5 {
+        round_trips(&journal, slot).await;
+    }
+    let is_lost = |key: &str| key.ends_with("00004") || key.ends_with("00005");
+    store.0.lock().objects.retain(|key, _| !is_lost(key));
+
+    let outcome = append(&journal, 6).await;
+    assert!(matches!(outcome, Append::Unknown(JournalError::Diverged(_))), "{outcome:?}");
+    assert_eq!(open(&store).await.tail().await, Ok(Slot(4)));
+}
