@@ -40,6 +40,9 @@ pub struct Clients {
     /// If not empty, a certificate from `ca` must have one of these common names. Accounts can
     /// share a CA only if they have no name in common.
     pub names: Vec<String>,
+    /// Another account, whose clients may use this one too if they ask for it by its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<Name>,
 }
 
 /// Bounds on the rate of an account, in small requests a second. Large ones count as several.

@@ -2,8 +2,11 @@
 //!
 //! Each account is filed under *clues*: what a certificate that it trusts would say about itself.
 //! A clue only selects candidates. The account's [`Trust`] decides.
+//!
+//! A certificate belongs to one account. Another account can make its clients *guests*, with
+//! `clients.of`. A guest must ask for that account by name, and cannot be passed on to a third.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -37,6 +40,13 @@ pub struct Index {
 struct Entry {
     account: Arc<Account>,
     trust: Trust,
+}
+
+impl Entry {
+    /// The account whose clients are guests of this one.
+    fn guests_of(&self) -> Option<&Name> {
+        self.account.document.clients.of.as_ref()
+    }
 }
 
 #[derive(Hash)]
@@ -90,6 +100,11 @@ impl Index {
                 _ => outdated.push(*id),
             }
         }
+        let names: HashSet<&Name> =
+            outdated.iter().map(|id| self.entries[id].account.name()).collect();
+        let loses_guests = |entry: &Entry| entry.guests_of().is_some_and(|it| names.contains(it));
+        let hosts = self.entries.iter().filter(|(_, entry)| loses_guests(entry));
+        let hosts: Vec<AccountId> = hosts.map(|(id, _)| *id).collect();
         for id in &outdated {
             self.remove(*id);
         }
@@ -99,6 +114,7 @@ impl Index {
                 self.insert(account);
             }
         }
+        outdated.extend(hosts);
         outdated
     }
 
@@ -113,22 +129,46 @@ impl Index {
         now: Seconds,
     ) -> Result<AccountId, Refusal> {
         let id = self.by_name.get(name).ok_or_else(|| Refusal::NoSuchAccount(name.to_owned()))?;
-        self.verify(*id, chain, now)?;
+        let home = self.home(*id, chain, now)?;
 
         // The documents do not show every overlap: one account may trust a root, and another a CA
         // two steps below it. The name must not let that one's clients into the first.
-        let others = self.candidates(chain, &parse(chain)?)?;
-        match others.iter().find(|other| *other != id && self.verify(**other, chain, now).is_ok()) {
-            Some(other) => Err(self.ambiguous(*id, *other)),
+        let mut others = self.candidates(chain, &parse(chain)?)?;
+        others.remove(&home);
+        match others.into_iter().find(|other| self.verify_own(*other, chain, now).is_ok()) {
+            Some(other) => Err(self.ambiguous(home, other)),
             None => Ok(*id),
         }
     }
 
-    /// Checks that the account `id` is active and trusts the client.
+    /// Checks that the account `id` is active and admits the client, as its own or as a guest.
     ///
     /// # Errors
     /// It is not, or it does not.
     pub fn verify(
+        &self,
+        id: AccountId,
+        chain: &[CertificateDer<'_>],
+        now: Seconds,
+    ) -> Result<(), Refusal> {
+        self.home(id, chain, now).map(drop)
+    }
+
+    /// The account to which a client of `id` belongs: `id` itself, or the one whose guest it is.
+    fn home(
+        &self,
+        id: AccountId,
+        chain: &[CertificateDer<'_>],
+        now: Seconds,
+    ) -> Result<AccountId, Refusal> {
+        let Err(refusal) = self.verify_own(id, chain, now) else { return Ok(id) };
+        let name = self.entries.get(&id).and_then(Entry::guests_of).ok_or(refusal)?;
+        let home =
+            self.by_name.get(name).ok_or_else(|| Refusal::NoSuchAccount(name.to_string()))?;
+        self.verify_own(*home, chain, now).map(|()| *home)
+    }
+
+    fn verify_own(
         &self,
         id: AccountId,
         chain: &[CertificateDer<'_>],
@@ -149,7 +189,7 @@ impl Index {
         let mut found = None;
         let mut refusal = None;
         for id in self.candidates(chain, &parsed)? {
-            match (self.verify(id, chain, now), found) {
+            match (self.verify_own(id, chain, now), found) {
                 (Ok(()), None) => found = Some(id),
                 (Ok(()), Some(first)) => return Err(self.ambiguous(first, id)),
                 (Err(why), _) => refusal = Some(why),

@@ -81,7 +81,7 @@ impl Neighbours {
 }
 
 fn ties(account: &Account) -> Vec<(Tie, Admitted)> {
-    let Clients { certificates, ca, names } = &account.document.clients;
+    let Clients { certificates, ca, names, of: _ } = &account.document.clients;
     let mut ties = Vec::new();
 
     for authority in &account.authorities {
@@ -138,7 +138,7 @@ mod tests {
 
     fn trusting(ca: &KeyPair, names: &[&str]) -> Clients {
         let names = names.iter().map(|name| (*name).to_owned()).collect();
-        Clients { certificates: Vec::new(), ca: Some(ca.certificate.clone()), names }
+        Clients { ca: Some(ca.certificate.clone()), names, ..Clients::default() }
     }
 
     #[test]

@@ -45,6 +45,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         ("clients.certificates", list(&describe(&clients.certificates.concat()))),
         ("clients.ca", list(&describe(clients.ca.as_deref().unwrap_or_default()))),
         ("clients.names", list(&clients.names)),
+        ("clients.of", clients.of.as_ref().map_or(NONE.into(), ToString::to_string)),
         ("quota", quota.clone()),
         ("throughput.floor", throughput.floor.to_string()),
         ("throughput.ceiling", throughput.ceiling.map_or(NONE.into(), |rate| rate.to_string())),

@@ -87,6 +87,9 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
 
     if let Some(field) = fields.get("clients") {
         document.clients = clients(&field, files)?;
+        if document.clients.of.as_ref() == Some(&document.name) {
+            return Err(field.error("\"of\" names this account itself: name another, or remove it"));
+        }
     }
     if let Some(field) = fields.get("quota") {
         document.quota_bytes = quota(&field)?;
@@ -107,7 +110,8 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
 }
 
 fn clients(field: &Field<'_>, files: Files<'_>) -> Read<Clients> {
-    let fields = field.section(&["certificates", "certificate_files", "ca", "ca_file", "names"])?;
+    let known = ["certificates", "certificate_files", "ca", "ca_file", "names", "of"];
+    let fields = field.section(&known)?;
     let items = |key| fields.get(key).map_or(Ok(Vec::new()), |it| it.items(MAX_CERTIFICATES));
     let mut clients = Clients::default();
 
@@ -139,6 +143,9 @@ fn clients(field: &Field<'_>, files: Files<'_>) -> Read<Clients> {
         if clients.ca.is_none() && !clients.names.is_empty() {
             return Err(names.error("these restrict the certificates of a CA: give that CA too"));
         }
+    }
+    if let Some(of) = fields.get("of") {
+        clients.of = Some(of.text()?.parse().map_err(|why| of.error(why))?);
     }
     account::trust::check_clients(&clients).map_err(|why| field.error(why))?;
     Ok(clients)

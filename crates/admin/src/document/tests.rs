@@ -94,6 +94,7 @@ fn what_is_written_is_read_back_the_same() {
     document.clients.certificates = vec![client().certificate, client().certificate];
     document.clients.ca = Some(authority::of_account(AccountId(2)).unwrap().certificate);
     document.clients.names = vec!["no".into(), "a: \"b\" # ü".into()];
+    document.clients.of = Some("no".parse().unwrap());
     document.quota_bytes = (3 << 30) + 1;
     document.throughput = Throughput { floor: 0, ceiling: Some(7) };
     document.regions = vec!["1e3".into()];

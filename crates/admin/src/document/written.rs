@@ -65,7 +65,7 @@ impl Written {
     pub fn to_yaml(&self) -> String {
         let mut lines = vec![format!("name: {}", json!(self.name))];
 
-        let Clients { certificates, ca, names } = &self.clients;
+        let Clients { certificates, ca, names, of } = &self.clients;
         if self.clients != Clients::default() {
             lines.push("clients:".into());
         }
@@ -83,6 +83,7 @@ impl Written {
         if !names.is_empty() {
             lines.push(format!("  names: {}", json!(names)));
         }
+        lines.extend(of.as_ref().map(|account| format!("  of: {}", json!(account))));
 
         lines.push(format!("quota: {}", self.quota));
         lines.push("throughput:".into());

@@ -67,6 +67,27 @@ async fn a_credential_opens_only_its_account_whatever_name_the_connection_gives(
 }
 
 #[tokio::test]
+async fn a_guest_opens_an_account_by_its_name_and_only_while_its_own_account_trusts_it() {
+    let host = Host::start(&["--domain=etcd.test"]);
+    let pinned = Leaf::named("apiserver").self_signed();
+    let clients = json!({ "certificates": [pinned.cert] });
+    let prod = host.declare(json!({ "name": "prod", "clients": clients })).await.with(pinned);
+    let leases = host.declare(json!({ "name": "leases", "clients": { "of": "prod" } })).await;
+    host.declare(json!({ "name": "third", "clients": { "of": "leases" } })).await;
+
+    let mut guest = host.connect_as("leases.etcd.test", &prod).await;
+    guest.put("whose", "leases").await;
+    assert_eq!(get(&mut host.connect(&leases).await, "whose").await.as_deref(), Some("leases"));
+    assert_eq!(get(&mut host.connect(&prod).await, "whose").await, None);
+    assert!(!opens(&host, "prod.etcd.test", &leases).await);
+    assert!(!opens(&host, "third.etcd.test", &prod).await);
+
+    host.declare(json!({ "name": "prod" })).await;
+    host.process.says(&["closing a connection that is no longer trusted", "leases"]);
+    assert!(!opens(&host, "leases.etcd.test", &prod).await);
+}
+
+#[tokio::test]
 async fn no_session_is_resumed() {
     let host = Host::start(&[]);
     let config = host.create("shop").await.config();
