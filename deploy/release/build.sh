@@ -6,12 +6,13 @@ here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=deploy/release/common.sh
 . "$here/common.sh"
 
-usage="usage: $0 [--arch x86_64|aarch64] [--profile CARGO_PROFILE] [--out DIRECTORY]"
-profile=release
+usage="usage: $0 [--arch x86_64|aarch64] [--profile CARGO_PROFILE] [--optimise guided|plain] [--out DIRECTORY]"
+profile=release optimise=guided
 while [ $# -gt 0 ]; do
   case $1:${2:-} in
     --arch:x86_64 | --arch:aarch64) architectures=("$2") ;;
     --profile:?*) profile=$2 ;;
+    --optimise:guided | --optimise:plain) optimise=$2 ;;
     --out:?*) out=$(realpath -m "$2") ;;
     *) fail "$usage" ;;
   esac
@@ -36,11 +37,16 @@ check_tools() {
 # The functions below read $arch, and build the tree of installed files in ./usr.
 
 build_binary() {
-  local target=$arch-unknown-linux-gnu binary linker=()
+  local target=$arch-unknown-linux-gnu binary linker=() flags="-C target-feature=+crt-static"
   # A linker for the native target would also apply to build scripts, which both architectures share.
   is_native "$arch" || linker=(--config "target.$target.linker='$arch-linux-gnu-gcc'")
+  # The server that makes the profile has to run here.
+  if is_native "$arch" && [ "$profile:$optimise" = release:guided ]; then
+    "$here/profile.sh" "$work/meridian.profdata"
+    flags+=" -C profile-use=$work/meridian.profdata"
+  fi
   # jemalloc aborts on a kernel whose pages are larger than those it was built for. ARM kernels use up to 64 KiB.
-  binary=$(cd "$root" && RUSTFLAGS="-C target-feature=+crt-static" AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
+  binary=$(cd "$root" && RUSTFLAGS=$flags AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
     cargo build --locked --profile "$profile" -p meridian --bin meridian --target "$target" \
     "${linker[@]}" --message-format json-render-diagnostics | jq -r '.executable // empty')
   mkdir -p usr/bin

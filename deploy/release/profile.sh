@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Writes the profile with which the compiler optimises a release: profile.sh FILE. It fits the same source, built with the
+# Cargo profile `release` for this machine's architecture.
+set -euo pipefail
+[ $# = 1 ] || { echo "usage: $0 FILE" >&2; exit 1; }
+profile=$(realpath -m "$1")
+cd "$(dirname "$0")/../.."
+target=$(uname -m)-unknown-linux-gnu
+
+# The format of the counts changes with LLVM, so the tool must be of the compiler's version.
+llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+tools=$PWD/conformance/bin/llvm-$llvm
+[ -x "$tools/bin/llvm-profdata" ] || micromamba create -q -y -p "$tools" --override-channels -c conda-forge "llvm-tools=$llvm"
+
+counts=$(mktemp -d)
+trap 'rm -rf "$counts"' EXIT
+server=$(RUSTFLAGS="-C target-feature=+crt-static -C profile-generate" \
+  cargo build --locked --release -p meridian --bin meridian --target "$target" --message-format json-render-diagnostics |
+  jq -r '.executable // empty')
+LLVM_PROFILE_FILE=$counts/%p.profraw conformance/judge train -meridian "$server" >/dev/null
+"$tools/bin/llvm-profdata" merge --output "$profile" "$counts"/*.profraw
