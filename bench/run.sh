@@ -1,5 +1,5 @@
 #!/bin/sh
-# Measures Meridian beside etcd: run.sh [size|idle|cluster|members|postgres|cosmos] [flags]; -help lists the flags. A release build is made first,
+# Measures Meridian beside etcd: run.sh [AREA] [flags]; README.md lists the areas, and -help the flags. A release build is made first,
 # unless MERIDIAN names another server.
 set -eu
 cd "$(dirname "$0")/.."

@@ -131,6 +131,10 @@ var areas = []area{
 	{"accounts-bench", "8 min", "2 min", "a service beside etcd: moves, failures, cost, creation, API servers, fairness; -parts selects", with(etcd), with(apiServer, seaweedFS), service.Main},
 	{"regions-bench", "9 min", "4 min", "a far member beside a far etcd: round trips for each request, healing, joining, leadership, bytes, observers", with(etcd, database), nil, regions.Bench},
 	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database), nil, bench.OnPostgres},
+	{"bench-core", "2 min", "20 s", "the puts and gets of one core, by h2load", with(etcd, "bench/install-h2load.sh"), nil, bench.Core},
+	{"bench-join", "60 min", "3 min", "a large store on PostgreSQL and a bucket: bytes uploaded, and a new member beside a new etcd", with(etcd, database, seaweedFS), nil, bench.Join},
+	{"bench-nodes", "90 min", "2 min", "the most Kubernetes nodes that etcd, kine and Meridian hold with a p99 under 100 ms", with(etcd, database), nil, bench.Capacity},
+	{"train", "2 min", "2 min", "the work from which an instrumented server makes the profile for a release", with(database), nil, bench.Train},
 	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
 	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds kine with its driver for SQLite into conformance/bin/kine-sqlite, unless it is there. That driver needs a C compiler; the
-# kine that the benchmarks build lacks it. The first build takes minutes.
+# Builds kine with all its drivers into conformance/bin/kine-sqlite, unless it is there. The one for SQLite needs a C compiler.
+# The first build takes minutes.
 set -eu
 bin="$(cd "$(dirname "$0")" && pwd)/bin"
 [ ! -x "$bin/kine-sqlite" ] || exit 0

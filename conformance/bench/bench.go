@@ -31,6 +31,10 @@ type Options struct {
 	Each          time.Duration
 	only, targets string
 	out           string
+	// direct is set if members reach one another without the proxies that tests use to cut them off.
+	direct bool
+	// cores are those to which a single server is confined, as taskset takes them; all if empty.
+	cores string
 }
 
 // Parse reads the command line, with the flags that the benchmark has defined before. Rounds and each are defaults,

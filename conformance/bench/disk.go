@@ -4,11 +4,17 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
+
+	"conformance/must"
 )
 
 // Disk is the area bench-disk: a store that is larger than memory. Run it in a control group that limits the memory,
@@ -34,6 +40,8 @@ func Disk(ctx context.Context) error {
 		{Name: "restart", Run: restart},
 		{Name: "get of a recent key, 1 client", Run: loop(1, getAmongLast(min(1000, *keys)))},
 		{Name: "get of any key, 1 client", Run: loop(1, getAmongLast(*keys))},
+		// The pages that etcd has mapped cannot be taken out of the cache.
+		{Name: "list that is not cached", Not: []string{"etcd"}, Run: listUncached},
 		{Name: "list, and 200 puts a second", Run: func(ctx context.Context, s *System) []Figure {
 			var pages Result
 			puts := s.putBeside(ctx, Drive{Clients: 4, Rate: 200}, func(ctx context.Context) {
@@ -47,6 +55,44 @@ func Disk(ctx context.Context) error {
 		{Start: start, Guard: guard(30 * time.Minute), MayBreak: true, Scenarios: scenarios},
 	}}.Run(ctx)
 	return err
+}
+
+// listUncached compares lists whose values are all read from the disk with one pass through the same files.
+func listUncached(ctx context.Context, s *System) []Figure {
+	const pages = namespaces
+	files := must.Get(filepath.Glob(filepath.Join(s.server.Data(), "checkpoints", "*.values")))
+	conn := must.Get(s.server.Dial())
+	defer conn.Close()
+
+	var listing time.Duration
+	for page := range pages {
+		uncache(files)
+		begin := time.Now()
+		must.Do(s.listPage(ctx, Request{Number: page, Conn: conn}))
+		listing += time.Since(begin)
+	}
+	list := float64(pages*pageKeys*s.least) / 1e6 / listing.Seconds()
+
+	uncache(files)
+	var bytes int64
+	begin, buffer := time.Now(), make([]byte, 1<<20)
+	for i := 0; i < len(files) && bytes < 2<<30; i++ {
+		file := must.Get(os.Open(files[i]))
+		// The wrappers keep the copy from choosing a buffer of its own.
+		bytes += must.Get(io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{file}, buffer))
+		file.Close()
+	}
+	sequential := float64(bytes) / 1e6 / time.Since(begin).Seconds()
+	return []Figure{{"list", "MB/s", list}, {"disk in sequence", "MB/s", sequential}, {"list ÷ disk", "", list / sequential}}
+}
+
+// uncache takes files out of the page cache.
+func uncache(paths []string) {
+	for _, path := range paths {
+		file := must.Get(os.Open(path))
+		must.Do(unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED))
+		file.Close()
+	}
 }
 
 // getAmongLast reads one of the keys that were loaded last.
@@ -64,7 +110,7 @@ func getAmongLast(keys int) send {
 const pageKeys = 10_000
 
 // listPage reads the next page of a list that starts over at the end of the keys. Neighbours in the list were
-// not written together, so each value is a read of its own.
+// not written together.
 func (s *System) listPage(ctx context.Context, r Request) error {
 	const span = namespaces * pageKeys
 	pages := max(1, s.keys/span)

@@ -39,6 +39,8 @@ func OnPostgres(ctx context.Context) error {
 		{Targets: []string{"meridian"}, Start: p.startMeridian, Scenarios: requests},
 	}, Goals: []Goal{
 		{"put, 1 client", "p50", "INSERT", 1.3},
+		{"linearizable get, 1 client", "p50", "etcd", 1},
+		{"linearizable get, 256 clients", "throughput", "etcd", 2},
 		{"put, 256 clients", "throughput", "etcd", 3},
 		{"put, 256 clients", "throughput", "kine", 10},
 		{"kube-apiserver's update, 256 clients", "throughput", "etcd", 2},
@@ -95,7 +97,8 @@ func (p *onPostgres) startEtcd(ctx context.Context, _ string) (*System, error) {
 func (p *onPostgres) startMeridian(ctx context.Context, target string) (s *System, err error) {
 	defer must.Return(&err)
 	name := must.Get(p.create(ctx))
-	s = must.Get(p.startCluster(ctx, cluster.Options{Binary: p.Binary(target), Journal: p.database.URLOf(name), Token: name}))
+	s = must.Get(p.startCluster(ctx, cluster.Options{Binary: p.Binary(target), Journal: p.database.URLOf(name), Token: name,
+		Args: []string{quota(64)}}))
 	s.storage = p.counts
 	return s, nil
 }
@@ -111,15 +114,15 @@ func (a address) Dial() (*grpc.ClientConn, error) {
 // startKine gives kine the primary alone, since it knows no list of hosts.
 func (p *onPostgres) startKine(ctx context.Context, _ string) (s *System, err error) {
 	defer must.Return(&err)
-	must.Get(process.Run(ctx, options.Root()+"/build-module.sh", "github.com/k3s-io/kine@v0.17.5"))
+	must.Get(process.Run(ctx, options.Root()+"/build-kine.sh"))
 	name, primary := must.Get(p.create(ctx)), must.Get(p.database.Primary(ctx))
 	at := address(fmt.Sprintf("127.0.0.1:%d", must.Get(process.FreePorts(1))[0]))
-	running := must.Get(process.Start(process.Spec{Binary: options.Tool("kine"), Dir: p.database.Dir, Args: []string{
+	running := must.Get(process.Start(process.Spec{Binary: options.Tool("kine-sqlite"), Dir: p.database.Dir, Args: []string{
 		fmt.Sprintf("--endpoint=postgres://%s@127.0.0.1:%d/%s?sslmode=disable", postgres.User, primary.Port, name),
 		"--listen-address=" + string(at), "--metrics-bind-address=0",
 		// By default it keeps two connections, and makes a new one for every request beyond.
 		"--datastore-max-idle-connections=256", "--datastore-max-open-connections=256"}}))
-	s = &System{Options: p.Options, servers: []Dialer{at}, storage: p.counts, stop: running.Kill,
+	s = &System{Options: p.Options, servers: []Dialer{at}, endpoints: []string{string(at)}, storage: p.counts, stop: running.Kill,
 		processes: func() []*process.Process { return []*process.Process{running} }}
 	err = process.Await(ctx, 30*time.Second, "kine to answer", func(ctx context.Context) (bool, string) {
 		err := must.Try(func() { s.drive(ctx, Drive{Clients: 1, Requests: 1}, (*System).ready) })

@@ -56,7 +56,7 @@ var speedGoals = []Goal{
 	{"large store: load", "memory", "etcd", 1},
 	{"large store: count all", "p50", "etcd", 1.0 / 100},
 	{"large store: list the first 500", "p50", "etcd", 1.0 / 100},
-	{"large store: list all", "time", "etcd", 1.0 / 2},
+	{"large store: list all", "time", "etcd", 1.0 / 4},
 	{"large store: list all", "additional memory", "etcd", 1.0 / 5},
 	{"large store: put beside such lists", "p99", "etcd", 1.0 / 4},
 	{"large store: restart", "time", "etcd", 1.0 / 2},

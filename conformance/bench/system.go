@@ -24,6 +24,10 @@ type System struct {
 	target string
 	// servers are where clients connect, the leader first.
 	servers []Dialer
+	// endpoints are host:port of the same.
+	endpoints []string
+	// members is nil unless the servers are a cluster.
+	members *cluster.Cluster
 	// server is the only one, which scenarios may restart; nil if there are several.
 	server *cluster.Server
 	// processes are the target's own, without its database.
@@ -50,6 +54,7 @@ type (
 	suite    = Suite[*System]
 	scenario = Scenario[*System]
 	run      = func(context.Context, *System) []Figure
+	starter  = func(ctx context.Context, target string) (*System, error)
 )
 
 // Both are the targets of most benchmarks.
@@ -70,7 +75,7 @@ func (o Options) Binary(target string) string {
 // certificate.
 func (o Options) startServer(target string, authority *pki.Authority, args ...string) (s *System, err error) {
 	defer must.Return(&err)
-	server := cluster.ServerOptions{Binary: o.Binary(target), Args: args}
+	server := cluster.ServerOptions{Binary: o.Binary(target), Args: args, Cores: o.cores}
 	if authority != nil {
 		server.Secure = must.Get(authority.Client("client"))
 		server.Args = append(args, authority.ServerFlags("server")...)
@@ -81,16 +86,18 @@ func (o Options) startServer(target string, authority *pki.Authority, args ...st
 		os.RemoveAll(server.Dir)
 		return nil, err
 	}
-	return &System{Options: o, target: target, servers: []Dialer{running}, server: running, stop: running.Remove,
+	return &System{Options: o, target: target, servers: []Dialer{running}, endpoints: []string{running.Endpoint},
+		server: running, stop: running.Remove,
 		processes: func() []*process.Process { return []*process.Process{running.Process()} }}, nil
 }
 
-// startCluster runs three members with their data on a disk.
+// startCluster runs members with their data on a disk, three unless it says otherwise.
 func (o Options) startCluster(ctx context.Context, members cluster.Options) (s *System, err error) {
 	defer must.Return(&err)
-	members.Dir, members.Args = must.Get(os.MkdirTemp("", "bench-")), []string{quota(8)}
+	members.Dir, members.Direct = must.Get(os.MkdirTemp("", "bench-")), o.direct
+	members.Args = append([]string{quota(8)}, members.Args...)
 	running := must.Get(cluster.Start(members))
-	s = &System{Options: o, stop: func() { _ = running.Stop() }, processes: func() (all []*process.Process) {
+	s = &System{Options: o, members: running, endpoints: running.Endpoints(), stop: func() { _ = running.Stop() }, processes: func() (all []*process.Process) {
 		for _, member := range running.Members {
 			all = append(all, member.Process())
 		}
@@ -104,6 +111,9 @@ func (o Options) startCluster(ctx context.Context, members cluster.Options) (s *
 	s.servers = []Dialer{leader}
 	for _, other := range running.Others(leader) {
 		s.servers = append(s.servers, other)
+	}
+	if len(running.Members) == 1 {
+		s.server = leader.Server
 	}
 	return s, nil
 }

@@ -37,6 +37,8 @@ type Options struct {
 	First []string
 	// Proxies adds proxies in front of the client ports, and between each member and the journal.
 	Proxies bool
+	// Direct lets the members reach one another without proxies, so that they cannot be cut off.
+	Direct bool
 	// Clock is the library that sets a member's wall clock off.
 	Clock string
 	// Disk is the size of each member's data directory, a file system of its own; part of a larger one if zero.
@@ -128,7 +130,35 @@ func (c *Cluster) newMember(name string) (m *Member, err error) {
 	return m, nil
 }
 
-func (m *Member) peerURL() string { return "http://" + m.proxies.peers.Address() }
+func (m *Member) peerURL() string {
+	if m.cluster.options.Direct {
+		return "http://" + m.Peer()
+	}
+	return "http://" + m.proxies.peers.Address()
+}
+
+// AddLearner announces one more member, which is not started yet.
+func (c *Cluster) AddLearner(ctx context.Context) (m *Member, err error) {
+	defer must.Return(&err)
+	m = must.Get(c.newMember(fmt.Sprintf("m%d", len(c.Members)+1)))
+	c.Members = append(c.Members, m)
+	journal := must.Get(m.layProxies())
+	conn := must.Get(c.Members[0].Dial())
+	defer conn.Close()
+	must.Get(pb.NewClusterClient(conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{m.peerURL()}, IsLearner: true}))
+
+	var members []string
+	for _, each := range c.Members {
+		members = append(members, each.Name+"="+each.peerURL())
+	}
+	m.Add("--name="+m.Name, "--initial-advertise-peer-urls="+m.peerURL(), "--initial-cluster="+strings.Join(members, ","),
+		"--initial-cluster-token="+c.options.Token, "--initial-cluster-state=existing")
+	if journal != "" {
+		m.Add("--journal=" + journal)
+	}
+	m.Add(c.options.Args...)
+	return m, nil
+}
 
 // each does the same to all members at once.
 func (c *Cluster) each(do func(*Member) error) error {

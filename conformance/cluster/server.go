@@ -6,6 +6,8 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +23,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"conformance/must"
 	"conformance/process"
 )
 
@@ -37,6 +40,8 @@ type ServerOptions struct {
 	SameIdentity bool
 	// Secure makes the client URL https; the certificates are in Args, and this is how to dial.
 	Secure *tls.Config
+	// Cores are those on which the server runs, as taskset takes them; all if empty.
+	Cores string
 	// Env is added to the server's environment.
 	Env []string
 	// WorkDir is the server's working directory; that of this program if empty.
@@ -128,7 +133,11 @@ func (s *Server) Launch() error {
 }
 
 func (s *Server) launch(args []string) (*process.Process, error) {
-	started, err := process.Start(process.Spec{Binary: s.options.Binary, Args: args, Env: s.options.Env, Dir: s.options.WorkDir, Log: s.LogPath()})
+	binary := s.options.Binary
+	if s.options.Cores != "" {
+		binary, args = "taskset", append([]string{"-c", s.options.Cores, binary}, args...)
+	}
+	started, err := process.Start(process.Spec{Binary: binary, Args: args, Env: s.options.Env, Dir: s.options.WorkDir, Log: s.LogPath()})
 	if err != nil {
 		return nil, err
 	}
@@ -176,6 +185,15 @@ func (s *Server) Usage() process.Usage { return s.Process().Usage() }
 
 // PID is the process's id.
 func (s *Server) PID() int { return s.Process().PID() }
+
+// Metrics is the page /metrics of a server without TLS.
+func (s *Server) Metrics(ctx context.Context) (page string, err error) {
+	defer must.Return(&err)
+	request := must.Get(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.Endpoint+"/metrics", nil))
+	response := must.Get(http.DefaultClient.Do(request))
+	defer response.Body.Close()
+	return string(must.Get(io.ReadAll(response.Body))), nil
+}
 
 // Peer is host:port of the peer listener.
 func (s *Server) Peer() string { return strings.TrimPrefix(s.peer, "http://") }

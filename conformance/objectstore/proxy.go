@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,8 @@ type Proxy struct {
 	// Reads are GETs; Writes are PUTs and POSTs; Failed are the requests with an injected failure.
 	Reads, Writes, Failed atomic.Int64
 
+	// uploaded has the size of each PUT, by its path.
+	uploaded  sync.Map
 	faults    atomic.Pointer[Faults]
 	server    *httptest.Server
 	port      int
@@ -51,6 +54,16 @@ func newProxy(port int) *Proxy {
 // SetFaults replaces the faults for all later requests.
 func (p *Proxy) SetFaults(faults Faults) { p.faults.Store(&faults) }
 
+// Uploaded adds up the sizes of all objects that were ever put, and whose path contains part.
+func (p *Proxy) Uploaded(part string) (bytes int) {
+	for path, size := range p.uploaded.Range {
+		if strings.Contains(path.(string), part) {
+			bytes += size.(int)
+		}
+	}
+	return bytes
+}
+
 func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		p.Reads.Add(1)
@@ -59,6 +72,9 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	f := p.faults.Load()
 	body, err := io.ReadAll(r.Body)
+	if r.Method == http.MethodPut {
+		p.uploaded.Store(r.URL.Path, len(body))
+	}
 	process.Pause(r.Context(), f.Delay)
 	closeIf(err != nil || r.Context().Err() != nil)
 	out := r.Clone(context.Background())

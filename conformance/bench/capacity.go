@@ -1,0 +1,139 @@
+package bench
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"math"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"conformance/bench/nodes"
+	"conformance/cluster"
+	"conformance/must"
+	"conformance/options"
+	"conformance/postgres"
+	"conformance/process"
+)
+
+// Capacity is the area bench-nodes: the largest number of Kubernetes nodes that a store holds with a p99 under 100 ms.
+// Package nodes has the load. Short trials find a candidate, which then has to last for -each, or is lowered by a fifth.
+// The targets are three etcds, kine and three members on PostgreSQL, and one etcd and one member on their own disks.
+func Capacity(ctx context.Context) error {
+	from := flag.Int("from", 5000, "the nodes of the first trial")
+	most := flag.Int("most", 1_000_000, "the most nodes that are tried")
+	short := flag.Duration("trial", 15*time.Second, "the length of a short trial; 0 takes -from as the candidate")
+	standbys := flag.Int("standbys", 2, "synchronous standbys of PostgreSQL: 2 or 0")
+	o := Parse(1, 10*time.Minute, map[string]string{"from": "500", "most": "1000", "trial": "2s", "each": "3s"})
+	o.direct = true
+	// The client's collections would show as the store's latency.
+	debug.SetGCPercent(800)
+
+	onDatabase := func(start func(*onPostgres, context.Context, string) (*System, error)) starter {
+		return func(ctx context.Context, target string) (*System, error) {
+			return withDatabase(ctx, o, 1+*standbys, func(p *onPostgres) (*System, error) { return start(p, ctx, target) })
+		}
+	}
+	alone := func(binary string) starter {
+		return func(context.Context, string) (*System, error) { return o.startServer(binary, nil, quota(64)) }
+	}
+	etcds := func(ctx context.Context, _ string) (*System, error) {
+		return o.startCluster(ctx, cluster.Options{Binary: options.Tool("etcd"), Args: []string{quota(64)}})
+	}
+	scenarios := []scenario{{Name: "largest cluster", Run: func(ctx context.Context, s *System) []Figure {
+		load := nodes.New(s.endpoints)
+		candidate := *from
+		if *short > 0 {
+			candidate = searchNodes(*from, *most, func(count int) bool { return tryNodes(ctx, load, count, *short).Holds() })
+		}
+		return s.confirmNodes(ctx, load, candidate)
+	}}}
+
+	benchmark := Benchmark[*System]{Options: o}
+	for _, target := range []struct {
+		name  string
+		start starter
+	}{{"etcd", etcds}, {"etcd-alone", alone("etcd")}, {"kine", onDatabase((*onPostgres).startKine)},
+		{"file", alone("meridian")}, {"postgres", onDatabase((*onPostgres).startMeridian)}} {
+		benchmark.Targets = append(benchmark.Targets, target.name)
+		benchmark.Suites = append(benchmark.Suites, suite{Targets: []string{target.name}, Start: target.start, MayBreak: true, Scenarios: scenarios})
+	}
+	_, err := benchmark.Run(ctx)
+	return err
+}
+
+// withDatabase starts a target with a PostgreSQL of its own, which ends with it.
+func withDatabase(ctx context.Context, o Options, servers int, start func(*onPostgres) (*System, error)) (*System, error) {
+	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers,
+		Settings: map[string]string{"max_connections": "600"}})
+	if err != nil {
+		return nil, fmt.Errorf("PostgreSQL: %w", err)
+	}
+	s, err := start(&onPostgres{Options: o, database: database})
+	if err != nil {
+		_ = database.Stop()
+		return nil, err
+	}
+	stop := s.stop
+	s.stop = func() {
+		stop()
+		_ = database.Stop()
+	}
+	return s, nil
+}
+
+// searchNodes doubles the count while it holds, and then narrows the gap twice. It returns 0 if none has held.
+func searchNodes(from, most int, holds func(count int) bool) int {
+	const fewest = 100
+	held, failed := 0, 0
+	for count := from; (held == 0 || failed == 0) && count >= fewest && held < most; {
+		if holds(count) {
+			held, count = count, min(2*count, most)
+		} else {
+			failed, count = count, count/2
+		}
+	}
+	for i := 0; i < 2 && held > 0 && failed > 0; i++ {
+		between := int(math.Sqrt(float64(held)*float64(failed))) / fewest * fewest
+		if holds(between) {
+			held = between
+		} else {
+			failed = between
+		}
+	}
+	return held
+}
+
+func tryNodes(ctx context.Context, load *nodes.Cluster, count int, length time.Duration) *nodes.Trial {
+	must.Do(load.Grow(ctx, count))
+	// The store is still writing what it was just given.
+	process.Pause(ctx, min(length/5, 3*time.Second))
+	trial := must.Get(load.Try(ctx, count, length))
+	log.Printf("  %v", trial)
+	return trial
+}
+
+// confirmNodes returns the figures of the first long trial that holds.
+func (s *System) confirmNodes(ctx context.Context, load *nodes.Cluster, count int) []Figure {
+	for ; count >= 100; count = count * 4 / 5 / 100 * 100 {
+		must.Do(load.Grow(ctx, count))
+		var trial *nodes.Trial
+		client := process.UsageOf(os.Getpid()).CPU
+		costs := s.cost(ctx, "write", func() float64 {
+			trial = tryNodes(ctx, load, count, s.Each)
+			return float64(trial.Writes.Count())
+		})
+		if !trial.Holds() {
+			continue
+		}
+		client = process.UsageOf(os.Getpid()).CPU - client
+		return append([]Figure{{"nodes", "", float64(count)},
+			{"writes, p99", "ms", trial.Writes.Percentile(99)},
+			{"events, p99", "ms", trial.Events.Percentile(99)},
+			{"reads, p99", "ms", trial.Reads.Percentile(99)},
+			{"client CPU", "µs/write", float64(client.Microseconds()) / float64(trial.Writes.Count())}}, costs...)
+	}
+	return []Figure{{"nodes", "", 0}}
+}
