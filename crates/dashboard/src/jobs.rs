@@ -36,6 +36,7 @@ pub(super) struct EngineJobs {
     was_idle: bool,
     compaction: Countdown,
     conversion: Countdown,
+    download: Countdown,
     rotation: Countdown,
 }
 
@@ -52,12 +53,13 @@ impl EngineJobs {
         let to_rewrite = metrics.encryption.bytes_to_rewrite();
         self.compaction.follow(jobs, "compacting", Unit::Revisions, status.compaction_left);
         self.conversion.follow(jobs, "moving values to disk", Unit::Bytes, status.values.to_move);
+        self.download.follow(jobs, "fetching value files", Unit::Bytes, status.values.awaited);
         self.rotation.follow(jobs, "rewriting data for a new key", Unit::Bytes, to_rewrite);
     }
 
     /// True if the last sample has left a job unfinished.
     pub(super) fn is_running(&self) -> bool {
-        let countdowns = [&self.compaction, &self.conversion, &self.rotation];
+        let countdowns = [&self.compaction, &self.conversion, &self.download, &self.rotation];
         self.checkpoint.is_some() || countdowns.iter().any(|countdown| countdown.0.is_some())
     }
 

@@ -151,7 +151,7 @@ impl Encryption {
             let header = Header::encode(key, slot, self.keys.history.lock().get(slot));
             CheckpointCipher { blocks: BlockCipher::new(key, &header), header }
         });
-        CheckpointSealer { cipher, buffer: Vec::new(), progress, _key: key }
+        CheckpointSealer { cipher, buffer: Vec::new(), progress, key }
     }
 
     /// The cipher of the checkpoint with this header; `None` for one in clear text, which has no
@@ -185,7 +185,7 @@ pub struct CheckpointSealer {
     buffer: Vec<u8>,
     progress: Arc<CheckpointProgress>,
     /// Keeps the key counted as in use.
-    _key: Arc<WriteKey>,
+    key: Arc<WriteKey>,
 }
 
 struct CheckpointCipher {
@@ -194,6 +194,12 @@ struct CheckpointCipher {
 }
 
 impl CheckpointSealer {
+    /// The name of the key that it encrypts with.
+    #[must_use]
+    pub fn key_name(&self) -> &str {
+        self.key.name()
+    }
+
     /// The bytes to store before the first block; `None` for clear text.
     #[must_use]
     pub fn header(&self) -> Option<&[u8]> {

@@ -294,16 +294,8 @@ impl Engine {
     /// after the loss of the folder that held it. The journal may be trimmed up to that checkpoint,
     /// so no empty member can start until there is another. Does not wait for the upload.
     pub async fn replace_lost_checkpoint(&self) {
-        let Some(objects) = &journal::if_shared(self.objects.as_ref()) else { return };
-        if !crate::checkpoint::is_newest_lost(&**objects).await {
-            return;
+        if let Some(objects) = &journal::if_shared(self.objects.as_ref()) {
+            crate::commit::replace_lost_checkpoint(&self.shared, &**objects).await;
         }
-        tracing::info!("the newest shared checkpoint cannot be read; sharing a new one");
-
-        // The lost checkpoint keeps its name, which is its slot. An idle store may still be at that
-        // slot, so it first needs another entry. If that fails, any later entry will do.
-        drop(self.commit_internal(Command::LeaseRenew { ids: Vec::new() }).await);
-        self.shared.lacks_shared_checkpoint.store(true, Ordering::Relaxed);
-        self.wake();
     }
 }

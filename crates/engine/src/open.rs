@@ -158,9 +158,11 @@ impl Engine {
         );
         let mut commit_loop = commit::run(node, regime).boxed();
         if let Some(objects) = objects.clone() {
-            // The recording never ends by itself, so it is dropped when the commit loop does.
+            // These two never end by themselves, so they are dropped when the commit loop does.
+            let reports = commit::follow_damage_reports(Arc::clone(&shared), Arc::clone(&objects));
             let recording = commit::keep_incarnation_record(Arc::clone(&shared), journal, objects);
-            commit_loop = select(commit_loop, recording.boxed()).map(drop).boxed();
+            let chores = select(recording.boxed(), reports.boxed());
+            commit_loop = select(commit_loop, chores).map(drop).boxed();
         }
 
         let compactor = compactor::run(&shared, notebook).boxed();
@@ -192,7 +194,7 @@ impl Parts {
         let RecoveredMember { mut found, listed } = recover::recover_member(
             &**journal,
             folder,
-            objects.as_deref(),
+            objects.as_ref(),
             copies.as_ref(),
             &**spawner,
             options,

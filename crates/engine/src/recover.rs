@@ -6,7 +6,8 @@
 //!
 //! * The journal's database has lost entries that this member had applied. The start fails
 //!   (`lost_entries.rs`).
-//! * The journal was trimmed past the member's checkpoint. The member fetches a shared one.
+//! * The journal was trimmed past the member's checkpoint. The member fetches a shared one, and
+//!   that one's value files while it serves (`values/downloads.rs`).
 //! * An entry begins a timeline with a base. That base becomes the member's checkpoint.
 //! * A local file is damaged. It is replaced by a copy, if there is one.
 //!
@@ -26,6 +27,7 @@ use journal::file::{Disk, RealDisk, Reserve};
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
@@ -40,7 +42,7 @@ use crate::options::Options;
 use crate::progress::ProgressLog;
 use crate::provenance::Provenance;
 use crate::spawner::Spawner;
-use crate::values::{DAMAGED, ValueFolder};
+use crate::values::{DAMAGED, ValueFolder, fetch_awaited};
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -106,13 +108,22 @@ impl Opening {
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
     folder: Option<&Path>,
-    objects: Option<&dyn Objects>,
+    objects: Option<&Arc<dyn Objects>>,
     copies: Option<&Copies>,
     spawner: &dyn Spawner,
     options: &Options,
 ) -> Result<RecoveredMember, OpenError> {
-    let values = ValueFolder::of_member(folder, options.values, &options.encryption)
+    let mut values = ValueFolder::of_member(folder, options.values, &options.encryption)
         .with_reserve(&options.reserve);
+    // On a runtime with a single thread, such as the simulator's, a read that waits for a value
+    // file would stop the download that it waits for.
+    if let Some(objects) = objects
+        && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
+    {
+        values = values.fetching_later(Arc::clone(objects));
+    }
+
+    let objects = objects.map(|objects| &**objects);
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
 
@@ -324,6 +335,11 @@ pub async fn recover(
 ) -> Result<Recovered, OpenError> {
     loop {
         let mut values = no_values.clone();
+        if let (Some(objects), Some(folder)) = (objects, folder)
+            && !values.fetches_later()
+        {
+            fetch_awaited(objects, folder).await?;
+        }
         let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values, &mut |_, _| {})?;
         let begun = state.slot();
         let subject = format!("the checkpoint at slot {begun}");

@@ -2,6 +2,7 @@
 //! folder. The list is as durable and as current as the journal, so a member with another folder
 //! than the others notices missing objects.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -198,6 +199,24 @@ impl Archive {
         Ok(Some(checked(found, pointer)))
     }
 
+    async fn fetch_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> Result<Option<Pieces>, JournalError> {
+        let Some(start) = self.list.get_range(name, 0..MAX_POINTER).await? else { return Ok(None) };
+        let start: Vec<Bytes> = start.try_collect().await?;
+        let Some(pointer) = Pointer::decode(&start.concat()) else {
+            return self.list.get_range(name, range).await;
+        };
+
+        let found = match &self.place {
+            Some(place) => place.objects.get_range(&pointer.name, range).await?,
+            None => None,
+        };
+        found.map(Some).ok_or_else(|| self.not_found(name))
+    }
+
     async fn listed(&self) -> Result<Vec<Object>, JournalError> {
         let mut listed = self.list.list().await?;
         listed.retain(|object| !is_pending(object));
@@ -230,6 +249,15 @@ impl Objects for Archive {
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let name = name.to_owned();
         async move { self.fetch(&name).await }.boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let name = name.to_owned();
+        async move { self.fetch_range(&name, range).await }.boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

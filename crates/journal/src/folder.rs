@@ -5,6 +5,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -128,6 +129,16 @@ impl FolderObjects {
         sync(&self.folder).map_err(|error| failed(&self.folder, &error))
     }
 
+    fn read(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Pieces>, JournalError> {
+        let path = self.path(name)?;
+        match FileReader::open(&path, range) {
+            Ok(reader) => Ok(Some(stream::iter(reader).boxed())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) if error.kind() == ErrorKind::InvalidData => Err(damaged(&path)),
+            Err(error) => Err(failed(&path, &error)),
+        }
+    }
+
     /// Removes abandoned temporary files, at most once in [`SWEEP_INTERVAL`].
     fn sweep(&self) -> Result<(), JournalError> {
         if self.last_sweep.lock().is_some_and(|last| last.elapsed() < SWEEP_INTERVAL) {
@@ -180,17 +191,17 @@ impl Objects for FolderObjects {
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
-        let path = self.path(name);
-        async move {
-            let path = path?;
-            match FileReader::open(&path) {
-                Ok(reader) => Ok(Some(stream::iter(reader).boxed())),
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-                Err(error) if error.kind() == ErrorKind::InvalidData => Err(damaged(&path)),
-                Err(error) => Err(failed(&path, &error)),
-            }
-        }
-        .boxed()
+        let name = name.to_owned();
+        async move { self.read(&name, None) }.boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let name = name.to_owned();
+        async move { self.read(&name, Some(range)) }.boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
@@ -235,14 +246,14 @@ struct FileReader {
     path: PathBuf,
     file: File,
     left: u64,
-    /// The checksum in the trailer.
-    expected: u32,
+    /// The checksum in the trailer; `None` if only a range is read.
+    expected: Option<u32>,
     sum: u32,
     finished: bool,
 }
 
 impl FileReader {
-    fn open(path: &Path) -> io::Result<Self> {
+    fn open(path: &Path, range: Option<Range<u64>>) -> io::Result<Self> {
         let mut file = File::open(path)?;
         let whole = file.metadata()?.len();
         let left = whole.checked_sub(TRAILER).ok_or(ErrorKind::InvalidData)?;
@@ -256,8 +267,11 @@ impl FileReader {
         if magic != MAGIC || u64::from_le_bytes(length) != left {
             return Err(ErrorKind::InvalidData.into());
         }
-        file.seek(SeekFrom::Start(0))?;
-        let expected = u32::from_le_bytes(sum);
+
+        let expected = range.is_none().then_some(u32::from_le_bytes(sum));
+        let Range { start, end } = range.unwrap_or(0..left);
+        file.seek(SeekFrom::Start(start.min(left)))?;
+        let left = end.min(left).saturating_sub(start);
         Ok(Self { path: path.to_owned(), file, left, expected, sum: 0, finished: false })
     }
 
@@ -266,7 +280,7 @@ impl FileReader {
         let mut part = Read::by_ref(&mut self.file).take(self.left.min(PIECE));
         part.read_to_end(&mut piece).map_err(|error| failed(&self.path, &error))?;
         if piece.is_empty() {
-            let right = self.left == 0 && self.sum == self.expected;
+            let right = self.left == 0 && self.expected.is_none_or(|sum| sum == self.sum);
             return if right { Ok(None) } else { Err(damaged(&self.path)) };
         }
         self.left -= piece.len() as u64;

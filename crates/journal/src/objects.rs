@@ -2,10 +2,11 @@
 //! so an object may be larger than memory.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
@@ -36,6 +37,15 @@ pub trait Objects: Send + Sync + 'static {
     /// The object's bytes; `None` if there is none of this name. The stream ends with an error when
     /// the object is deleted meanwhile.
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>>;
+
+    /// The bytes of an object that lie in `range`, as [`get`](Objects::get) gives them. The cost
+    /// does not grow with the rest of the object. Its checksum covers the whole and is therefore
+    /// not verified, so the caller needs one of its own.
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>>;
 
     /// All objects, by name. May lag a moment behind another member's `put` or `delete`.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>>;
@@ -68,6 +78,19 @@ pub fn if_shared(objects: Option<&Arc<dyn Objects>>) -> Option<Arc<dyn Objects>>
     objects.filter(|objects| objects.is_shared()).cloned()
 }
 
+/// The bytes in `range` of an object, of which `pieces` has those from `offset` on.
+#[must_use]
+pub fn cut_to(range: Range<u64>, mut offset: u64, pieces: Pieces) -> Pieces {
+    let cut = move |piece: Bytes| {
+        let length = piece.len() as u64;
+        let start = range.start.saturating_sub(offset).min(length);
+        let end = range.end.saturating_sub(offset).clamp(start, length);
+        offset += length;
+        piece.slice(start as usize..end as usize)
+    };
+    pieces.map_ok(cut).try_filter(|piece| ready(!piece.is_empty())).boxed()
+}
+
 /// Objects in memory, for tests. A clone sees the same ones.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryObjects(Arc<Mutex<BTreeMap<String, Vec<Bytes>>>>);
@@ -90,6 +113,15 @@ impl Objects for MemoryObjects {
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let found = self.0.lock().get(name).cloned();
         async move { Ok(found.map(|pieces| stream::iter(pieces).map(Ok).boxed())) }.boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let whole = self.get(name);
+        async move { Ok(whole.await?.map(|pieces| cut_to(range, 0, pieces))) }.boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

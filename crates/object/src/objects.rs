@@ -5,6 +5,7 @@
 //! one conditionally.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,7 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use journal::{JournalError, Object, Objects, Pieces};
+use journal::{JournalError, Object, Objects, Pieces, cut_to};
 
 use crate::address::Address;
 use crate::bucket::Bucket;
@@ -150,10 +151,10 @@ impl BucketObjects {
         Ok(written)
     }
 
-    async fn read(&self, key: String) -> Result<Option<Pieces>, JournalError> {
+    async fn read(&self, key: String, range: Range<u64>) -> Result<Option<Pieces>, JournalError> {
         let Some(blob) = self.bucket.get(&key, None).await? else { return Ok(None) };
         if !blob.bytes.starts_with(MANIFEST_MAGIC) {
-            return Ok(Some(stream::once(ready(Ok(blob.bytes))).boxed()));
+            return Ok(Some(cut_to(range, 0, stream::once(ready(Ok(blob.bytes))).boxed())));
         }
         let manifest = Manifest::decode(&blob.bytes).ok_or_else(|| self.damaged(&key))?;
         let this = self.clone();
@@ -166,7 +167,12 @@ impl BucketObjects {
                 part.filter(|part| part.len() as u64 == length).ok_or_else(|| this.damaged(&key))
             }
         };
-        Ok(Some(stream::iter(0..manifest.parts).map(read_part).buffered(CONCURRENCY).boxed()))
+
+        let part = PART as u64;
+        let first = range.start / part;
+        let numbers = first..range.end.div_ceil(part).min(manifest.parts);
+        let parts = stream::iter(numbers).map(read_part).buffered(CONCURRENCY).boxed();
+        Ok(Some(cut_to(range, first * part, parts)))
     }
 
     fn damaged(&self, key: &str) -> JournalError {
@@ -245,7 +251,15 @@ impl Objects for BucketObjects {
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
-        self.read(escape(name)).boxed()
+        self.read(escape(name), 0..u64::MAX).boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.read(escape(name), range).boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

@@ -237,6 +237,11 @@ fn lags(sources: &Sources<'_>, status: &Status, out: &mut Exposition) {
         ("meridian_checkpoint_bytes", "Size of the newest checkpoint.", status.checkpoint_bytes),
         ("meridian_values_disk_bytes", "Values in value files.", status.values.on_disk),
         (
+            "meridian_values_awaited_bytes",
+            "Value files that are still to be fetched from the shared checkpoint.",
+            status.values.awaited,
+        ),
+        (
             "meridian_values_memory_bytes",
             "Recent records, whole in memory.",
             status.values.in_memory,

@@ -5,6 +5,7 @@
 //! checkpoints.
 
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -79,6 +80,14 @@ impl Objects for OwnFolder {
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         self.objects.get(name)
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.objects.get_range(name, range)
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

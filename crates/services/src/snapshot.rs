@@ -118,8 +118,11 @@ fn busy() -> Status {
 }
 
 fn failed(error: &io::Error) -> Status {
-    let is_damage = error.get_ref().is_some_and(|cause| cause.is::<state::DamagedValue>());
-    let code = if is_damage { Code::DataLoss } else { Code::Internal };
+    let code = match error.get_ref().and_then(|cause| cause.downcast_ref::<state::DamagedValue>()) {
+        Some(value) if value.is_passing => Code::Unavailable,
+        Some(_) => Code::DataLoss,
+        None => Code::Internal,
+    };
     Status::new(code, format!("meridian: cannot create a snapshot: {error}"))
 }
 

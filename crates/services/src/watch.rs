@@ -194,6 +194,10 @@ impl WatchCall {
                 }
                 Ok(Some(piece.bytes))
             }
+            // The client resumes after this status, perhaps at a member that has the value.
+            Err(Failure::Unreadable(record)) if record.is_passing => {
+                Err(Failure::Unreadable(record).into())
+            }
             // These concern one watcher, and the others of the stream go on.
             Err(failure @ (Failure::Unreadable(_) | Failure::TooLarge(_)))
                 if is_between_messages =>

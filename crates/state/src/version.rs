@@ -26,8 +26,10 @@ pub struct Level(pub u32);
 impl Level {
     /// The level of programs that were released before levels existed.
     pub const FIRST: Self = Self(1);
+    /// From this level on, a shared checkpoint may name value files instead of holding all values.
+    pub const PACKS: Self = Self(5);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self(4);
+    pub const NEWEST: Self = Self(5);
 }
 
 impl Default for Level {

@@ -3,6 +3,7 @@
 //! partitioned from it.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -626,6 +627,15 @@ impl Objects for SimObjects {
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let name = name.to_owned();
         async move { self.reach().await?.get(&name).await }.boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let name = name.to_owned();
+        async move { self.reach().await?.get_range(&name, range).await }.boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

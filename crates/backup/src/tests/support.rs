@@ -1,5 +1,6 @@
 //! An archive that fails on request, and a member that copies to it.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -157,6 +158,15 @@ impl Objects for FaultyObjects {
             _ => {}
         }
         async move { volume.get(&name).await }.boxed()
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let whole = self.get(name);
+        Box::pin(async move { Ok(whole.await?.map(|pieces| journal::cut_to(range, 0, pieces))) })
     }
 
     fn list(&self) -> Request<'_, Vec<Object>> {

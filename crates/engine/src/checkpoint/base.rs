@@ -77,7 +77,7 @@ impl Bases {
             Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
             // The folder may also hold the base of a timeline that has begun meanwhile.
             None => {
-                drop(fs::remove_file(folder(&self.checkpoints).join(shared::name(number(first)))))
+                drop(fs::remove_file(folder(&self.checkpoints).join(file::name_of(number(first)))))
             }
         }
     }
@@ -127,7 +127,7 @@ pub(crate) async fn install(
         }
     }
 
-    let path = folder.join(shared::name(number(first)));
+    let path = folder.join(file::name_of(number(first)));
     let mut scratch = values.scratch_in(folder);
     let base = match reader::load(&path, &encryption.for_other_store(), &mut scratch, &mut |_| {}) {
         Err(OpenError::Checkpoint(why)) => return Err(unusable(slot, without_remedy(&why))),

@@ -132,7 +132,7 @@ impl Unfinished {
 
     /// Creates an empty file, for a copy of a whole checkpoint.
     pub(super) fn create(folder: &Path, slot: Slot, room: &Room) -> io::Result<Self> {
-        let named = folder.join(format!("{:020}{SUFFIX}", slot.0));
+        let named = folder.join(name_of(slot));
         let path = named.with_extension("unfinished");
         let file = ReservedFile::create(&room.reserve, &path, room.bytes, Purpose::Checkpoint)?;
         let reserve = room.reserve.clone();
@@ -252,6 +252,7 @@ pub fn list(folder: &Path) -> io::Result<Listing> {
         } else if let Some(owner) = companion::owner(&path) {
             listing.with_parity.extend(slot_of(&owner).map(|_| owner));
         } else if !path.ends_with(values::DAMAGED)
+            && !path.ends_with(values::AWAITED)
             && !path.ends_with(applied::NAME)
             && !path.ends_with(PRESERVED)
             && !path.ends_with(TIMELINE)
@@ -297,6 +298,11 @@ pub fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result
         }
     }
     Ok(())
+}
+
+/// The name of the checkpoint at `slot`, both as a file and as an object.
+pub(super) fn name_of(slot: Slot) -> String {
+    format!("{:020}{SUFFIX}", slot.0)
 }
 
 /// The slot in a checkpoint's name; `None` for another file.

@@ -1,19 +1,21 @@
 //! The work of one checkpoint, outside the commit loop: write it, then remove what it makes
 //! unnecessary. The [parent module](super) explains the order.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use encryption::CheckpointSealer;
+use encryption::{CheckpointSealer, Encryption};
 use journal::file::{Disk, RealDisk, is_full};
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 
 use super::error::SaveError;
 use super::file::{self, Installed, Room, newest, slot_of};
+use super::packing::Packing;
 use super::shared;
 use crate::space::Retired;
 use crate::values::Named;
@@ -25,8 +27,11 @@ pub struct Written {
     pub slot: Slot,
     /// The size of the file.
     pub bytes: u64,
-    /// For an incremental checkpoint: the journal bytes after which a full one is to be shared.
+    /// For an incremental checkpoint: the journal bytes after which one is shared whatever it
+    /// costs.
     pub full_due_in: Option<u64>,
+    /// True if this member has also stored it beside the journal.
+    pub is_shared: bool,
     /// The modification time, for a checkpoint found at startup.
     pub at: Option<Timestamp>,
     /// The time to write it; zero for a checkpoint found at startup.
@@ -51,15 +56,29 @@ pub(super) enum Scope {
     Alone,
     /// All members: the leader also uploads the state as a full checkpoint and trims the journal.
     Shared(Arc<dyn Objects>, Box<CheckpointSealer>),
+    /// The same, but it uploads this very checkpoint and the value files that are not shared yet.
+    Packed(Arc<dyn Objects>, Packable),
     /// Only this member's own restart. The journal stays as it is, because the other members cannot
     /// read this file.
     Local(Arc<dyn Objects>),
 }
 
+/// The value files of a checkpoint that can be shared as it is.
+pub(super) struct Packable {
+    /// The size of each, by id.
+    pub(super) files: BTreeMap<u64, u64>,
+    /// If the upload would be larger, the checkpoint stays local.
+    pub(super) budget: Option<u64>,
+    pub(super) encryption: Encryption,
+}
+
 impl Scope {
     /// True if a member without local files could recover. False if that cannot be found out.
     fn has_copy(&self, journal: &dyn Journal) -> bool {
-        let (Self::Shared(objects, _) | Self::Local(objects)) = self else { return false };
+        let (Self::Shared(objects, _) | Self::Packed(objects, _) | Self::Local(objects)) = self
+        else {
+            return false;
+        };
         futures::executor::block_on(shared::can_rebuild(journal, &**objects)).unwrap_or(false)
     }
 }
@@ -134,29 +153,54 @@ impl Job {
 
         let Installed { bytes, sync } = written?;
 
-        match scope {
-            Scope::Alone => trim_behind(&folder, slot, &*journal)?,
+        let is_shared = match scope {
+            Scope::Alone => trim_behind(&folder, slot, &*journal).map(|()| false)?,
+            Scope::Local(_) => false,
+            // A member of an earlier level cannot fetch the value files that an incremental
+            // checkpoint names, so it gets the same state encoded once more, in full.
             Scope::Shared(objects, mut sealer) => {
-                // Another member does not have the value files that an incremental checkpoint
-                // names, so it gets the same state encoded once more, in full.
                 let shared = if full_due_in.is_some() {
                     shared::share_state(full, &mut sealer, &stopping, &*journal, &*objects)
                 } else {
                     shared::share_file(&folder, slot, &*journal, &*objects)
                 };
-                match shared {
-                    // A member that is behind needs a timeline's base until there is a shared
-                    // checkpoint from after it.
-                    Ok(()) => remove_bases(&*objects, full),
-                    Err(error) => {
-                        tracing::warn!(error = error.to_string(), "cannot share the checkpoint");
-                    }
-                }
+                after_sharing(shared.map(|()| true), &*objects, full)
             }
-            Scope::Local(_) => {}
-        }
-        Ok(Written { slot, bytes, full_due_in, took, sync, at: None })
+            Scope::Packed(objects, Packable { files, budget, encryption }) => {
+                let packing = Packing {
+                    folder: &folder,
+                    slot,
+                    view: full.view(),
+                    files: &files,
+                    header: sealer.header(),
+                    encryption: &encryption,
+                    objects: &*objects,
+                    stopping: &stopping,
+                };
+                after_sharing(packing.share_within(budget, &*journal), &*objects, full)
+            }
+        };
+        Ok(Written { slot, bytes, full_due_in, is_shared, took, sync, at: None })
     }
+}
+
+/// Returns true if `result` says that `checkpoint` has been shared.
+fn after_sharing(
+    result: Result<bool, SaveError>,
+    objects: &dyn Objects,
+    checkpoint: &Checkpoint,
+) -> bool {
+    let is_shared = result.unwrap_or_else(|error| {
+        tracing::warn!(error = error.to_string(), "cannot share the checkpoint");
+        false
+    });
+
+    // A member that is behind needs a timeline's base until there is a shared checkpoint from after
+    // it.
+    if is_shared {
+        remove_bases(objects, checkpoint);
+    }
+    is_shared
 }
 
 /// Deletes the bases of the timelines that `shared` has reached. A failure is made up for after the

@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 use state::Slot;
 
 use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
-use super::{PRESERVED, shared};
+use super::{PRESERVED, bundle, shared};
 use crate::space::companion;
-use crate::values;
+use crate::values::{self, Place};
 
 /// The bytes that contain the longest possible header.
 const HEADER_BYTES: usize = 132 << 10;
@@ -45,8 +45,11 @@ impl CheckpointKeys {
 
     /// The keys of the member's own checkpoints and value files.
     pub fn local(&self) -> Result<BTreeSet<String>, StorageError> {
-        let paths =
+        // A file that arrives between the two looks is found by both.
+        let awaited = Place::awaited_in(&self.folder);
+        let mut paths =
             file::list(&self.folder).map_err(|error| unreadable(&self.folder, &error))?.values;
+        paths.extend(awaited.iter().map(|place| values::path_of(&self.folder, place.id)));
 
         // Each header is read once. Filling the map anew forgets the files that are gone.
         let mut values = self.values.lock();
@@ -78,7 +81,7 @@ impl CheckpointKeys {
         slots.retain(|slot| !self.shared.contains_key(slot));
 
         for slot in slots {
-            let name = shared::name(slot);
+            let name = file::name_of(slot);
             let Some(mut pieces) = objects.get(&name).await.map_err(failed)? else { continue };
             let mut start = Vec::new();
             while start.len() < HEADER_BYTES
@@ -101,13 +104,13 @@ fn keys_in(folder: &Path) -> Result<BTreeSet<String>, StorageError> {
 }
 
 /// `None` for a file that is gone or has no header yet. The writer of the latter still holds its
-/// key.
+/// key. A file that is awaited has only its companion.
 ///
 /// A file whose first bytes are damaged looks the same, but still loads from the copies of its
 /// header. So its companion is asked, which exists only once the file is whole. The key is missed
 /// if the companion is lacking too, or if the damaged bytes still pass for a header.
 fn key_of_values(path: &Path) -> Result<Option<String>, StorageError> {
-    let Some(start) = start_of(path)? else { return Ok(None) };
+    let start = start_of(path)?.unwrap_or_default();
     let copy = companion::read(path).unwrap_or_default();
     let header = values::encryption_header(&start).or_else(|| values::header_in_companion(&copy));
 
@@ -139,10 +142,14 @@ fn damaged(path: &Path, error: &encryption::Error) -> StorageError {
 
 /// The key of the checkpoint whose first bytes are `start`.
 fn key_of(path: &Path, start: &[u8]) -> Result<String, StorageError> {
-    if start.starts_with(&MAGIC) {
+    let bundled = start.strip_prefix(&bundle::MAGIC);
+    let has_empty_header = bundled.is_some_and(|rest| rest.starts_with(&[0; BLOCK_PREFIX]));
+    if start.starts_with(&MAGIC) || has_empty_header {
         return Ok(encryption::IDENTITY.to_owned());
     }
-    let header = start.strip_prefix(&ENCRYPTED_MAGIC).and_then(|rest| rest.get(BLOCK_PREFIX..));
+
+    let blocks = bundled.or_else(|| start.strip_prefix(&ENCRYPTED_MAGIC));
+    let header = blocks.and_then(|rest| rest.get(BLOCK_PREFIX..));
     let key = encryption::key_of_header(header.unwrap_or_default());
     key.map(str::to_owned).map_err(|error| damaged(path, &error))
 }

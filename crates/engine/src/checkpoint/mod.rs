@@ -21,8 +21,9 @@
 //! the leader first uploads the state, and trims behind that (`shared`).
 //!
 //! A *full* checkpoint holds every value. An *incremental* one names value files in place of the
-//! values that are in them, and so is of use only in the folder that has those files. A store
-//! without value files gets full checkpoints, others incremental ones.
+//! values that are in them, and so is of use only together with those files. A store without value
+//! files gets full checkpoints, others incremental ones. `schedule` decides which of those are
+//! shared, and `packing` shares one with its files.
 //!
 //! This file decides when a checkpoint is due, and `job` carries it out. `file` and `parallel`
 //! write the format, `reader` loads it and `parity` mends it. `base`, `repaired` and `salvaged`
@@ -30,17 +31,22 @@
 
 mod applied;
 pub mod base;
+mod bundle;
 mod error;
 mod file;
 mod job;
 mod keys;
+mod packing;
+mod packs;
 mod parallel;
 mod parity;
 mod reader;
 pub mod repaired;
 pub mod salvaged;
+mod schedule;
 mod shared;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,14 +66,17 @@ pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
-pub use shared::{discard_local, fetch, remove_beyond_end, replace, unreachable};
-pub(crate) use shared::{fetch_at, has_used_base, is_newest_lost, slots as shared_slots, upload};
-use state::{IncrementalCheckpoint, Revision, State};
+pub use shared::{discard_local, remove_beyond_end, replace, unreachable};
+pub(crate) use shared::{
+    fetch, fetch_at, has_used_base, is_newest_lost, slots as shared_slots, upload,
+};
+use state::{IncrementalCheckpoint, Level, Revision, State};
 use tokio::sync::oneshot;
 
 use self::applied::AppliedFile;
 use self::file::Room;
-use self::job::{Job, Pinned, Scope};
+use self::job::{Job, Packable, Pinned, Scope};
+use self::schedule::{Schedule, Sharing};
 use crate::duty::Duty;
 use crate::options::Options;
 use crate::space::Keeper;
@@ -100,8 +109,9 @@ pub(crate) struct Checkpointer {
     pub(crate) removes: usize,
     /// Set at shutdown, to end the job's upload.
     stopping: Arc<AtomicBool>,
-    /// Journal bytes until the state is shared again, while checkpoints are incremental.
-    full_due_in: u64,
+    schedule: Schedule,
+    /// The size of the state that the running job has pinned.
+    pinned_bytes: u64,
     /// The newest durable checkpoint.
     last: Written,
     /// Maintains the disk space for the next checkpoint.
@@ -133,6 +143,9 @@ impl Checkpointer {
     ) -> Self {
         let is_shared = objects.is_some();
         let applied = if is_shared { folder.clone().map(AppliedFile::new) } else { None };
+        let due_in = last.full_due_in.unwrap_or(last.bytes);
+        let mut schedule = Schedule::new(options.checkpoint_after, due_in);
+        schedule.appended(since_last);
         Self {
             applied: applied.map(Arc::new),
             kept: Duration::ZERO,
@@ -149,7 +162,8 @@ impl Checkpointer {
             job: None,
             removes: 0,
             stopping: Arc::default(),
-            full_due_in: last.full_due_in.unwrap_or(last.bytes).saturating_sub(since_last),
+            schedule,
+            pinned_bytes: 0,
             last,
             was_full: false,
             began_full: false,
@@ -161,7 +175,7 @@ impl Checkpointer {
     /// Counts bytes that were appended to the journal.
     pub(crate) fn appended(&mut self, bytes: u64) {
         self.since_last = self.since_last.saturating_add(bytes);
-        self.full_due_in = self.full_due_in.saturating_sub(bytes);
+        self.schedule.appended(bytes);
     }
 
     /// Makes the next checkpoint due, and one that a leader shares, however little was appended.
@@ -362,28 +376,31 @@ impl Checkpointer {
         let Some(folder) = self.folder.clone() else { return };
 
         let pinned = if mover.has_files() {
-            let checkpoint = IncrementalCheckpoint::pin(state, self.full_due_in);
-            Pinned::Incremental { checkpoint, full_due_in: self.full_due_in }
+            let full_due_in = self.schedule.due_in();
+            let checkpoint = IncrementalCheckpoint::pin(state, full_due_in);
+            Pinned::Incremental { checkpoint, full_due_in }
         } else {
             Pinned::Full(state.checkpoint())
         };
 
-        // Sharing uploads every value, however small the local checkpoint is. So a store with value
-        // files shares only when the journal has grown by the size of its data, or when a key
-        // rotation waits for it.
-        let shares =
-            !mover.has_files() || self.full_due_in == 0 || self.encryption.wants_checkpoint();
-        if shares {
-            self.full_due_in = self.after.max(state.sizes().in_use);
-        }
+        // A key rotation waits for a shared checkpoint. Beginning the next one ends its request.
+        self.pinned_bytes = state.sizes().in_use;
+        let is_needed = !mover.has_files() || self.encryption.wants_checkpoint();
+        let sharing = self.schedule.begin(self.pinned_bytes, is_needed);
 
         // A sealer holds the write key, so a rotation counts that key as in use until the job has
         // stored what it encrypts.
-        let sealer = || self.encryption.seal_checkpoint(state.slot());
+        let sealer = self.encryption.seal_checkpoint(state.slot());
         let scope = match self.shared_objects() {
             None => Scope::Alone,
-            Some(objects) if is_leader && shares => Scope::Shared(objects, Box::new(sealer())),
-            Some(objects) => Scope::Local(objects),
+            Some(objects) if is_leader => {
+                let files = mover.sizes_if_under(sealer.key_name());
+                self.leader_scope(objects, sharing, files, state)
+            }
+            Some(objects) => {
+                self.schedule.leave_to_leader();
+                Scope::Local(objects)
+            }
         };
 
         let journal = Arc::clone(&self.journal);
@@ -391,7 +408,7 @@ impl Checkpointer {
         let job = Job {
             folder,
             pinned,
-            sealer: sealer(),
+            sealer,
             journal,
             scope,
             replaced: mover.replaced(),
@@ -417,6 +434,34 @@ impl Checkpointer {
         }
     }
 
+    /// How the leader shares a checkpoint. `files` has the sizes of its value files, unless some
+    /// still have another key than the checkpoint.
+    fn leader_scope(
+        &self,
+        objects: Arc<dyn Objects>,
+        sharing: Sharing,
+        files: Option<BTreeMap<u64, u64>>,
+        state: &State,
+    ) -> Scope {
+        let budget = match sharing {
+            Sharing::NotYet => return Scope::Local(objects),
+            Sharing::Within(bytes) => Some(bytes),
+            Sharing::Due => None,
+        };
+
+        let may_pack = state.cluster().level() >= Level::PACKS;
+        match files {
+            Some(files) if may_pack && !files.is_empty() => {
+                let encryption = self.encryption.clone();
+                Scope::Packed(objects, Packable { files, budget, encryption })
+            }
+            _ if sharing == Sharing::Due => {
+                Scope::Shared(objects, Box::new(self.encryption.seal_checkpoint(state.slot())))
+            }
+            _ => Scope::Local(objects),
+        }
+    }
+
     /// Waits for the running job. Never completes if there is none. The future may be dropped and
     /// made again, as `select!` does.
     pub(crate) async fn finished(&mut self) -> Result<Written, SaveError> {
@@ -430,10 +475,14 @@ impl Checkpointer {
                 assert!(written.slot >= self.last.slot, "checkpoints go forward");
                 self.last = *written;
                 self.failed_at = None;
+                if written.is_shared {
+                    self.schedule.shared(self.pinned_bytes);
+                }
             }
             // These bytes still need a checkpoint.
             Err(_) => {
-                self.appended(began_with);
+                self.since_last = self.since_last.saturating_add(began_with);
+                self.schedule.failed();
                 self.failed = true;
             }
         }

@@ -8,6 +8,9 @@
 //! whole. [`replace`] deletes before it trims, which is as safe: the journal reaches back to its
 //! upload either way.
 //!
+//! A store with value files shares a [bundle](super::bundle), which names [packs](super::packs) of
+//! those files. Any other shared checkpoint is a full one.
+//!
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
 //! its next slot trimmed, and comes here.
 
@@ -26,10 +29,13 @@ use journal::file::Reserve;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
+use super::bundle::Incoming;
 use super::error::SaveError;
-use super::file::{self, Room, SUFFIX, Unfinished, remove_before, slot_of};
+use super::file::{self, Room, Unfinished, name_of, remove_before, slot_of};
+use super::packs;
 use crate::error::OpenError;
 use crate::space;
+use crate::values::Place;
 
 /// The newest checkpoint and its predecessor, which a member may still be downloading.
 const KEPT: usize = 2;
@@ -48,8 +54,8 @@ pub(super) fn share_file(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<(), SaveError> {
-    let file = File::open(folder.join(name(slot)))?;
-    block_on(share(pieces(file).boxed(), slot, journal, objects))
+    let pieces = stream::iter(pieces(&folder.join(name_of(slot))));
+    block_on(share(pieces.boxed(), slot, journal, objects))
 }
 
 /// Shares a state as a full checkpoint, which is encoded during the upload and takes no local
@@ -78,10 +84,10 @@ pub(crate) fn upload(
     };
     let put = |pieces: Pieces| async move {
         for earlier in slots(objects).await? {
-            objects.delete(&name(earlier)).await?;
+            objects.delete(&name_of(earlier)).await?;
         }
         let counted = pieces.inspect_ok(count).boxed();
-        Ok(objects.put(&name(checkpoint.slot()), counted).await?)
+        Ok(objects.put(&name_of(checkpoint.slot()), counted).await?)
     };
     encode_during(put, checkpoint, sealer, stopping)
 }
@@ -99,25 +105,37 @@ pub(super) fn encode_during<F: Future<Output = Result<(), SaveError>>>(
     // The final `None` becomes the empty block that ends the file. An error in the stream fails the
     // upload, so no object is made of a part of the state.
     let encoded = checkpoint.try_chunks().map(Some).chain([None]).map(|chunk| {
-        if stopping.load(Ordering::Relaxed) {
-            return Err(JournalError::Unavailable("the member is stopping".to_owned()));
-        }
         let chunk = chunk.transpose().map_err(|error| JournalError::Damaged(error.to_string()))?;
         let block = chunk.as_ref().map_or(&[][..], |chunk| sealer.seal(chunk));
         file::write_block(&mut piece, block)
             .map_err(|error| JournalError::Unavailable(error.to_string()))?;
         Ok(Bytes::from(std::mem::take(&mut piece)))
     });
+    upload_from(upload, encoded, stopping)
+}
 
-    // An upload owns its stream, and `encoded` borrows. The channel closes when the upload fails.
-    let (sender, pieces) = mpsc::channel(0);
-    let upload = upload(pieces.boxed());
-    block_on(future::join(upload, stream::iter(encoded).map(Ok).forward(sender))).0
+/// Runs `upload` with `pieces`, each of which is made as it takes it. Blocks.
+pub(super) fn upload_from<F: Future<Output = Result<(), SaveError>>>(
+    upload: impl FnOnce(Pieces) -> F,
+    pieces: impl Iterator<Item = Result<Bytes, JournalError>>,
+    stopping: &AtomicBool,
+) -> Result<(), SaveError> {
+    let pieces = pieces.map(|piece| {
+        if stopping.load(Ordering::Relaxed) {
+            return Err(JournalError::Unavailable("the member is stopping".to_owned()));
+        }
+        piece
+    });
+
+    // An upload owns its stream, and `pieces` borrows. The channel closes when the upload fails.
+    let (sender, received) = mpsc::channel(0);
+    let upload = upload(received.boxed());
+    block_on(future::join(upload, stream::iter(pieces).map(Ok).forward(sender))).0
 }
 
 /// Uploads a checkpoint. Trims the journal only up to the previous checkpoint, so that a member can
 /// catch up after a short absence.
-async fn share(
+pub(super) async fn share(
     pieces: Pieces,
     slot: Slot,
     journal: &dyn Journal,
@@ -126,7 +144,7 @@ async fn share(
     // A checkpoint of entries that the database has lost would give other members a state that the
     // journal does not lead to. `tail` fails in that case.
     journal.tail().await?;
-    match objects.put(&name(slot), pieces).await {
+    match objects.put(&name_of(slot), pieces).await {
         // `Occupied` is taken to mean that this state was shared before; the contents are not
         // compared. A checkpoint of lost entries with this very slot would pass too, if it has
         // outlived them. `remove_beyond_end` deletes those, but only when an operator begins a
@@ -135,7 +153,8 @@ async fn share(
         Err(error) => return Err(error.into()),
     }
 
-    let mut kept = slots(objects).await?;
+    let names = objects.names().await?;
+    let mut kept = slots_among(&names);
     // The list may not show the new object yet.
     if let Err(at) = kept.binary_search(&slot) {
         kept.insert(at, slot);
@@ -148,8 +167,14 @@ async fn share(
 
     // The trim comes first. If it fails, the older checkpoints stay, and still fit the journal.
     journal.trim(oldest.next()).await?;
+
+    // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
+    // go now, as when the folder of a kept checkpoint was lost, they go with the next.
+    if let Err(error) = packs::remove_unused(objects, &names, oldest, slot).await {
+        tracing::warn!(%error, "cannot delete the value files of older shared checkpoints");
+    }
     for old in kept.into_iter().filter(|slot| *slot < oldest) {
-        objects.delete(&name(old)).await?;
+        objects.delete(&name_of(old)).await?;
     }
     Ok(())
 }
@@ -192,11 +217,14 @@ pub async fn remove_beyond_end(
     // The listing comes first. A running leader shares only what it has committed, so whatever is
     // listed is below a tail that is read afterwards. In the other order, a valid checkpoint could
     // look as if it were beyond the end.
-    let listed = slots(objects).await?;
+    let names = objects.names().await?;
     let tail = journal.tail().await?;
 
-    for slot in listed.into_iter().filter(|slot| slot.0 >= tail.0) {
-        objects.delete(&name(slot)).await?;
+    for slot in slots_among(&names).into_iter().filter(|slot| *slot >= tail) {
+        objects.delete(&name_of(slot)).await?;
+    }
+    for pack in names.iter().filter(|name| packs::owner(name).is_some_and(|slot| slot >= tail)) {
+        objects.delete(pack).await?;
     }
     Ok(())
 }
@@ -213,15 +241,14 @@ pub async fn replace(
     let slot = checkpoint.slot();
     let mut sealer = encryption.seal_checkpoint(slot);
     file::write(folder, slot, checkpoint.try_chunks(), &mut sealer, &Room::default())?;
-    let file = File::open(folder.join(name(slot)))?;
-    objects.put(&name(slot), pieces(file).boxed()).await?;
+    objects.put(&name_of(slot), stream::iter(pieces(&folder.join(name_of(slot)))).boxed()).await?;
 
     // Only older checkpoints go. A later one is from a leader that has gone on meanwhile, and may
     // have trimmed the journal behind it.
-    for other in slots(objects).await? {
-        if other < slot {
-            objects.delete(&name(other)).await?;
-        }
+    let names = objects.names().await?;
+    packs::remove_unused(objects, &names, slot, slot).await?;
+    for other in slots_among(&names).into_iter().filter(|other| *other < slot) {
+        objects.delete(&name_of(other)).await?;
     }
     Ok(journal.trim(slot.next()).await?)
 }
@@ -235,8 +262,9 @@ pub fn unreachable(first: Slot, local: Slot) -> OpenError {
     ))
 }
 
-/// Downloads the newest checkpoint into `folder`. Returns false if none is later than `after`.
-pub async fn fetch(
+/// Downloads the newest checkpoint into `folder`. Returns false if none is later than `after`. The
+/// value files that it names are then [awaited](Place::awaited_in).
+pub(crate) async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
     after: Slot,
@@ -254,7 +282,7 @@ pub(crate) async fn fetch_at(
     slot: Slot,
     reserve: &Reserve,
 ) -> Result<bool, OpenError> {
-    let Some(pieces) = objects.get(&name(slot)).await? else { return Ok(false) };
+    let Some(pieces) = objects.get(&name_of(slot)).await? else { return Ok(false) };
     tracing::info!(position = %slot, "fetching a shared checkpoint");
 
     let failed = |error| cannot_save(folder, &error);
@@ -267,7 +295,9 @@ pub(crate) async fn fetch_at(
     let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
     let room = Room { reserve: reserve.clone(), bytes };
     // Unless the disk is full, the member's own checkpoints stay until the download is durable.
-    save(pieces, folder, slot, &room).await?;
+    let file = Unfinished::create(folder, slot, &room).map_err(failed)?;
+    let incoming = Incoming::begin(&name_of(slot), pieces).await?;
+    save(incoming.unpack(folder).await?, file, folder).await?;
     remove_before(folder, slot, reserve).map_err(failed)?;
     Ok(true)
 }
@@ -282,14 +312,15 @@ pub(super) async fn download(
     room: &Room,
 ) -> Result<bool, OpenError> {
     let Some(pieces) = objects.get(name).await? else { return Ok(false) };
-    save(pieces, folder, slot, room).await.map(|()| true)
+    let file =
+        Unfinished::create(folder, slot, room).map_err(|error| cannot_save(folder, &error))?;
+    save(pieces, file, folder).await.map(|()| true)
 }
 
 /// Stores a download like a checkpoint that was written here: it gets its name only when it is
 /// whole and synced. Its blocks are verified when it is loaded.
-async fn save(mut pieces: Pieces, folder: &Path, slot: Slot, room: &Room) -> Result<(), OpenError> {
+async fn save(mut pieces: Pieces, mut file: Unfinished, folder: &Path) -> Result<(), OpenError> {
     let failed = |error| cannot_save(folder, &error);
-    let mut file = Unfinished::create(folder, slot, room).map_err(failed)?;
     while let Some(piece) = pieces.next().await {
         file.copy(&piece?).map_err(failed)?;
     }
@@ -327,7 +358,8 @@ pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
         .checkpoints
         .iter()
         .chain(&listing.values)
-        .try_for_each(|path| space::remove(reserve, path))
+        .try_for_each(|path| space::remove(reserve, path))?;
+    Place::await_in(folder, &[])
 }
 
 /// True if the journal and the shared checkpoints hold the whole state.
@@ -338,7 +370,7 @@ pub(super) async fn can_rebuild(
     // A listing may lag behind a deletion, so the object itself is asked for.
     let newest = slots(objects).await?.pop();
     if let Some(newest) = newest
-        && objects.get(&name(newest)).await?.is_none()
+        && !is_whole(objects, newest).await?
     {
         return Ok(false);
     }
@@ -354,31 +386,50 @@ pub(super) async fn can_rebuild(
 pub(crate) async fn is_newest_lost(objects: &dyn Objects) -> bool {
     let Ok(listed) = slots(objects).await else { return false };
     let Some(newest) = listed.last() else { return false };
-    !matches!(objects.get(&name(*newest)).await, Ok(Some(_)))
+    !is_whole(objects, *newest).await.unwrap_or(false)
+}
+
+/// True if the checkpoint at `slot` and its packs can be opened, and none is known to be damaged.
+async fn is_whole(objects: &dyn Objects, slot: Slot) -> Result<bool, JournalError> {
+    let Some(places) = packs::places_of(objects, slot).await? else { return Ok(false) };
+    if places.is_empty() {
+        return Ok(true);
+    }
+    let names = objects.names().await?;
+    let is_reported = places.iter().any(|place| packs::is_reported(place, &names));
+    Ok(!is_reported && packs::exist(objects, &places).await?)
 }
 
 /// The slots of the shared checkpoints, oldest first.
 pub(crate) async fn slots(objects: &dyn Objects) -> Result<Vec<Slot>, JournalError> {
-    let names = objects.names().await?;
-    let mut kept: Vec<_> = names.iter().filter_map(|name| slot_of(Path::new(name))).collect();
-    kept.sort_unstable();
-    Ok(kept)
+    Ok(slots_among(&objects.names().await?))
 }
 
-/// The name of the checkpoint at `slot`, both as a file and as an object.
-pub(super) fn name(slot: Slot) -> String {
-    format!("{:020}{SUFFIX}", slot.0)
+pub(super) fn slots_among(names: &[String]) -> Vec<Slot> {
+    let mut slots: Vec<_> = names.iter().filter_map(|name| slot_of(Path::new(name))).collect();
+    slots.sort_unstable();
+    slots
 }
 
-/// Reads a file piece by piece, as an upload asks for it.
-fn pieces(file: File) -> impl futures::Stream<Item = Result<Bytes, JournalError>> {
-    stream::unfold(Some(file), |file| async move {
-        let mut file = file?;
+/// Reads a file piece by piece, as an upload asks for it. An error is the last item.
+pub(super) fn pieces(path: &Path) -> impl Iterator<Item = Result<Bytes, JournalError>> + use<> {
+    let name = path.display().to_string();
+    let mut file = Some(File::open(path));
+    std::iter::from_fn(move || {
         let mut piece = Vec::with_capacity(PIECE);
-        match Read::by_ref(&mut file).take(PIECE as u64).read_to_end(&mut piece) {
-            Ok(0) => None,
-            Ok(_) => Some((Ok(piece.into()), Some(file))),
-            Err(error) => Some((Err(JournalError::Unavailable(error.to_string())), None)),
+        let read = file.take()?.and_then(|mut open| {
+            Read::by_ref(&mut open).take(PIECE as u64).read_to_end(&mut piece)?;
+            Ok(open)
+        });
+        match read {
+            Ok(_) if piece.is_empty() => None,
+            Ok(open) => {
+                file = Some(Ok(open));
+                Some(Ok(piece.into()))
+            }
+            Err(error) => {
+                Some(Err(JournalError::Unavailable(format!("cannot read {name}: {error}"))))
+            }
         }
     })
 }

@@ -155,6 +155,11 @@ impl Shared {
             return Ok(());
         };
 
+        if damaged.is_passing {
+            let why = format!("the request had no effect: {}", damaged.cause);
+            return Err(EngineError::Unavailable(why));
+        }
+
         // Permissions are checked in apply, so the sender may have no right to know the key.
         let what = if self.auth.borrow().is_enabled() {
             "a value that it needs is damaged; the log names the key".to_owned()

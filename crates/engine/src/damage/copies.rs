@@ -19,7 +19,7 @@ use crate::checkpoint;
 use crate::entries::{check_origin, decode};
 use crate::error::OpenError;
 use crate::options::Options;
-use crate::values::{ValueFolder, ValueOptions};
+use crate::values::{ValueFolder, ValueOptions, fetch_awaited};
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 4 << 20;
@@ -170,6 +170,7 @@ impl Copies {
         };
         let scratch = self.scratch();
         block_on(checkpoint::fetch(&**objects, &scratch, Slot(0), &Reserve::default()))?;
+        block_on(fetch_awaited(&**objects, &scratch))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", scratch.display()))

@@ -39,9 +39,7 @@ pub(crate) fn write(reserve: &Reserve, file: &Path, bytes: &[u8]) {
         return;
     }
 
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let written = options.open(&path).and_then(|mut companion| companion.write_all(bytes));
+    let written = create(&path, bytes);
     if let Err(error) = &written {
         tracing::warn!(
             file = %path.display(),
@@ -54,6 +52,23 @@ pub(crate) fn write(reserve: &Reserve, file: &Path, bytes: &[u8]) {
     if written.is_err() || !file.exists() {
         drop(remove(file));
     }
+}
+
+/// Writes the companion of a file that is still to be fetched, and stands for it until then.
+pub(crate) fn write_ahead(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    let Some(path) = path_of(file) else { return Ok(()) };
+    create(&path, bytes)
+}
+
+fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    options.open(path)?.write_all(bytes)
+}
+
+/// The size of the companion of `file`; 0 if there is none.
+pub(crate) fn size(file: &Path) -> u64 {
+    path_of(file).and_then(|path| fs::metadata(path).ok()).map_or(0, |metadata| metadata.len())
 }
 
 /// Removes the companion of `file`. It need not exist.

@@ -139,6 +139,7 @@ impl FailedReads {
         files.broken.insert(file, fault.to_owned());
         files.frail.insert(file);
         files.suspect.insert(file);
+        self.reported.notify_one();
     }
 
     /// The files of `note_broken`, each with its fault.

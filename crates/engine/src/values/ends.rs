@@ -15,6 +15,7 @@ use journal::JournalError;
 use rustix::fs::{Advice, fadvise};
 
 use super::format::{self, BlockCodec, MAX_START, TRAILER};
+use super::place::AWAITED;
 use crate::error::{OpenError, REPLACE};
 use crate::space::companion;
 
@@ -51,6 +52,17 @@ impl Ends {
     }
 }
 
+/// The verified content for the companion of the file `id` in `folder`, from any of its copies.
+pub(crate) fn companion_of(
+    folder: &Path,
+    id: u64,
+    encryption: &Encryption,
+) -> Result<Vec<u8>, OpenError> {
+    let path = format::path_of(folder, id);
+    let (_, ends) = EndsReader { path: &path, id, encryption }.read()?;
+    Ok(ends.companion())
+}
+
 /// A value file whose ends are to be read.
 pub(super) struct EndsReader<'a> {
     pub(super) path: &'a Path,
@@ -66,8 +78,14 @@ impl EndsReader<'_> {
         let file = match File::open(self.path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let fault =
-                    format!("{name} is missing, and the checkpoint beside it needs it; {REPLACE}");
+                let fault = if self.path.with_file_name(AWAITED).exists() {
+                    format!(
+                        "{name} is missing, because this member has not fetched all values yet; \
+                         let it run until meridian_values_awaited_bytes is 0, or use another member"
+                    )
+                } else {
+                    format!("{name} is missing, and the checkpoint beside it needs it; {REPLACE}")
+                };
                 return Ok((None, self.third_copy(OpenError::Checkpoint(fault))?));
             }
             Err(error) => return Err(OpenError::Io(format!("cannot open {name}: {error}"))),

@@ -2,32 +2,26 @@
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};
-use std::num::NonZero;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use encryption::Encryption;
 use journal::file::lacks_descriptors;
-use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use state::{KeyTable, ValueFile, ValueReadError};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::damage::FailedReads;
+use super::downloads::Download;
 use super::ends::{Ends, EndsReader, Source};
 use super::format::{self, BlockCodec};
+use super::read_ahead::{self, ReadAhead};
 use crate::error::{OpenError, without_remedy};
 use crate::space::Descriptor;
-
-/// The prefetches that follow one miss of the page cache. For a cached file they would only cost
-/// time.
-const PREFETCHES_PER_MISS: u32 = 4096;
-/// Linux reads no more than its read-ahead window for one hint; this is the default.
-const PREFETCH_STEP: usize = 128 << 10;
 
 /// The facts about a value file that its folder keeps.
 #[derive(Clone, Debug)]
@@ -66,7 +60,9 @@ pub(super) struct OpenFile {
     damage: FailedReads,
     /// A read has failed since the last repair.
     is_suspect: AtomicBool,
-    prefetches_left: AtomicU32,
+    read_ahead: ReadAhead,
+    /// Present if the file had not arrived when it was loaded.
+    download: Option<Arc<Download>>,
 }
 
 impl OpenFile {
@@ -84,22 +80,26 @@ impl OpenFile {
             codec,
             damage,
             is_suspect: AtomicBool::new(false),
-            prefetches_left: AtomicU32::new(0),
+            read_ahead: ReadAhead::default(),
+            download: None,
         }
     }
 
-    /// Opens a file and loads its key table. Values are verified only when they are read.
+    /// Opens a file and loads its key table. Values are verified only when they are read. A file
+    /// with a `download` is not there yet, and its keys come from its companion.
     pub(super) fn load(
         folder: &Path,
         id: u64,
         encryption: &Encryption,
         damage: FailedReads,
+        download: Option<Arc<Download>>,
     ) -> Result<(FileInfo, KeyTable), OpenError> {
         let path = format::path_of(folder, id);
         let (file, ends) = EndsReader { path: &path, id, encryption }.read()?;
         let Ends { key, codec, table, bytes, source, .. } = ends;
         match source {
             Source::First => {}
+            Source::Companion(_) if download.is_some() => {}
             Source::Second(fault) => {
                 let fault = fault.to_string();
                 let cause = without_remedy(&fault);
@@ -115,7 +115,7 @@ impl OpenFile {
         }
 
         let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
-        let opened = Self::new(path.clone(), file, codec, damage);
+        let opened = Self { download, ..Self::new(path.clone(), file, codec, damage) };
         let table = KeyTable::decode(&table, Arc::new(opened)).map_err(malformed)?;
 
         // The file is loaded because a checkpoint names it.
@@ -129,22 +129,31 @@ impl OpenFile {
         self.damage.record(self.codec.id, offset);
     }
 
-    /// Reads from the page cache if possible. Otherwise the other tasks of this thread move to
-    /// another one first, so that a wait for the disk delays only this request.
+    /// Reads from the page cache if possible, and otherwise waits for the disk.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let file = self.file.get()?;
         match preadv2(&*file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
-            Ok(read) if read == into.len() => return Ok(()),
-            Ok(_) | Err(Errno::AGAIN) => self.prefetches_left.store(PREFETCHES_PER_MISS, Relaxed),
+            Ok(read) if read == into.len() => Ok(()),
+            Ok(_) | Err(Errno::AGAIN) => blocking(|| {
+                self.read_ahead.missed(self.codec.id, &file);
+                file.read_exact_at(into, offset)
+            }),
             // The file system cannot tell.
-            Err(_) => return file.read_exact_at(into, offset),
+            Err(_) => file.read_exact_at(into, offset),
         }
+    }
 
-        let mut read = || file.read_exact_at(into, offset);
-        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
-            _ => read(),
-        }
+    fn pending_download(&self) -> Option<&Download> {
+        self.download.as_deref().filter(|download| download.is_pending())
+    }
+}
+
+/// Runs `wait` after the other tasks of this thread have moved to another one, so that it delays
+/// only this request.
+fn blocking<T>(wait: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(wait),
+        _ => wait(),
     }
 }
 
@@ -154,6 +163,11 @@ impl ValueFile for OpenFile {
     }
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
+        if let Some(download) = self.pending_download() {
+            let not_fetched = |cause| ValueReadError::NotFetched { path: self.path.clone(), cause };
+            blocking(|| download.complete()).map_err(not_fetched)?;
+        }
+
         let mut block = vec![0; len as usize + self.codec.overhead()];
         if let Err(error) = self.read_at(offset.into(), &mut block) {
             // A lack of descriptors says nothing about the file.
@@ -174,29 +188,34 @@ impl ValueFile for OpenFile {
     }
 
     fn read_cached(&self, offset: u32, len: u32) -> Option<Vec<u8>> {
-        let mut block = vec![0; len as usize + self.codec.overhead()];
-        let into = &mut [IoSliceMut::new(&mut block)];
-        let read =
-            preadv2(&*self.file.try_get().ok()?, into, offset.into(), ReadWriteFlags::NOWAIT)
-                .ok()?;
-        if read < block.len() {
+        let length = len + self.codec.overhead() as u32;
+        let block = self.cached_bytes(offset, length);
+        if block.len() < length as usize {
             return None;
         }
         self.codec.decode(offset, block)
     }
 
-    fn prefetch(&self, bytes: Range<u32>) {
-        if self.prefetches_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_err()
-        {
-            return;
-        }
+    fn cached_bytes(&self, offset: u32, len: u32) -> Vec<u8> {
+        let Ok(file) = self.file.try_get() else { return Vec::new() };
+        let mut bytes = vec![0; len as usize];
+        let into = &mut [IoSliceMut::new(&mut bytes)];
+        let read = preadv2(&*file, into, offset.into(), ReadWriteFlags::NOWAIT).unwrap_or(0);
+        bytes.truncate(read);
+        bytes
+    }
 
-        let Ok(file) = self.file.try_get() else { return };
+    fn decode(&self, offset: u32, len: u32, stored: &[u8]) -> Option<Vec<u8>> {
+        let block = stored.get(..len as usize + self.codec.overhead())?;
+        self.codec.decode(offset, block.to_vec())
+    }
+
+    fn prefetch(&self, bytes: Range<u32>) {
         let end = u64::from(bytes.end) + self.codec.overhead() as u64;
-        for offset in (u64::from(bytes.start)..end).step_by(PREFETCH_STEP) {
-            let length = NonZero::new((end - offset).min(PREFETCH_STEP as u64));
-            // A refused hint only costs time.
-            fadvise(&*file, offset, length, Advice::WillNeed).ok();
+        if let Some(wanted) = self.read_ahead.announced(bytes.start.into()..end)
+            && let Ok(file) = self.file.try_get()
+        {
+            read_ahead::request(&file, wanted);
         }
     }
 

@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{io, thread};
 
 use encryption::Encryption;
+use journal::Objects;
 use journal::file::{Disk, Purpose, RealDisk, Reserve};
 use state::{CheckpointLoader, Import, KeyTable, Layout, Move, Sizes};
 
 use super::damage::FailedReads;
+use super::downloads::Downloads;
 use super::ends::{EndsReader, Source};
 use super::file::{FileInfo, OpenFile};
 use super::options::ValueOptions;
@@ -35,6 +38,10 @@ pub struct ValueFolder {
     has_orphans: bool,
     /// A full disk has ended the moves of this start.
     is_out_of_room: bool,
+    /// Where awaited files are fetched from while the state is in use. Without it they have to be
+    /// there before the state is loaded.
+    source: Option<Arc<dyn Objects>>,
+    pub(super) downloads: Downloads,
 }
 
 impl ValueFolder {
@@ -58,6 +65,8 @@ impl ValueFolder {
             replaced: Vec::new(),
             has_orphans: folder.is_some(),
             is_out_of_room: false,
+            source: None,
+            downloads: Downloads::default(),
         }
     }
 
@@ -84,6 +93,8 @@ impl ValueFolder {
             replaced: Vec::new(),
             has_orphans: false,
             is_out_of_room: false,
+            source: None,
+            downloads: Downloads::default(),
         }
     }
 
@@ -106,8 +117,8 @@ impl ValueFolder {
     /// damage, if any. If there is none, a companion that is missing or damaged is written again.
     pub(crate) fn verify_ends(&self, id: u64, encryption: &Encryption) -> Option<OpenError> {
         // The files of a store that returns to full checkpoints are removed while they are still
-        // read.
-        if !self.options.on_disk {
+        // read, and an awaited one has not arrived.
+        if !self.options.on_disk || self.downloads.is_pending(id) {
             return None;
         }
 
@@ -134,6 +145,17 @@ impl ValueFolder {
         self
     }
 
+    /// Lets the state be loaded before its awaited files have arrived from `objects`.
+    pub(crate) fn fetching_later(mut self, objects: Arc<dyn Objects>) -> Self {
+        // A member that keeps all values in memory removes the files, and so needs them first.
+        self.source = self.options.on_disk.then_some(objects);
+        self
+    }
+
+    pub(crate) const fn fetches_later(&self) -> bool {
+        self.source.is_some()
+    }
+
     pub(crate) const fn reserve(&self) -> &Reserve {
         &self.destination.reserve
     }
@@ -146,8 +168,15 @@ impl ValueFolder {
         ids: &[u64],
         encryption: &Encryption,
     ) -> Result<Vec<KeyTable>, OpenError> {
-        let load =
-            |id: &u64| OpenFile::load(folder, *id, encryption, self.destination.damage.clone());
+        let damage = &self.destination.damage;
+        let mut awaited = BTreeMap::new();
+        if let Some(objects) = &self.source {
+            (self.downloads, awaited) = Downloads::prepare(folder, objects, damage);
+        }
+
+        let load = |id: &u64| {
+            OpenFile::load(folder, *id, encryption, damage.clone(), awaited.get(id).cloned())
+        };
         let loaded: Result<Vec<_>, _> = thread::scope(|scope| {
             let shares = ids.chunks(ids.len().div_ceil(LOAD_THREADS).max(1));
             let threads: Vec<_> = shares

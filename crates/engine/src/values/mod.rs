@@ -23,29 +23,37 @@
 //!    was pinned earlier can still read it (`space::Retired`).
 //!
 //! `ends` and `format` have the bytes, `damage` records failed reads, and `shares`, `pool` and
-//! `machine` divide the memory.
+//! `machine` divide the memory. A member that begins with a shared checkpoint gets that
+//! checkpoint's files through `place`, `fetch` and `downloads`.
 
 mod damage;
+mod downloads;
 mod ends;
+mod fetch;
 mod file;
 mod folder;
 mod format;
 mod machine;
 mod mover;
 mod options;
+mod place;
 mod plan;
 mod pool;
+mod read_ahead;
 mod shares;
 mod writer;
 
 pub use damage::DamageReport;
 pub use damage::{DAMAGED, FailedReads};
+pub(crate) use ends::companion_of;
+pub(crate) use fetch::fetch_awaited;
 pub(crate) use file::Named;
 pub use folder::ValueFolder;
 pub use format::{encryption_header, header_in_companion, id_of, path_of};
 pub use machine::container_memory_limit;
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
+pub(crate) use place::{AWAITED, Place, REPORTED};
 pub(crate) use plan::keys_fill_limit;
 pub use plan::{Pressure, ValueStatus};
 pub use pool::MemoryPool;

@@ -4,6 +4,7 @@
 //! loop puts the file into the state only when it is durable. A move that fails changes nothing:
 //! the values stay where they were.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -15,6 +16,7 @@ use journal::file::Purpose;
 use state::{Layout, Move, Sizes, State};
 use tokio::sync::oneshot;
 
+use super::downloads::Running;
 use super::file::Named;
 use super::folder::ValueFolder;
 use super::format;
@@ -58,6 +60,9 @@ pub(crate) struct Mover {
     next_log: Duration,
     /// The size of the largest file, as of the last look at them.
     largest_file: u64,
+    _downloads: Running,
+    /// The last report had files that are awaited.
+    was_awaiting: bool,
 }
 
 impl Mover {
@@ -73,6 +78,8 @@ impl Mover {
         }
         Self {
             largest_file: folder.files.values().map(|file| file.bytes).max().unwrap_or(0),
+            _downloads: folder.downloads.start(&folder.destination.folder, &*spawner),
+            was_awaiting: false,
             folder,
             spawner,
             encryption,
@@ -232,9 +239,9 @@ impl Mover {
         self.job.is_some()
     }
 
-    /// True while a file is being written, or waits to be.
+    /// True while a file is being written or fetched, or waits to be.
     pub(crate) const fn is_busy(&self) -> bool {
-        self.is_running() || self.is_failing() || self.rewrite_due
+        self.is_running() || self.is_failing() || self.rewrite_due || self.was_awaiting
     }
 
     /// True from a failed write until a successful one.
@@ -249,6 +256,12 @@ impl Mover {
     /// True if the next checkpoint has to be an incremental one.
     pub(crate) fn has_files(&self) -> bool {
         !self.folder.files.is_empty()
+    }
+
+    /// The sizes of the state's files by id, if all are encrypted with the key named `key`.
+    pub(crate) fn sizes_if_under(&self, key: &str) -> Option<BTreeMap<u64, u64>> {
+        let files = self.folder.files.values();
+        files.map(|file| (file.key == key).then_some((file.id, file.bytes))).collect()
     }
 
     /// The size of the files that the next checkpoint makes unnecessary.
@@ -325,8 +338,11 @@ impl Mover {
             );
         }
 
+        let awaited = self.folder.downloads.awaited_bytes();
+        self.was_awaiting = awaited > 0;
         ValueStatus {
             on_disk: sizes.on_disk,
+            awaited,
             in_memory: sizes.movable,
             to_move: if options.on_disk { budget.excess() } else { 0 },
             keys: sizes.keys,

@@ -36,6 +36,8 @@ pub enum Pressure {
 pub struct ValueStatus {
     /// The values in value files.
     pub on_disk: u64,
+    /// The value files that a new member has yet to fetch from the shared checkpoint.
+    pub awaited: u64,
     /// The records with their values in memory.
     pub in_memory: u64,
     /// The part of those that is due to move to disk.

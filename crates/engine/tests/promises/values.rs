@@ -218,3 +218,22 @@ async fn keys_that_fill_the_limit_can_be_deleted() {
     assert_eq!(node.engine.check_quota(1).await, Ok(true));
     node.stop().await;
 }
+
+#[tokio::test]
+async fn a_value_file_is_in_the_order_of_its_keys() {
+    let (_store, node) = Store::filled(500).await;
+    let view = node.engine.view();
+    let stored = state::StoredValues::of(&view);
+    let mut places: Vec<_> = stored
+        .in_file(stored.files().next().unwrap())
+        .map(|kv| match kv.value {
+            state::Value::OnDisk { offset, .. } => (offset, kv.key),
+            state::Value::InMemory(_) => unreachable!("the file has the value"),
+        })
+        .collect();
+
+    // The keys were written as 8, 9, 10, and sort as 10, 8, 9.
+    assert!(!places.is_sorted_by_key(|(_, key)| *key));
+    places.sort_unstable();
+    assert!(places.is_sorted_by_key(|(_, key)| *key));
+}

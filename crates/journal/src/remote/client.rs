@@ -1,6 +1,7 @@
 //! The client that all remote journals share: [`Journal`] and [`Objects`] over the primitives of a
 //! [`Backend`].
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -301,7 +302,17 @@ impl<R: Remote> Objects for R {
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let background = Arc::clone(&self.client().background);
         let name = name.to_owned();
-        self.client().run(async move { objects::get(background, name).await })
+        self.client().run(async move { objects::get(background, name, None).await })
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        let background = Arc::clone(&self.client().background);
+        let name = name.to_owned();
+        self.client().run(async move { objects::get(background, name, Some(range)).await })
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

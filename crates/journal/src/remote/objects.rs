@@ -17,6 +17,7 @@
 //! deletion are both conditional on the record's version, so only one of them succeeds, and the
 //! uploader touches once more just before step 3.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -31,7 +32,7 @@ use tokio::time::Instant;
 use super::backend::{Key, Note, Owner, Record, RecordKind};
 use super::background::Background;
 use super::failure::{Failure, unavailable};
-use crate::{JournalError, Nonce, Object, Pieces};
+use crate::{JournalError, Nonce, Object, Pieces, cut_to};
 
 /// Chunks that are read ahead at first, and that each prompt chunk adds to them.
 const READ_AHEAD: usize = 3;
@@ -279,19 +280,36 @@ async fn sweep(background: &Background) -> Result<(), Failure> {
     Ok(())
 }
 
-/// See [`Objects::get`](crate::Objects::get).
+/// See [`Objects::get`](crate::Objects::get), and with a `range`
+/// [`Objects::get_range`](crate::Objects::get_range).
 pub(super) async fn get(
     background: Arc<Background>,
     name: String,
+    range: Option<Range<u64>>,
 ) -> Result<Option<Pieces>, JournalError> {
     let found = background.request(|session| session.record(Key::Object(name.clone()))).await;
     let Some(object) = found.map_err(Failure::into_journal)? else { return Ok(None) };
+    let Note::Object { chunks, .. } = object.note else { return Ok(None) };
+
+    // All chunks but the last have the size of this backend.
+    let chunk = background.log.limits.chunk as u64;
+    let numbers = match &range {
+        Some(range) => range.start / chunk..range.end.div_ceil(chunk).min(chunks),
+        None => 0..chunks,
+    };
+    let offset = numbers.start * chunk;
+
     let (into, mut pieces) = mpsc::channel(1);
-    tokio::spawn(async move { stream(&background, &name, &object, into).await });
-    Ok(Some(stream::poll_fn(move |context| pieces.poll_recv(context)).boxed()))
+    tokio::spawn(async move { stream(&background, &name, &object, numbers, into).await });
+    let pieces = stream::poll_fn(move |context| pieces.poll_recv(context)).boxed();
+    Ok(Some(match range {
+        Some(range) => cut_to(range, offset, pieces),
+        None => pieces,
+    }))
 }
 
-/// Streams the chunks with backpressure, followed by an error if the size or checksum is wrong.
+/// Streams the chunks with these `numbers`, with backpressure. If they are all of the object, an
+/// error follows if its size or checksum is wrong.
 ///
 /// A fixed number of requests in flight would make a far member wait for round trips instead of
 /// bytes. So their number grows, as TCP's window does, while the chunks come promptly.
@@ -299,6 +317,7 @@ async fn stream(
     background: &Background,
     name: &str,
     object: &Record,
+    mut numbers: Range<u64>,
     into: mpsc::Sender<Result<Bytes, JournalError>>,
 ) {
     let Note::Object { size, chunks, checksum } = object.note else { return };
@@ -313,7 +332,7 @@ async fn stream(
     };
 
     let mut read = Uploaded { size: 0, chunks, checksum: 0 };
-    let mut numbers = 0..chunks;
+    let is_whole = numbers == (0..chunks);
     let mut window = READ_AHEAD;
     let mut requests = FuturesOrdered::new();
     loop {
@@ -336,7 +355,8 @@ async fn stream(
         }
     }
 
-    if read.size != size || checksum.is_some_and(|checksum| checksum != read.checksum) {
+    let differs = read.size != size || checksum.is_some_and(|checksum| checksum != read.checksum);
+    if is_whole && differs {
         let why = format!("object {name:?} in the database is not what was put");
         drop(into.send(Err(JournalError::Damaged(why))).await);
     }

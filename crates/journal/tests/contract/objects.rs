@@ -18,6 +18,18 @@ pub(crate) fn bytes(objects: &dyn Objects, name: &str) -> Option<Vec<u8>> {
     Some(pieces.concat())
 }
 
+/// Reads ranges at both ends, in the middle and beyond the end of an object with the content `all`.
+pub(crate) fn ranges_are_parts_of_the_whole(objects: &dyn Objects, name: &str, all: &[u8]) {
+    let end = all.len();
+    for range in [0..0, 0..2, 0..end, 299_999..300_003, end / 2..end - 1, end - 12..end + 5] {
+        let wanted = range.start as u64..range.end as u64;
+        let pieces = block_on(objects.get_range(name, wanted)).expect("get").expect("it exists");
+        let pieces: Vec<Bytes> = block_on(pieces.try_collect()).expect("the pieces");
+        assert!(pieces.concat() == all[range.start..range.end.min(end)], "{range:?} differs");
+    }
+    assert!(block_on(objects.get_range("absent", 0..1)).expect("get").is_none());
+}
+
 pub(crate) fn an_object_is_whole_or_not_there(objects: &dyn Objects, other: &dyn Objects) {
     let sizes = [1, 300_000, 0, 700_000, 5];
     let all: Vec<u8> =
@@ -33,6 +45,7 @@ pub(crate) fn an_object_is_whole_or_not_there(objects: &dyn Objects, other: &dyn
     };
     let both = [("an empty one".to_owned(), 0), ("one".to_owned(), all.len() as u64)];
     assert_eq!(listed(other), both);
+    ranges_are_parts_of_the_whole(other, "one", &all);
 
     let taken = block_on(other.put("one", pieces(&[7])));
     assert!(matches!(taken, Err(JournalError::Occupied(_))), "{taken:?}");

@@ -100,7 +100,9 @@ fn a_large_object_is_exclusive_and_leaves_no_parts() {
     block_on(store.put(name, pieces(&[PART - 1, 9]))).unwrap();
     let second = block_on(store.put(name, pieces(&[PART])));
     assert!(matches!(second, Err(JournalError::Occupied(_))), "{second:?}");
-    assert!(bytes(&store, name) == Some([vec![0; PART - 1], vec![1; 9]].concat()));
+    let all = [vec![0; PART - 1], vec![1; 9]].concat();
+    assert!(bytes(&store, name).as_ref() == Some(&all));
+    objects::ranges_are_parts_of_the_whole(&store, name, &all);
     assert_eq!(
         block_on(store.list()),
         Ok(vec![Object { name: name.into(), size: PART as u64 + 8 }])

@@ -6,6 +6,7 @@
 //! and trims the placeholder away. No member can start in between, and an interrupted restore can
 //! be repeated.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -157,6 +158,14 @@ impl Objects for CountingObjects {
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         self.inner.get(name)
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.inner.get_range(name, range)
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

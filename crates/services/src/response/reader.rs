@@ -75,6 +75,9 @@ impl From<Failure> for Status {
                     "grpc: trying to send message larger than max ({length} vs. {MAX_MESSAGE})"
                 ),
             ),
+            Failure::Unreadable(record) if record.is_passing => {
+                Self::new(Code::Unavailable, format!("meridian: {record}"))
+            }
             Failure::Unreadable(record) => Self::new(Code::DataLoss, format!("meridian: {record}")),
             // etcd's clients resume a watch after this code.
             Failure::ViewLost => Self::fixed(

@@ -12,7 +12,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::history::Dead;
-use super::segment::Segment;
+use super::record::KvRef;
+use super::segment::{Location, Segment};
 use super::store::Mvcc;
 use super::table::{KeyTable, TableWriter};
 use super::value::Value;
@@ -105,6 +106,14 @@ pub struct Move {
     segments: Vec<(Segment, Dead)>,
 }
 
+/// A value that a move writes to its file.
+struct Block<'a> {
+    key: &'a [u8],
+    /// The record, among the segments of the move.
+    at: Location,
+    offset: u32,
+}
+
 impl Move {
     /// True if all records are dead, so that no file is needed.
     #[must_use]
@@ -115,15 +124,36 @@ impl Move {
     /// Passes the live values to `write`, which returns the offset of each in the new file. Returns
     /// the key table.
     ///
+    /// The values come in the order of their keys, so that a list finds its own side by side. The
+    /// table stays in the order of the revisions.
+    ///
     /// # Errors
     /// The first error of `write`.
     pub fn write<E>(&self, mut write: impl FnMut(Value<'_>) -> Result<u32, E>) -> Result<Bytes, E> {
+        let has_block = |kv: &KvRef<'_>| kv.value.len() > MAX_INLINE;
+        let mut blocks = Vec::new();
+        for (index, (segment, dead)) in self.segments.iter().enumerate() {
+            for row in (0..segment.len()).filter(|row| !dead.contains(*row)) {
+                let kv = segment.record(row);
+                if has_block(&kv) {
+                    blocks.push(Block { key: kv.key, at: Location::new(index, row), offset: 0 });
+                }
+            }
+        }
+
+        blocks.sort_unstable_by_key(|block| (block.key, block.at));
+        for block in &mut blocks {
+            let (segment, _) = &self.segments[block.at.segment()];
+            block.offset = write(segment.record(block.at.row()).value)?;
+        }
+
+        blocks.sort_unstable_by_key(|block| block.at);
+        let mut offsets = blocks.iter().map(|block| block.offset);
         let mut table = TableWriter::default();
         for (segment, dead) in &self.segments {
             for row in (0..segment.len()).filter(|row| !dead.contains(*row)) {
                 let kv = segment.record(row);
-                let offset = (kv.value.len() > MAX_INLINE).then(|| write(kv.value)).transpose()?;
-                table.push(&kv, offset);
+                table.push(&kv, if has_block(&kv) { offsets.next() } else { None });
             }
         }
 

@@ -46,6 +46,7 @@ mod turn;
 mod value;
 mod versions;
 mod view;
+mod window;
 
 pub use events::Events;
 pub use hash::KeyValueHash;

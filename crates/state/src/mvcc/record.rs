@@ -83,7 +83,8 @@ impl<'a> KvRef<'a> {
     /// Describes a failed read of this record's value.
     pub(super) fn damaged(&self, error: &ValueReadError) -> DamagedValue {
         let key = Bytes::copy_from_slice(self.key);
-        DamagedValue { key, at: self.at(), cause: error.to_string() }
+        let is_passing = matches!(error, ValueReadError::NotFetched { .. });
+        DamagedValue { key, at: self.at(), cause: error.to_string(), is_passing }
     }
 
     /// A tombstone.

@@ -76,6 +76,7 @@ impl<'a> StoredValues<'a> {
             key: kv.map(|kv| kv.key.to_vec()).unwrap_or_default().into(),
             at,
             cause: "the read failed once and succeeds now".to_owned(),
+            is_passing: false,
         })
     }
 

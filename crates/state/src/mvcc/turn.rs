@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use super::record::KvRef;
 use super::value::{DamagedValue, Value};
+use super::window::Window;
 use crate::outcome::KeyValue;
 
 /// Work is counted in records visited. This many take about a tenth of a millisecond.
@@ -26,6 +27,7 @@ pub struct Turn {
     left: usize,
     length: Length,
     missed_cache: bool,
+    window: Window,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,28 +38,32 @@ enum Length {
 }
 
 impl Turn {
+    const fn new(left: usize, length: Length) -> Self {
+        Self { left, length, missed_cache: false, window: Window::new() }
+    }
+
     /// A short turn that never waits for the disk, for a thread that serves connections.
     #[must_use]
     pub const fn inline() -> Self {
-        Self { left: SHORT_TURN, length: Length::Inline, missed_cache: false }
+        Self::new(SHORT_TURN, Length::Inline)
     }
 
     /// A short turn that may wait for the disk.
     #[must_use]
     pub const fn waiting() -> Self {
-        Self { left: SHORT_TURN, length: Length::Waiting, missed_cache: false }
+        Self::new(SHORT_TURN, Length::Waiting)
     }
 
     /// A turn of a few milliseconds that may wait for the disk and read values of any size.
     #[must_use]
     pub const fn long() -> Self {
-        Self { left: LONG_TURN, length: Length::Long, missed_cache: false }
+        Self::new(LONG_TURN, Length::Long)
     }
 
     /// A long turn of `work` records.
     #[must_use]
     pub const fn of(work: usize) -> Self {
-        Self { left: work, length: Length::Long, missed_cache: false }
+        Self::new(work, Length::Long)
     }
 
     /// A turn that never ends.
@@ -105,6 +111,10 @@ impl Turn {
             Value::InMemory(bytes) => return Ok(bytes.into()),
             Value::OnDisk { file, offset, len } => (file, offset, len),
         };
+
+        if let Some(value) = self.window.read(&**file, offset, len) {
+            return Ok(value.into());
+        }
 
         self.charge(READ_WORK);
         if len > MAX_SHORT_VALUE && self.length != Length::Long {

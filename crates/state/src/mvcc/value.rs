@@ -30,6 +30,17 @@ pub trait ValueFile: Send + Sync {
         None
     }
 
+    /// The file's bytes from `offset` on, at most `len`, as far as they need no wait for the disk.
+    /// They are not verified.
+    fn cached_bytes(&self, _offset: u32, _len: u32) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Verifies and returns the value at `offset`, if `stored`, which begins there, has all of it.
+    fn decode(&self, _offset: u32, _len: u32, _stored: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     /// True if a read has failed since the last repair.
     fn is_suspect(&self) -> bool {
         false
@@ -58,6 +69,13 @@ pub enum ValueReadError {
         /// The system's error.
         error: std::io::Error,
     },
+    /// A new member has not got the file yet, and cannot get it now.
+    NotFetched {
+        /// The value file.
+        path: PathBuf,
+        /// Why its download has failed.
+        cause: String,
+    },
     /// The block is not the one that was written there.
     Checksum {
         /// The value file.
@@ -72,6 +90,9 @@ impl fmt::Display for ValueReadError {
         match self {
             Self::Io { path, offset, error } => {
                 write!(f, "cannot read {} at byte {offset}: {error}", path.display())
+            }
+            Self::NotFetched { path, cause } => {
+                write!(f, "cannot fetch {} from the shared checkpoint: {cause}", path.display())
             }
             Self::Checksum { path, offset } => {
                 let path = path.display();
@@ -92,11 +113,13 @@ pub struct DamagedValue {
     pub at: ModRevision,
     /// The file, the offset and what is wrong there.
     pub cause: String,
+    /// True if the value is intact and only out of reach, so that a later read may succeed.
+    pub is_passing: bool,
 }
 
 impl fmt::Display for DamagedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, at, cause } = self;
+        let Self { key, at, cause, .. } = self;
         let key = key.escape_ascii();
         write!(f, "the value of key \"{key}\" at revision {} cannot be read: {cause}", at.main)
     }
@@ -216,9 +239,6 @@ pub(super) fn prefetch<'a>(values: impl Iterator<Item = Value<'a>>) {
         one.id == next.id && next.bytes.start <= one.bytes.end + PREFETCH_GAP
     };
     for run in extents.chunk_by(are_near) {
-        // The kernel reads ahead of a sequential reader by itself, and in larger steps.
-        if run.len() < extents.len() {
-            run[0].file.prefetch(run[0].bytes.start..run[run.len() - 1].bytes.end);
-        }
+        run[0].file.prefetch(run[0].bytes.start..run[run.len() - 1].bytes.end);
     }
 }

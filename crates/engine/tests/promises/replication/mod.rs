@@ -15,6 +15,7 @@ mod levels;
 mod members;
 mod moving;
 mod outages;
+mod packs;
 mod pausable_journal;
 mod pod;
 mod processes;

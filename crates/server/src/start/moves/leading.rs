@@ -129,10 +129,18 @@ impl Move<'_> {
         let config = self.member.config_for(&self.place)?;
         check_request_limit(&config)?;
         if self.place.is_shared() {
-            self.member.bind_peers(&config).map(drop)
-        } else {
-            self.check_alone()
+            return self.member.bind_peers(&config).map(drop);
         }
+
+        // After the move there would be nowhere to fetch them from.
+        if status.values.awaited > 0 {
+            return Err(StartError(format!(
+                "this member has yet to fetch {} bytes of values from the shared checkpoint: try \
+                 again when its log says \"fetched the value files\"",
+                status.values.awaited
+            )));
+        }
+        self.check_alone()
     }
 
     fn check_leader(&self) -> Result<(), StartError> {

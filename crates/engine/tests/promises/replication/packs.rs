@@ -1,0 +1,246 @@
+//! A shared checkpoint costs what has changed, and a new member serves before it has the values.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use bytes::Bytes;
+use engine::replication::Joining;
+use futures::future::{BoxFuture, ready};
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use journal::{JournalError, MemoryObjects, Object, Objects, Pieces, Slot};
+use state::Level;
+use tempfile::TempDir;
+
+use super::cluster::{Cluster, TestMember, assert_agree, local_member};
+use crate::support::{get, memory, put, until};
+use crate::values::{
+    assert_filled, checkpoint, compact, damage_first_value, fill, small_memory, value_files,
+};
+
+/// One member's way to the objects.
+#[derive(Default)]
+struct Link {
+    objects: MemoryObjects,
+    uploaded: Arc<AtomicU64>,
+    hides_packs: AtomicBool,
+}
+
+impl Objects for Link {
+    fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        let uploaded = Arc::clone(&self.uploaded);
+        let count = move |piece: &Bytes| {
+            uploaded.fetch_add(piece.len() as u64, SeqCst);
+        };
+        self.objects.put(name, pieces.inspect_ok(count).boxed())
+    }
+
+    fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        self.objects.get(name)
+    }
+
+    fn get_range(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
+        if self.hides_packs.load(SeqCst) {
+            return ready(Err(JournalError::Unavailable("cut off".into()))).boxed();
+        }
+        self.objects.get_range(name, range)
+    }
+
+    fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
+        self.objects.list()
+    }
+
+    fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
+        self.objects.delete(name)
+    }
+}
+
+struct Site {
+    dir: TempDir,
+    cluster: Cluster,
+    link: Arc<Link>,
+}
+
+impl Site {
+    /// A cluster of two, of which the leader runs and has shared `keys` values.
+    async fn filled(keys: usize, level: Level) -> (Self, TestMember) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut cluster = Cluster::new(memory());
+        cluster.options = small_memory();
+        cluster.options.level = level;
+        cluster.initial_members = 2;
+        cluster.folder = Some(dir.path().to_owned());
+        let link = Arc::new(Link { objects: cluster.objects.clone(), ..Link::default() });
+        let site = Self { dir, cluster, link };
+
+        // The level rises only once all members have started.
+        let leader = site.start(1).await;
+        let second = site.start(2).await;
+        until("the level", || leader.engine.status().cluster.level() == level).await;
+        second.stop().await;
+        std::fs::remove_dir_all(site.dir.path().join("2")).ok();
+
+        fill(&leader.engine, 0..keys).await;
+        site.share(&leader).await;
+        assert!(site.cluster.journal.read(Slot(1), 1).await.is_err(), "the journal is trimmed");
+        (site, leader)
+    }
+
+    async fn start(&self, n: u64) -> TestMember {
+        let Cluster { journal, options, .. } = &self.cluster;
+        let (journal, options) = (Arc::clone(journal), options.clone());
+        let mut parts =
+            self.cluster.parts(journal, n, options, local_member(n), Joining::default());
+        parts.cluster.as_mut().unwrap().objects = self.link.clone();
+        self.cluster.open(parts).await.unwrap()
+    }
+
+    /// Has the present state shared twice, so that nothing older is kept.
+    async fn share(&self, leader: &TestMember) {
+        checkpoint(&leader.engine).await;
+        checkpoint(&leader.engine).await;
+    }
+
+    async fn packs(&self) -> Vec<Object> {
+        let mut objects = self.cluster.objects.list().await.unwrap();
+        objects.retain(|object| object.name.ends_with(".pack"));
+        objects
+    }
+
+    /// Starts the second member while it cannot read the packs.
+    async fn start_without_values(&self) -> TestMember {
+        self.link.hides_packs.store(true, SeqCst);
+        let member = self.start(2).await;
+        until("the status", || member.engine.status().values.awaited > 0).await;
+        member
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sharing_uploads_at_most_twice_the_changes() {
+    let (site, leader) = Site::filled(4000, Level::NEWEST).await;
+    let before = site.link.uploaded.load(SeqCst);
+    let trimmed = leader.engine.status().applied;
+
+    // A quarter of the store, in steps, so that checkpoints fall between them.
+    for step in 0..20 {
+        fill(&leader.engine, 4000 + step * 50..4050 + step * 50).await;
+        let applied = leader.engine.status().applied;
+        leader.engine.commit(put("filler", &"x".repeat(40_000))).await.unwrap();
+        until("a checkpoint", || {
+            let status = leader.engine.status();
+            status.checkpoint >= applied || status.checkpoint_bytes > 90_000
+        })
+        .await;
+    }
+
+    let changed = 20 * 91_000;
+    until("an upload", || site.link.uploaded.load(SeqCst) > before).await;
+    leader.stop().await;
+    let uploaded = site.link.uploaded.load(SeqCst) - before;
+    assert!(uploaded <= 2 * changed, "{uploaded} bytes for {changed}");
+    assert!(site.cluster.journal.read(Slot(trimmed.0 - 2), 1).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_member_serves_before_it_has_the_values_and_across_a_restart() {
+    let (site, leader) = Site::filled(1000, Level::NEWEST).await;
+    let member = site.start_without_values().await;
+    assert_eq!(value_files(&site.dir.path().join("2")).len(), 0);
+    assert_eq!(member.engine.view().len(), 1000);
+    member.engine.commit(put("new", "value")).await.unwrap();
+    assert_eq!(get(&member.engine, "new").unwrap().value, "value");
+
+    let failed = member.engine.view().get(b"0").unwrap().read_value().unwrap_err();
+    assert!(failed.is_passing && failed.cause.contains("cut off"), "{failed}");
+    assert_eq!(member.engine.status().damage.damaged, 0);
+    member.stop().await;
+
+    let member = site.start_without_values().await;
+    site.link.hides_packs.store(false, SeqCst);
+    until("all values", || member.engine.status().values.awaited == 0).await;
+    assert_filled(&member.engine, 0..1000);
+    assert_agree(&[&leader, &member]).await;
+    until("the list is gone", || !site.dir.path().join("2/awaited").exists()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_whose_pack_is_deleted_before_they_arrive_are_healed() {
+    let (site, leader) = Site::filled(300, Level::NEWEST).await;
+    let member = site.start_without_values().await;
+    let old = site.packs().await;
+
+    // The leader cannot see its packs either, so it uploads all files again.
+    site.share(&leader).await;
+    site.link.hides_packs.store(false, SeqCst);
+    assert!(site.packs().await.iter().all(|pack| !old.contains(pack)));
+
+    let is_readable = |key: usize| {
+        let view = member.engine.view();
+        view.get(key.to_string().as_bytes()).unwrap().read_value().is_ok()
+    };
+    until("all values are healed", || (0..300).all(is_readable)).await;
+    assert_filled(&member.engine, 0..300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
+    let (site, leader) = Site::filled(300, Level::NEWEST).await;
+    let objects = &site.cluster.objects;
+    let Object { name, size } = site.packs().await.remove(0);
+    objects.delete(&name).await.unwrap();
+    let zeros = Bytes::from(vec![0; size as usize]);
+    objects.put(&name, futures::stream::iter([Ok(zeros)]).boxed()).await.unwrap();
+
+    let member = site.start(2).await;
+    until("the damage", || member.engine.status().damage.damaged > 0).await;
+    leader.engine.replace_lost_checkpoint().await;
+    until("it is healed", || member.engine.status().damage.damaged == 0).await;
+    assert_filled(&member.engine, 0..300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn packs_of_replaced_values_are_deleted() {
+    let (site, leader) = Site::filled(1000, Level::NEWEST).await;
+    for _ in 0..4 {
+        fill(&leader.engine, 0..1000).await;
+        compact(&leader.engine).await;
+        until("the rewrite", || leader.engine.status().values.on_disk < 1_400_000).await;
+        site.share(&leader).await;
+    }
+
+    let stored: u64 = site.packs().await.iter().map(|pack| pack.size).sum();
+    assert!((900_000..3_500_000).contains(&stored), "{stored} bytes");
+    let member = site.start(2).await;
+    assert_filled(&member.engine, 0..1000);
+    assert_agree(&[&leader, &member]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_value_never_gets_into_a_pack() {
+    let (site, leader) = Site::filled(300, Level::NEWEST).await;
+    let good = site.packs().await;
+
+    // Without its packs the leader has to upload all files again, and cannot heal the value.
+    site.link.hides_packs.store(true, SeqCst);
+    damage_first_value(&site.dir.path().join("1"));
+    site.share(&leader).await;
+    assert_eq!(site.packs().await, good);
+
+    site.link.hides_packs.store(false, SeqCst);
+    assert_filled(&site.start(2).await.engine, 0..300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_below_the_level_shares_full_checkpoints() {
+    let (site, leader) = Site::filled(300, Level(4)).await;
+    assert_eq!(site.packs().await, []);
+    let member = site.start(2).await;
+    assert_filled(&member.engine, 0..300);
+    assert_agree(&[&leader, &member]).await;
+}
