@@ -110,6 +110,6 @@ fn what_is_written_is_read_back_the_same() {
     }
 
     let changed = changes(&Written::from(&plain), &Written::from(&document));
-    assert_eq!(changed.len(), 10);
-    assert_eq!(changed[9].to_string(), "retention.deleted: 7d -> 2h");
+    assert_eq!(changed.len(), 11);
+    assert_eq!(changed[10].to_string(), "retention.deleted: 7d -> 2h");
 }
