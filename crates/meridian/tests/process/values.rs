@@ -1,5 +1,8 @@
 //! Value files in a real process, from a data directory that commit 2756a94 wrote: a checkpoint and
 //! later entries, with 50 keys of 1 MB, a lease, a deletion and a compaction.
+//!
+//! A second directory is of commit 7bf92cb9, whose value files are in the order of the revisions.
+//! It has 3,000 keys, each written two or three times with its own number 2,500 times over.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,19 +18,29 @@ const HASH: u32 = 2790322113;
 
 /// Creates `data` in `dir`.
 pub(crate) fn unpack_old_store(dir: &Path) -> PathBuf {
-    let packed = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/fixtures/2756a94.tar.gz");
-    assert!(Command::new("tar").args(["xzf", packed]).current_dir(dir).status().unwrap().success());
+    unpack("2756a94", dir)
+}
+
+fn unpack(name: &str, dir: &Path) -> PathBuf {
+    let packed = format!("{}/tests/process/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    assert!(
+        Command::new("tar").args(["xzf", &packed]).current_dir(dir).status().unwrap().success()
+    );
     dir.join("data")
 }
 
 pub(crate) async fn assert_whole(process: &Process) {
+    assert_eq!(hash(process).await, HASH);
+}
+
+async fn hash(process: &Process) -> u32 {
     // The listeners are bound by then, and no checkpoint has begun.
     process.says(&["recovered"]);
     let mut client = process.client().await;
     let request = pb::HashKvRequest::default();
     let hashed: pb::HashKvResponse =
         client.call("/etcdserverpb.Maintenance/HashKV", request).await.unwrap();
-    assert_eq!(hashed.hash, HASH);
+    hashed.hash
 }
 
 fn spawn(data: &Path, flags: &[&str]) -> Process {
@@ -62,6 +75,24 @@ async fn old_data_is_converted_and_converted_back() {
     drop(process);
     assert!(value_files(&data).is_empty());
     assert_whole(&spawn(&data, &[])).await;
+}
+
+#[tokio::test]
+async fn value_files_in_the_order_of_revisions_are_read_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let process = spawn(&unpack("7bf92cb9-values", dir.path()), &[]);
+    assert_eq!(hash(&process).await, 2158285603);
+
+    let mut client = process.client().await;
+    for first in (0..3000).step_by(300) {
+        let key = format!("/old/{first:04}").into();
+        let page = pb::RangeRequest { key, range_end: "0".into(), limit: 300, ..<_>::default() };
+        let page: pb::RangeResponse = client.call("/etcdserverpb.KV/Range", page).await.unwrap();
+        assert_eq!(page.kvs.len(), 300);
+        for (number, pair) in (first..).zip(page.kvs) {
+            assert!(pair.value == format!("{number:04}").repeat(2500).as_bytes(), "key {number}");
+        }
+    }
 }
 
 #[tokio::test]
