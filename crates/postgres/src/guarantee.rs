@@ -201,6 +201,13 @@ fn has_spare_standby(names: &str) -> bool {
     list.contains('*') || list.split(',').count() > needed_standbys(names)
 }
 
+/// The standbys that `synchronous_standby_names` names, in lower case as the server compares them.
+pub(crate) fn named_standbys(names: &str) -> impl Iterator<Item = String> {
+    let list = names.split_once('(').map_or(names, |(_, list)| list);
+    let bare = list.split(',').map(|name| name.trim_matches([' ', '\t', '"', ')']));
+    bare.filter(|name| !["", "*"].contains(name)).map(str::to_ascii_lowercase)
+}
+
 /// The number of standbys that a commit waits for, if `synchronous_standby_names` is not empty.
 pub(crate) fn needed_standbys(names: &str) -> usize {
     let number = names.split_once('(').map_or("1", |(number, _)| number);

@@ -185,12 +185,15 @@ pub(crate) const END: Sql = Sql {
 };
 
 /// PostgreSQL only: the session's identity and the time of its configuration, the setting for
-/// synchronous standbys, the names of those that are connected, and whether the role may not see
-/// some of them.
+/// synchronous standbys, the names of all standbys that are connected, whether the role may not see
+/// some of them, and the number of those that are synchronous or may become so. Logical replication
+/// names a database, and makes no standby.
 pub(crate) const SENDERS: &str = "SELECT current_setting('meridian.session', true), \
     pg_conf_load_time()::text, current_setting('synchronous_standby_names'), \
-    ARRAY(SELECT application_name FROM pg_stat_replication WHERE sync_priority > 0), \
-    EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS NULL)";
+    ARRAY(SELECT r.application_name FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid) \
+    WHERE r.sync_priority > 0 OR (a.datid IS NULL AND r.state <> 'backup')), \
+    EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IS NULL), \
+    (SELECT count(*) FROM pg_stat_replication WHERE sync_priority > 0)";
 
 /// On a standby: the process that receives the log, NULL if there is none, and the server's start.
 pub(crate) const RECEIVER: Sql =

@@ -1,4 +1,4 @@
-//! Finds the primary's synchronous standbys among the hosts of the address, so that they can be
+//! Finds the primary's standbys among the hosts of the address, so that they can be
 //! [witnesses](crate::witnesses).
 //!
 //! PostgreSQL tells standbys apart by their `application_name`, and so does this. A name counts
@@ -18,7 +18,7 @@ use tokio_postgres::Row;
 use crate::barrier::Identity;
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{Durability, needed_standbys};
+use crate::guarantee::{Durability, named_standbys, needed_standbys};
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose};
 use crate::query::{SqlResult, column, query};
@@ -29,7 +29,7 @@ use crate::statements as sql;
 /// The time that one server has for its part of a survey.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// All synchronous standbys of a primary, under one configuration.
+/// All standbys of a primary, under one configuration.
 pub(crate) struct Survey {
     /// The primary's session.
     session: Identity,
@@ -132,22 +132,43 @@ impl Surveyor<'_> {
             return Err(unfit("the server's configuration has just been reloaded"));
         }
 
-        let names = synchronous_names(&rows[0])?;
+        let names = standby_names(&rows[0])?;
         let mut witnesses = Vec::new();
         if !names.is_empty() {
             witnesses = self.standbys(primary).await;
+            self.check_all_are_witnesses(primary, &names, &witnesses)?;
         }
-        witnesses.retain(|witness| names.contains(&witness.name));
-        for name in &names {
+        Ok(Survey { session: session.clone(), configured, witnesses, made: Instant::now() })
+    }
+
+    /// Fails unless the standbys with these `names` and the other hosts of the address are the same
+    /// servers. Any that is left over could be promoted unseen.
+    fn check_all_are_witnesses(
+        &self,
+        primary: &Link,
+        names: &[String],
+        witnesses: &[Witness],
+    ) -> SqlResult<()> {
+        for name in names {
             if witnesses.iter().filter(|witness| witness.name == *name).count() != 1 {
                 return Err(unfit(&format!(
-                    "the synchronous standby {name:?} is not exactly one of the hosts in --journal \
-                     that answer within {FAR:?}: name every such standby there, and give each an \
-                     application_name of its own in its primary_conninfo"
+                    "the standby {name:?} is not exactly one of the hosts in --journal that follow \
+                     the primary and answer within {FAR:?}: name every standby there, and give \
+                     each an application_name of its own in its primary_conninfo"
                 )));
             }
         }
-        Ok(Survey { session: session.clone(), configured, witnesses, made: Instant::now() })
+
+        for (position, host) in self.database.address.hosts.iter().enumerate() {
+            let is_there = |it: &Witness| it.link.position == position && names.contains(&it.name);
+            if position != primary.position && !witnesses.iter().any(is_there) {
+                return Err(unfit(&format!(
+                    "{host} in --journal is not a standby that follows the primary directly and \
+                     answers within {FAR:?}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The hosts that are near, and receive the primary's timeline.
@@ -179,9 +200,9 @@ impl Surveyor<'_> {
     }
 }
 
-/// The names of the standbys that take part in commits or may come to, from a row of
-/// [`sql::SENDERS`].
-fn synchronous_names(row: &Row) -> SqlResult<Vec<String>> {
+/// The names of the standbys that are connected or that commits may wait for, from a row of
+/// [`sql::SENDERS`]. There are none if commits wait for nobody.
+fn standby_names(row: &Row) -> SqlResult<Vec<String>> {
     let setting: &str = column(row, 2)?;
     if setting.trim().is_empty() {
         return Ok(Vec::new());
@@ -190,19 +211,23 @@ fn synchronous_names(row: &Row) -> SqlResult<Vec<String>> {
         return Err(unfit("the role may not see the standbys: GRANT pg_read_all_stats to it"));
     }
 
-    let mut names: Vec<String> = column(row, 3)?;
-    if names.len() < needed_standbys(setting).max(1) {
+    let synchronous = usize::try_from(column::<i64>(row, 5)?).unwrap_or(0);
+    if synchronous < needed_standbys(setting).max(1) {
         return Err(unfit("fewer synchronous standbys are connected than a commit waits for"));
     }
+
+    let mut names: Vec<String> = column(row, 3)?;
+    names.iter_mut().for_each(|name| name.make_ascii_lowercase());
     let count = names.len();
     names.sort_unstable();
     names.dedup();
     if names.len() < count {
         return Err(unfit(
-            "two synchronous standbys have the same name: give each an application_name of its \
-             own in its primary_conninfo",
+            "two standbys have the same name: give each an application_name of its own in its \
+             primary_conninfo",
         ));
     }
+    names.extend(named_standbys(setting));
     Ok(names)
 }
 
@@ -226,7 +251,7 @@ async fn examine(
     }
 
     let receiver = Receiver::of(row)?;
-    Ok(name.map(|name| Witness { link, question, name: name.to_owned(), receiver }))
+    Ok(name.map(|name| Witness { link, question, name: name.to_ascii_lowercase(), receiver }))
 }
 
 /// The name in a receiver's `conninfo`, where settings are separated by spaces and never quoted.
@@ -245,6 +270,15 @@ async fn in_time<T>(answer: impl Future<Output = SqlResult<T>>) -> SqlResult<T> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_setting_names_standbys_in_all_its_forms() {
+        let named = |setting| named_standbys(setting).collect::<Vec<_>>();
+        for setting in ["s2,s-3", "S2, \"s-3\"", "1 (s2, \"s-3\")", "ANY 2 (s2,\"S-3\", *) "] {
+            assert_eq!(named(setting), ["s2", "s-3"], "{setting}");
+        }
+        assert!(named("*").is_empty());
+    }
 
     #[test]
     fn only_a_name_that_was_set_counts() {

@@ -1,4 +1,4 @@
-//! Confirms the tail without a write, by asking the synchronous standbys.
+//! Confirms the tail without a write, by asking the standbys.
 //!
 //! The [barrier](crate::barrier) proves two things: that what was read is durable, and that the
 //! server was still the primary. Most linearizable reads find the log ending with an entry that the
@@ -6,21 +6,22 @@
 //!
 //! # The argument
 //!
-//! A *witness* is a synchronous standby, with the process that received the primary's write-ahead
-//! log when it was last surveyed. After a read has arrived, the primary is asked for its last row,
-//! and each witness whether that process still runs.
+//! A *witness* is a standby, with the process that received the primary's write-ahead log when it
+//! was last surveyed. After a read has arrived, the primary is asked for its last row, and each
+//! witness whether that process still runs.
 //!
-//! 1. A failover that loses nothing promotes a synchronous standby, and all of them are witnesses.
+//! 1. A failover promotes a standby, and all that can be known of are witnesses: those that are
+//!    connected, those that `synchronous_standby_names` names, and the other hosts of the address.
+//!    The synchronous ones would not do, because a receiver outlives a cut in the network.
 //! 2. A standby ends its receiver before it ends its recovery (`FinishWalRecovery`). A receiver
 //!    connects only once, so a standby that follows another primary has another process too.
 //! 3. So if all the processes still run, no successor had acknowledged a write when the read
 //!    arrived. Every acknowledged write is then on the primary, which has been asked since.
 //!
 //! That holds for the configuration under which the witnesses were chosen, so the primary's answer
-//! names the time at which it was loaded. A standby that was not connected during the survey is no
-//! witness. If the primary could commit without it, a barrier would not notice its promotion
-//! either. If it could not, there are no witnesses. A server without synchronous standbys needs
-//! none, because its barrier would wait for nobody.
+//! names the time at which it was loaded. A server without synchronous standbys needs no witnesses,
+//! because its barrier would wait for nobody. The promotion of a server that is in none of the
+//! three lists is noticed only by the next barrier.
 //!
 //! No time takes part in this. A barrier is still due every second, so that reads fail as writes do
 //! when the primary loses its standbys or its disk. And whenever an answer is missing or

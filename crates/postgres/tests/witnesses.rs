@@ -1,5 +1,5 @@
-//! Linearizable reads without a write, on real servers: they are taken only while every synchronous
-//! standby still follows the primary.
+//! Linearizable reads without a write, on real servers: they are taken only while every standby
+//! still follows the primary.
 
 #[allow(dead_code, reason = "shared with other tests")]
 mod standby;
@@ -99,5 +99,24 @@ async fn reads_write_if_the_standby_cannot_be_told_from_others_or_is_not_in_the_
             assert_eq!(journal.tail().await, Ok(Slot(2)));
         }
         assert_eq!(journal.stats().witnessed(), 0);
+    }
+}
+
+/// Such a standby can be promoted while the receiver of the other has not yet noticed a cut.
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_write_while_a_standby_of_the_setting_or_the_address_is_away() {
+    let Some(pair) = synchronous_pair("second") else { return };
+    let with_third_host = pair.url().replace("/postgres?", ",127.0.0.1:1/postgres?");
+    for (names, url) in [("second", with_third_host), ("ANY 1 (second, third)", pair.url())] {
+        pair.ask(0, &format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'"));
+        pair.ask(0, "SELECT pg_reload_conf()");
+        pair.until(0, &format!("SELECT current_setting('synchronous_standby_names') = '{names}'"));
+
+        let journal = open(&url).await;
+        append(&journal, 1).await;
+        for _ in 0..300 {
+            assert_eq!(journal.tail().await, Ok(Slot(2)));
+        }
+        assert_eq!(journal.stats().witnessed(), 0, "{names}");
     }
 }
