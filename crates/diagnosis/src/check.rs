@@ -74,6 +74,7 @@ checks! {
     Corruption "corruption" "The CORRUPT alarm is raised."
     Import "import" "The store is being imported, and serves no clients yet."
     Damage "damage" "Values are damaged on disk, or have been."
+    Fetching "fetching" "A new member lacks some value files, so it is not yet a full copy."
     PrefixGrowth "prefix-growth" "The keys under a prefix keep growing."
 
     // The machine.

@@ -7,11 +7,13 @@ mod server;
 
 use std::sync::Arc;
 
-use journal::{Archive, FolderObjects, Objects};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use journal::{Archive, FolderObjects, JournalError, Objects};
 use postgres_journal::Options;
 
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
-use crate::server::{address, name, open};
+use crate::server::{address, name, open, run, runtime};
 
 /// Returns two clients of one log, or `None` without a server.
 fn openers() -> Option<[Arc<dyn Objects>; 2]> {
@@ -40,4 +42,20 @@ fn listed_in_a_database_and_kept_in_a_folder() {
     });
     an_object_is_whole_or_not_there(&one, &other);
     one_of_two_that_put_the_same_name_wins(&one, &other);
+}
+
+#[test]
+fn an_object_that_lacks_a_chunk_is_damaged() {
+    let Some(_) = address() else { return };
+    let log = name();
+    let objects = open(Options { log: log.clone(), ..Options::default() }).expect("open");
+    let content = stream::iter([Ok(Bytes::from(vec![7; 1 << 20]))]).boxed();
+    runtime().block_on(objects.put("pack", content)).expect("put");
+    run(&format!("DELETE FROM meridian_chunk WHERE log = '{log}' AND part = 2"));
+
+    let read = runtime().block_on(async {
+        let pieces = objects.get_range("pack", 1000..900_000).await?.expect("it is listed");
+        pieces.try_for_each(async |_| Ok(())).await
+    });
+    assert!(matches!(read, Err(JournalError::Damaged(_))), "{read:?}");
 }

@@ -137,7 +137,8 @@ impl From<Refusal> for Status {
             Refusal::Corrupt => (DataLoss, "etcdserver: corrupt cluster"),
             Refusal::Unreadable(at) => {
                 let why = format!(
-                    "meridian: a value of revision {} is damaged; the log names its key",
+                    "meridian: a value of revision {} is damaged or has not been fetched; \
+                     `meridian status` says which",
                     at.main
                 );
                 return Self::new(DataLoss, why);

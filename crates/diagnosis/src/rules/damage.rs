@@ -1,4 +1,4 @@
-//! Rules for damaged values.
+//! Rules for values that are damaged, or have not arrived.
 
 use engine::DamageReport;
 use state::DamagedValue;
@@ -33,16 +33,33 @@ pub(super) fn check(report: &DamageReport, backend: Backend, out: &mut Findings)
     }
 }
 
+pub(super) fn check_awaited(bytes: u64, out: &mut Findings) {
+    if bytes > 0 {
+        let megabytes = bytes.div_ceil(1_000_000);
+        let problem =
+            format!("The member has yet to fetch {megabytes} MB of values, so it is no full copy.");
+        let remedy = "Keep the other members' data until this ends. If the amount does not fall, \
+                      look for \"cannot fetch\" in the member's log.";
+        out.add(Warning, Check::Fetching, problem, remedy);
+    }
+}
+
 fn remedy(report: &DamageReport, backend: Backend) -> String {
     let Some(why) = &report.no_copy else {
         return "The member is looking for a good copy; run this command again.".to_owned();
     };
     let give_up = match backend {
-        Backend::File => "stop the server and run `meridian salvage DATA-DIR --yes`",
-        _ => "delete the keys with `etcdctl del` and compact at the revision after that",
+        Backend::File => {
+            "Only if no copy exists, stop the server and run `meridian salvage DATA-DIR --yes`"
+        }
+        _ => {
+            "If the shared checkpoint is damaged too, the leader uploads its own copy within a \
+             minute. Only if no member can read the keys, delete them with `etcdctl del` and \
+             compact at the revision after that"
+        }
     };
     format!(
         "Healing has failed: {why}. It goes on by itself once the copy can be reached and the \
-         disk has room for it. Only if no copy exists, {give_up}."
+         disk has room for it. {give_up}."
     )
 }

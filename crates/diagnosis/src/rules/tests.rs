@@ -160,6 +160,7 @@ fn each_fault_of_a_running_member_has_one_finding() {
     assert_eq!(pressure(Pressure::SlowDisk), "Warning memory");
     assert_eq!(pressure(Pressure::FailingDisk), "Critical memory");
     assert_eq!(pressure(Pressure::TooManyKeys), "Critical memory");
+    assert_eq!(running(|it| it.status.values.awaited = 1), "Warning fetching");
 }
 
 #[test]

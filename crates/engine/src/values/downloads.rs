@@ -6,7 +6,7 @@
 //!
 //! Nothing depends on a download for its durability: until it ends, the pack is the copy that
 //! counts. If the pack has been deleted meanwhile, the file is treated like one that the disk has
-//! lost, and is healed from a later shared checkpoint.
+//! lost, and is healed from a later shared checkpoint. Its bytes count as awaited until then.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,8 @@ pub(super) struct Download {
     stage: Mutex<Stage>,
     /// False once the stage is [`Stage::Ended`]. Every read looks at it.
     is_pending: AtomicBool,
+    /// This file's part of `awaited_bytes`.
+    own_bytes: AtomicU64,
     awaited_bytes: Arc<AtomicU64>,
     /// Counts as a reader, so that a file which is retired meanwhile is removed after it arrives.
     _reader: Descriptor,
@@ -77,10 +79,12 @@ impl Download {
             let fault = format!("{} is missing, and {pack} is deleted or damaged", file.display());
             tracing::warn!(fault, "cannot fetch a value file; looking for another copy");
             self.damage.note_broken(self.place.id, &fault);
+        } else {
+            self.stop_counting();
         }
 
         *stage = Stage::Ended;
-        self.end();
+        self.is_pending.store(false, Release);
         Ok(())
     }
 
@@ -97,16 +101,15 @@ impl Download {
         })
     }
 
-    fn end(&self) {
-        if self.is_pending.swap(false, Release) {
-            self.awaited_bytes.fetch_sub(self.place.bytes, Relaxed);
-        }
+    fn stop_counting(&self) {
+        self.awaited_bytes.fetch_sub(self.own_bytes.swap(0, Relaxed), Relaxed);
     }
 }
 
+/// A lost file is dropped when its healed values have been written to another.
 impl Drop for Download {
     fn drop(&mut self) {
-        self.end();
+        self.stop_counting();
     }
 }
 
@@ -131,6 +134,7 @@ impl Downloads {
             downloads.awaited_bytes.fetch_add(place.bytes, Relaxed);
             let download = Arc::new(Download {
                 _reader: Descriptor::new(&format::path_of(folder, place.id), None),
+                own_bytes: AtomicU64::new(place.bytes),
                 place,
                 folder: folder.to_owned(),
                 damage: damage.clone(),
@@ -203,7 +207,6 @@ impl Downloads {
         if is_wanted() {
             // A list that stays names only files that are there.
             drop(Place::await_in(folder, &[]));
-            tracing::info!(took = ?began.elapsed(), "fetched the value files");
         }
     }
 }

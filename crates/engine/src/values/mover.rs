@@ -78,8 +78,8 @@ impl Mover {
         }
         Self {
             largest_file: folder.files.values().map(|file| file.bytes).max().unwrap_or(0),
+            was_awaiting: folder.downloads.awaited_bytes() > 0,
             _downloads: folder.downloads.start(&folder.destination.folder, &*spawner),
-            was_awaiting: false,
             folder,
             spawner,
             encryption,
@@ -339,6 +339,9 @@ impl Mover {
         }
 
         let awaited = self.folder.downloads.awaited_bytes();
+        if self.was_awaiting && awaited == 0 {
+            tracing::info!("fetched the value files");
+        }
         self.was_awaiting = awaited > 0;
         ValueStatus {
             on_disk: sizes.on_disk,

@@ -326,9 +326,12 @@ async fn stream(
         let owner = Owner::Upload(object.upload);
         let asked = Instant::now();
         let bytes = background.transfer(move |session| session.chunk(owner, number)).await;
-        let deleted = || unavailable(format!("object {name:?} was deleted while it was read"));
-        let bytes = bytes.map_err(Failure::into_journal);
-        (bytes.and_then(|bytes| bytes.ok_or_else(deleted)), asked.elapsed())
+        let bytes = match bytes {
+            Ok(Some(bytes)) => Ok(bytes),
+            Ok(None) => Err(why_a_chunk_is_missing(background, name, object).await),
+            Err(failure) => Err(failure.into_journal()),
+        };
+        (bytes, asked.elapsed())
     };
 
     let mut read = Uploaded { size: 0, chunks, checksum: 0 };
@@ -359,6 +362,22 @@ async fn stream(
     if is_whole && differs {
         let why = format!("object {name:?} in the database is not what was put");
         drop(into.send(Err(JournalError::Damaged(why))).await);
+    }
+}
+
+/// [`delete`] removes the record before the first chunk. So an object that still has its record
+/// will never be whole again, and a reader must not wait for that.
+async fn why_a_chunk_is_missing(
+    background: &Background,
+    name: &str,
+    object: &Record,
+) -> JournalError {
+    match background.request(|session| session.record(Key::Object(name.to_owned()))).await {
+        Ok(Some(now)) if now.upload == object.upload => {
+            JournalError::Damaged(format!("object {name:?} in the database lacks a part"))
+        }
+        Ok(_) => unavailable(format!("object {name:?} was deleted while it was read")),
+        Err(failure) => failure.into_journal(),
     }
 }
 

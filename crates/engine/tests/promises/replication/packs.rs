@@ -199,8 +199,10 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
 
     let member = site.start(2).await;
     until("the damage", || member.engine.status().damage.damaged > 0).await;
+    assert!(member.engine.status().values.awaited > 0, "it is no full copy yet");
     leader.engine.replace_lost_checkpoint().await;
     until("it is healed", || member.engine.status().damage.damaged == 0).await;
+    until("it is a full copy", || member.engine.status().values.awaited == 0).await;
     assert_filled(&member.engine, 0..300);
 }
 
