@@ -66,7 +66,7 @@ func Capacity(ctx context.Context) error {
 
 // withDatabase starts a target with a PostgreSQL of its own, which ends with it.
 func withDatabase(ctx context.Context, o Options, servers int, start func(*onPostgres) (*System, error)) (*System, error) {
-	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers,
+	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers, FastReads: true,
 		Settings: map[string]string{"max_connections": "600"}})
 	if err != nil {
 		return nil, fmt.Errorf("PostgreSQL: %w", err)

@@ -25,7 +25,7 @@ import (
 func OnPostgres(ctx context.Context) error {
 	nodes := flag.Int("nodes", 3, "nodes of PostgreSQL: three with synchronous standbys, or one alone")
 	o := Parse(3, 5*time.Second, map[string]string{"nodes": "1"})
-	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: *nodes,
+	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: *nodes, FastReads: true,
 		Settings: map[string]string{"max_connections": "600"}})
 	if err != nil {
 		return fmt.Errorf("PostgreSQL: %w", err)

@@ -28,6 +28,8 @@ type Options struct {
 	Nodes int
 	// Password is required of the journal's user over TCP, unless empty.
 	Password string
+	// FastReads lets the journal's user see the standbys, as the manual advises.
+	FastReads bool
 	// Settings are added to each node's configuration.
 	Settings map[string]string
 	// Disk is the size of each node's directory, a file system of its own in memory; part of a larger one if zero.
@@ -94,6 +96,9 @@ func (d *Database) prepare(ctx context.Context) {
 		// The journal must do with the rights of an owner.
 		"CREATE USER " + User,
 		fmt.Sprintf("CREATE DATABASE %s OWNER %s", name, User),
+	}
+	if d.options.FastReads {
+		statements = append(statements, "GRANT pg_read_all_stats TO "+User)
 	}
 	for name, value := range d.options.Settings {
 		statements = append(statements, fmt.Sprintf("ALTER SYSTEM SET %s = '%s'", name, value))
