@@ -179,7 +179,7 @@ async fn altered_or_missing_chunks_fail_the_read() {
     assert!(matches!(damaged, Err(JournalError::Damaged(_))), "{damaged:?}");
     container.remove(piece);
     let gone = read(&journal, "one").await;
-    assert!(matches!(gone, Err(JournalError::Unavailable(_))), "{gone:?}");
+    assert!(matches!(gone, Err(JournalError::Damaged(_))), "{gone:?}");
 }
 
 #[tokio::test(start_paused = true)]
