@@ -210,11 +210,17 @@ impl Archive {
             return self.list.get_range(name, range).await;
         };
 
-        let found = match &self.place {
-            Some(place) => place.objects.get_range(&pointer.name, range).await?,
-            None => None,
-        };
-        found.map(Some).ok_or_else(|| self.not_found(name))
+        let Some(place) = &self.place else { return Err(self.not_found(name)) };
+        if let Some(found) = place.objects.get_range(&pointer.name, range).await? {
+            return Ok(Some(found));
+        }
+
+        // A reader waits for a folder that is not mounted, but must not wait for one that is lost.
+        if place.objects.names().await?.iter().any(|held| held == REPLACED) {
+            let lost = format!("{name:?} was in the folder that {} has replaced", place.name);
+            return Err(JournalError::Damaged(lost));
+        }
+        Err(self.not_found(name))
     }
 
     async fn listed(&self) -> Result<Vec<Object>, JournalError> {

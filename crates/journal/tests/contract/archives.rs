@@ -154,7 +154,10 @@ fn an_empty_folder_replaces_a_lost_one_once_the_operator_says_so() {
     assert!(refused.to_string().contains("create the subfolder TOKEN/replaced"), "{refused}");
 
     let own = FolderObjects::subfolder(empty.path(), "a cluster/of ours").expect("a name");
+    let read_a_part = || block_on(replaced.get_range("one", 0..1)).err();
+    assert!(matches!(read_a_part(), Some(JournalError::Unavailable(_))));
     std::fs::create_dir(own.join("replaced")).expect("created");
+    assert!(matches!(read_a_part(), Some(JournalError::Damaged(_))), "nobody waits for it");
     block_on(replaced.put("two", pieces(&[5]))).expect("put");
     block_on(replaced.delete("one")).expect("deleted");
     assert!(block_on(replaced.get("two")).expect("read").is_some());
