@@ -43,6 +43,8 @@ pub(super) enum Failure {
 pub(super) struct FailureDetector {
     /// `None` if the member started within the epoch.
     epoch_began: Option<Duration>,
+    /// True from the member's start until its first tick or message.
+    is_starting: bool,
     last_message: Duration,
     last_applied: Duration,
     /// When a read of the journal last found new entries.
@@ -75,6 +77,7 @@ impl FailureDetector {
     pub(super) fn new(now: Duration, epoch_began: Option<Duration>) -> Self {
         Self {
             epoch_began,
+            is_starting: epoch_began.is_none(),
             last_message: now,
             last_applied: now,
             last_progress: None,
@@ -85,7 +88,16 @@ impl FailureDetector {
         }
     }
 
+    /// The silence counts from a member's first tick. The rest of its start may have taken long,
+    /// and it had no connection on which the leader could have sent anything.
+    pub(super) fn ticked(&mut self, now: Duration) {
+        if std::mem::take(&mut self.is_starting) {
+            self.last_message = now;
+        }
+    }
+
     pub(super) fn message_received(&mut self, now: Duration) {
+        self.is_starting = false;
         self.last_message = now;
         self.disconnection = None;
         self.excused_until = None;

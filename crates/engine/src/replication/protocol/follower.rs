@@ -305,6 +305,7 @@ impl Follower {
     }
 
     fn tick(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
+        self.detector.ticked(step.now);
         self.review_sources(step, parts);
 
         let interval = match (self.mode, self.connection) {

@@ -10,15 +10,15 @@ use crate::error::EngineError;
 use crate::replication::protocol::{Action, Event, Local, Numbered, Protocol};
 use crate::replication::{LeaseRequest, LeaseResponse};
 
-/// A follower that is connected to its leader, as a function from seconds and an event to actions.
-fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
+/// A follower that has taken no step yet, as a function from seconds and an event to actions.
+fn starting_follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     let leader = MemberId(1);
     let member = MemberId(2);
     let mut state = State::new();
     let claim = Command::Claim { epoch: Epoch(1), member: leader };
     state.apply(Slot(1), &entry(Epoch(0), vec![add(leader), add(member), claim]));
     let mut protocol = Protocol::new(config(member), String::new(), &state, Duration::ZERO);
-    let mut step = move |seconds, event: Event<'_>| {
+    move |seconds, event: Event<'_>| {
         let local = Local {
             state: &state,
             last_nonce: None,
@@ -28,7 +28,12 @@ fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
             at_tail: true,
         };
         protocol.step(Duration::from_secs(seconds), event, local)
-    };
+    }
+}
+
+/// The same, connected to its leader.
+fn follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
+    let mut step = starting_follower();
     step(0, Event::Connected);
     step
 }
@@ -72,4 +77,15 @@ fn a_command_that_has_timed_out_is_forgotten_when_the_journal_advances() {
         step(seconds, Event::Disconnected);
         assert_eq!(messages(&step(seconds, Event::Connected)), resent);
     }
+}
+
+#[test]
+fn a_slow_start_is_not_taken_for_a_silent_leader() {
+    let mut step = starting_follower();
+    let mut claims_at = |seconds| {
+        step(seconds, Event::Tick);
+        step(seconds, Event::Ready).iter().any(|action| matches!(action, Action::Append(_)))
+    };
+    assert!(!claims_at(8));
+    assert!(claims_at(10));
 }
