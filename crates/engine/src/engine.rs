@@ -295,7 +295,7 @@ impl Engine {
     /// so no empty member can start until there is another. Does not wait for the upload.
     pub async fn replace_lost_checkpoint(&self) {
         if let Some(objects) = &journal::if_shared(self.objects.as_ref()) {
-            crate::commit::replace_lost_checkpoint(&self.shared, &**objects).await;
+            crate::replication::replace_lost_checkpoint(&self.shared, &**objects).await;
         }
     }
 }

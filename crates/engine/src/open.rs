@@ -27,7 +27,7 @@ use crate::incarnation::{self, Witness};
 use crate::observer::Observer;
 use crate::options::Options;
 use crate::recover::{Recovered, RecoveredMember};
-use crate::replication::{ClusterOptions, DriverSlot, Joined, Regime, join};
+use crate::replication::{ClusterOptions, DriverSlot, Joined, Regime, follow_damage_reports, join};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
 use crate::values::Mover;
@@ -159,7 +159,8 @@ impl Engine {
         let mut commit_loop = commit::run(node, regime).boxed();
         if let Some(objects) = objects.clone() {
             // These two never end by themselves, so they are dropped when the commit loop does.
-            let reports = commit::follow_damage_reports(Arc::clone(&shared), Arc::clone(&objects));
+            let reports =
+                follow_damage_reports(Arc::clone(&shared), driver.clone(), objects.clone());
             let recording = commit::keep_incarnation_record(Arc::clone(&shared), journal, objects);
             let chores = select(recording.boxed(), reports.boxed());
             commit_loop = select(commit_loop, chores).map(drop).boxed();

@@ -56,6 +56,8 @@ pub struct Options {
     /// How often a member of a shared journal records its last applied entry. A member that is
     /// killed cannot notice the loss of a later entry.
     pub record_applied_every: Duration,
+    /// How often a leader looks for reports of damaged packs. Each look lists the objects.
+    pub look_for_reports_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
@@ -89,6 +91,7 @@ impl Default for Options {
             database: None,
             later_objects: None,
             record_applied_every: Duration::from_secs(5),
+            look_for_reports_every: Duration::from_secs(60),
             watch: crate::watch::Options::default(),
             encryption: Encryption::default(),
             failure: FailureSignal::default(),

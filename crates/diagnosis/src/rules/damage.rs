@@ -29,7 +29,9 @@ pub(super) fn check(report: &DamageReport, backend: Backend, out: &mut Findings)
         out.add(Critical, Check::Damage, problem, remedy(report, backend));
     } else if report.healed > 0 {
         let problem = format!("Damaged values were healed since the start: {}.", report.healed);
-        out.add(Warning, Check::Damage, problem, "Look for I/O errors with `dmesg`.");
+        let remedy = "Look for I/O errors with `dmesg`. If the log has \"cannot fetch a value \
+                      file\", the cause was a shared checkpoint, and not this disk.";
+        out.add(Warning, Check::Damage, problem, remedy);
     }
 }
 
@@ -54,8 +56,8 @@ fn remedy(report: &DamageReport, backend: Backend) -> String {
         }
         _ => {
             "If the shared checkpoint is damaged too, the leader uploads its own copy within a \
-             minute. Only if no member can read the keys, delete them with `etcdctl del` and \
-             compact at the revision after that"
+             minute, or hands over to a member that has one. Only if no member can read the keys, \
+             delete them with `etcdctl del` and compact at the revision after that"
         }
     };
     format!(

@@ -111,7 +111,8 @@ fn check_standbys(catalog: &Catalog, requires_standby: bool, out: &mut Findings)
                 "Writes wait for the standbys '{names}' (required: {required}, connected: \
                  {connected}, blocked sessions: {waiting})."
             ),
-            "Start the standby that is absent or behind in `SELECT * FROM pg_stat_replication`.",
+            "Start the standby that is absent or behind in `SELECT * FROM pg_stat_replication`. If \
+             a standby has been promoted, this is the former primary: stop it.",
         );
     }
     if !requires_standby {

@@ -57,6 +57,7 @@ mod place;
 mod process;
 mod protocol;
 mod regime;
+mod reshare;
 mod roster;
 mod seat;
 mod silence;
@@ -76,6 +77,7 @@ pub use options::{
 pub use place::{Place, Standing};
 pub use process::Process;
 pub(crate) use regime::{Change, Regime};
+pub(crate) use reshare::{follow_damage_reports, replace_lost_checkpoint};
 
 pub use crate::level::held_back;
 pub use crate::status::Role;

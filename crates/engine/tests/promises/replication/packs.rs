@@ -4,9 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
 
 use bytes::Bytes;
-use engine::replication::Joining;
+use engine::replication::{Joining, Role};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use journal::{JournalError, MemoryObjects, Object, Objects, Pieces, Slot};
@@ -112,6 +113,14 @@ impl Site {
         objects
     }
 
+    async fn damage_a_pack(&self) {
+        let objects = &self.cluster.objects;
+        let Object { name, size } = self.packs().await.remove(0);
+        objects.delete(&name).await.unwrap();
+        let zeros = Bytes::from(vec![0; size as usize]);
+        objects.put(&name, futures::stream::iter([Ok(zeros)]).boxed()).await.unwrap();
+    }
+
     /// Starts the second member while it cannot read the packs.
     async fn start_without_values(&self) -> TestMember {
         self.link.hides_packs.store(true, SeqCst);
@@ -191,17 +200,32 @@ async fn values_whose_pack_is_deleted_before_they_arrive_are_healed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
     let (site, leader) = Site::filled(300, Level::NEWEST).await;
-    let objects = &site.cluster.objects;
-    let Object { name, size } = site.packs().await.remove(0);
-    objects.delete(&name).await.unwrap();
-    let zeros = Bytes::from(vec![0; size as usize]);
-    objects.put(&name, futures::stream::iter([Ok(zeros)]).boxed()).await.unwrap();
+    site.damage_a_pack().await;
 
     let member = site.start(2).await;
     until("the damage", || member.engine.status().damage.damaged > 0).await;
     assert!(member.engine.status().values.awaited > 0, "it is no full copy yet");
     leader.engine.replace_lost_checkpoint().await;
     until("it is healed", || member.engine.status().damage.damaged == 0).await;
+    until("it is a full copy", || member.engine.status().values.awaited == 0).await;
+    assert_filled(&member.engine, 0..300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_misses_a_damaged_pack_hands_over_to_a_member_with_the_values() {
+    let (mut site, whole) = Site::filled(300, Level::NEWEST).await;
+    site.damage_a_pack().await;
+    site.cluster.options.look_for_reports_every = Duration::from_millis(50);
+    let member = site.start(2).await;
+    until("the damage", || member.engine.status().damage.damaged > 0).await;
+
+    let epoch = whole.engine.epoch();
+    while whole.engine.cluster().transfer_leadership(None).await.is_err() {
+        tokio::task::yield_now().await;
+    }
+    let leads_again = || whole.engine.cluster().role() == Role::Leader;
+    until("the handover", || whole.engine.epoch().0 >= epoch.0 + 2 && leads_again()).await;
+    whole.engine.replace_lost_checkpoint().await;
     until("it is a full copy", || member.engine.status().values.awaited == 0).await;
     assert_filled(&member.engine, 0..300);
 }
