@@ -2,7 +2,7 @@
 //!
 //! These are no errors, because a host or an archive may be added later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use account::{Account, Contents, Document, Name, placement};
 
@@ -11,8 +11,10 @@ use crate::api::Api;
 /// Each warning stands once, however many accounts it concerns.
 pub(super) fn of(api: &Api, contents: &Contents, documents: &[Document]) -> Vec<String> {
     let mut concerned: BTreeMap<String, Vec<&Name>> = BTreeMap::new();
+    let declared = documents.iter().map(|document| &document.name).collect();
     for document in documents {
-        for warning in of_one(api, contents, document) {
+        let of_guests = of_guests(contents, &declared, document);
+        for warning in of_one(api, contents, document).into_iter().chain(of_guests) {
             concerned.entry(warning).or_default().push(&document.name);
         }
     }
@@ -22,6 +24,18 @@ pub(super) fn of(api: &Api, contents: &Contents, documents: &[Document]) -> Vec<
         count => format!("{} and {} more: {warning}", names[0], count - 1),
     };
     concerned.into_iter().map(describe).collect()
+}
+
+/// A mistyped name would admit nobody now, and later whoever gets that name.
+fn of_guests(
+    contents: &Contents,
+    declared: &BTreeSet<&Name>,
+    document: &Document,
+) -> Option<String> {
+    let other = document.clients.of.as_ref()?;
+    let exists = declared.contains(other) || contents.account(other.as_str()).is_some();
+    (!exists)
+        .then(|| format!("there is no account {other}; the clients of a later one would get in"))
 }
 
 fn of_one(api: &Api, contents: &Contents, document: &Document) -> Vec<String> {

@@ -88,6 +88,19 @@ async fn a_guest_opens_an_account_by_its_name_and_only_while_its_own_account_tru
 }
 
 #[tokio::test]
+async fn the_clients_of_an_account_that_does_not_exist_get_a_warning() {
+    let host = Host::start(&["--domain=etcd.test"]);
+    let documents = json!([
+        { "name": "leases", "clients": { "of": "prod" } },
+        { "name": "events", "clients": { "of": "prdo" } },
+        { "name": "prod" },
+    ]);
+    let plan = host.call("POST", "/v1/apply", documents).await;
+    let warning = "events: there is no account prdo; the clients of a later one would get in";
+    assert_eq!(plan["warnings"], json!([warning]));
+}
+
+#[tokio::test]
 async fn no_session_is_resumed() {
     let host = Host::start(&[]);
     let config = host.create("shop").await.config();
