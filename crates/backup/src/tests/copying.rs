@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use journal::{Journal, JournalError, MemoryObjects, Slot};
-use state::{Revision, Timestamp};
+use state::{Command, Revision, Timestamp};
 
 use super::support::{Fault, contents, pass, simulate};
 use crate::{Error, Selection, Target};
@@ -12,7 +12,7 @@ use crate::{Error, Selection, Target};
 #[test]
 fn every_time_and_revision_can_be_restored() {
     simulate(async |mut world| {
-        (world.options.checkpoint_after, world.options.merge_segments) = (1500, 4);
+        (world.options.checkpoint_after, world.options.merge_segments) = (800, 4);
         let member = world.start().await;
         let mut history = Vec::new();
         for _ in 0..15 {
@@ -158,6 +158,23 @@ fn the_cost_follows_the_changes() {
         pass(1000).await;
         assert!(member.archiver.stats().uploaded_bytes < 50 * 400);
         assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn a_store_that_does_not_grow_uploads_less_than_twice_its_changes() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 1000;
+        let member = world.start().await;
+        for round in 0..200 {
+            member.put(&format!("key {}", round % 20), 10_000).await;
+            let revision = member.engine.view().revision();
+            member.engine.commit(Command::Compact { revision }).await.unwrap();
+            member.engine.wait_for_compaction().await.unwrap();
+            pass(2).await;
+        }
+        let uploaded = member.archiver.stats().uploaded_bytes;
+        assert!((3_000_000..3_700_000).contains(&uploaded), "{uploaded} bytes for 2,000,000");
     });
 }
 

@@ -47,8 +47,8 @@ pub struct Options {
     pub object_bytes: usize,
     /// So many small segments are merged into one, which keeps listings and restores short.
     pub merge_segments: usize,
-    /// A checkpoint is due when the segments after the last one have its size, and at least this
-    /// many bytes.
+    /// A checkpoint is due when the segments after the last one have one and a half times its size,
+    /// and at least this many bytes.
     pub checkpoint_after: u64,
     /// The clock that the engine uses.
     pub clock: Arc<dyn Clock>,

@@ -241,8 +241,8 @@ async fn wait(context: &Context, pause: Pause, limit: Duration) {
     }
 }
 
-/// Checkpoints are spaced by their own size, so they cost about as much as the entries do, whatever
-/// the size of the state.
+/// Checkpoints are spaced by one and a half times their own size, whatever that is. In a store that
+/// does not grow, they then cost two thirds as much as the entries do.
 fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -> u64 {
     let newest = timeline.newest_checkpoint();
     // Without a new checkpoint, clear text or a retired key would never expire.
@@ -254,5 +254,6 @@ fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -
     let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
     let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
     let since = after.map(|step| step.segment.bytes).sum();
-    newest.bytes.max(context.options.checkpoint_after).saturating_sub(since)
+    let spacing = newest.bytes + newest.bytes / 2;
+    spacing.max(context.options.checkpoint_after).saturating_sub(since)
 }
