@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"conformance/cluster"
@@ -13,6 +14,7 @@ import (
 )
 
 // OnBucket is the area bench-bucket: three members on SeaweedFS behind a delay, and the requests that a cloud would bill.
+// A client that only creates objects shows what a round trip takes.
 func OnBucket(ctx context.Context) error {
 	delay := flag.Duration("delay", 20*time.Millisecond, "the time added to every request")
 	o := Parse(3, 5*time.Second, nil)
@@ -31,10 +33,21 @@ func OnBucket(ctx context.Context) error {
 		}
 		return s, err
 	}
-	scenarios, targets := slices.Clone(requests), []string{"meridian"}
+	var created atomic.Int64
+	create := func(ctx context.Context) error {
+		return store.Create(ctx, fmt.Sprint("bare/", created.Add(1)), randomBytes(512))
+	}
+	startBare := func(context.Context, string) (*System, error) {
+		return &System{Options: o, bare: create, stop: func() {}}, nil
+	}
+
+	scenarios := slices.Clone(requests)
 	for _, nodes := range []int{10, 100, 1000} {
 		scenarios = append(scenarios, scenario{Name: fmt.Sprint(nodes, " Kubernetes nodes"), Run: heartbeats(nodes)})
 	}
-	_, err = Benchmark[*System]{Options: o, Targets: targets, Suites: []suite{{Targets: targets, Start: start, Scenarios: scenarios}}}.Run(ctx)
+	_, err = Benchmark[*System]{Options: o, Targets: []string{"create", "meridian"}, Suites: []suite{
+		{Targets: []string{"create"}, Start: startBare, Scenarios: puts},
+		{Targets: []string{"meridian"}, Start: start, Scenarios: scenarios},
+	}}.Run(ctx)
 	return err
 }

@@ -66,8 +66,9 @@ func Capacity(ctx context.Context) error {
 
 // withDatabase starts a target with a PostgreSQL of its own, which ends with it.
 func withDatabase(ctx context.Context, o Options, servers int, start func(*onPostgres) (*System, error)) (*System, error) {
-	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers, FastReads: true,
-		Settings: map[string]string{"max_connections": "600"}})
+	// The database spreads its checkpoints, as it does by default. The other judges have them end at once.
+	settings := map[string]string{"max_connections": "600", "checkpoint_completion_target": "0.9"}
+	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers, FastReads: true, Settings: settings})
 	if err != nil {
 		return nil, fmt.Errorf("PostgreSQL: %w", err)
 	}

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,8 +19,9 @@ import (
 )
 
 // Core is the area bench-core: the puts and gets of a server that has one core. The client is h2load on another, which
-// repeats one request on 256 streams and is light enough not to be the limit.
+// repeats one request on many streams and is light enough not to be the limit.
 func Core(ctx context.Context) error {
+	streams := flag.Int("streams", 32, "the streams on each of the 8 connections")
 	o := Parse(3, 5*time.Second, nil)
 	o.cores = "0"
 	start := func(_ context.Context, target string) (*System, error) {
@@ -28,8 +30,8 @@ func Core(ctx context.Context) error {
 	put := &pb.PutRequest{Key: key(0), Value: randomBytes(256)}
 	_, err := Benchmark[*System]{Options: o, Targets: Both, Suites: []suite{{Start: start, Scenarios: []scenario{
 		{Name: "fill", Setup: true, Run: fill},
-		{Name: "linearizable get", Run: byH2load(pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: key(0)})},
-		{Name: "put", Run: byH2load(pb.KV_Put_FullMethodName, put)},
+		{Name: "linearizable get", Run: byH2load(pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: key(0)}, *streams)},
+		{Name: "put", Run: byH2load(pb.KV_Put_FullMethodName, put, *streams)},
 	}}}, Goals: []Goal{{"put", "throughput", "etcd", 10}, {"linearizable get", "throughput", "etcd", 15}}}.Run(ctx)
 	return err
 }
@@ -37,7 +39,7 @@ func Core(ctx context.Context) error {
 var h2loadTotals = regexp.MustCompile(`(?s)(\d+) succeeded, (\d+) failed.*\((\d+)\) data`)
 
 // byH2load sends one request again and again.
-func byH2load(method string, request proto.Message) run {
+func byH2load(method string, request proto.Message, streams int) run {
 	return func(ctx context.Context, s *System) []Figure {
 		message := must.Get(proto.Marshal(request))
 		body := filepath.Join(s.server.Dir, "request")
@@ -45,7 +47,7 @@ func byH2load(method string, request proto.Message) run {
 
 		var calls float64
 		costs := s.cost(ctx, "request", func() float64 {
-			output := must.Get(process.Run(ctx, "taskset", "-c", "1", "h2load", "-c", "8", "-m", "32",
+			output := must.Get(process.Run(ctx, "taskset", "-c", "1", "h2load", "-c", "8", "-m", strconv.Itoa(streams),
 				"-D", fmt.Sprint(s.Each.Milliseconds(), "ms"), "-d", body, "-H", "content-type: application/grpc", "-H", "te: trailers",
 				"http://"+s.server.Endpoint+method))
 			calls = answered(output)
