@@ -3,7 +3,6 @@
 package objectstore
 
 import (
-	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -69,16 +68,6 @@ func (*Store) Env() []string {
 func (s *Store) URL(prefix string) string {
 	scheme := map[string]string{Azurite: "az", Moto: "s3", SeaweedFS: "s3", GCS: "gs"}[s.Kind]
 	return fmt.Sprintf("%s://bucket/%s?endpoint=%s", scheme, prefix, s.server.URL)
-}
-
-// Create stores a new object without a signature, as SeaweedFS allows, and with the proxy's faults.
-func (s *Store) Create(ctx context.Context, name string, body []byte) error {
-	request := must.Get(http.NewRequestWithContext(ctx, http.MethodPut, s.server.URL+"/bucket/"+name, bytes.NewReader(body)))
-	request.Header.Set("If-None-Match", "*")
-	if code := status(request); code != http.StatusOK {
-		return fmt.Errorf("the creation of %s has the status %d", name, code)
-	}
-	return nil
 }
 
 // Kill ends the server with SIGKILL. The proxy closes every connection until Restart.
