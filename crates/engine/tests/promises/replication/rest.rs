@@ -191,9 +191,10 @@ async fn history_is_compacted_although_the_store_is_loaded_only_for_moments() {
         assert!(engine.view().compact_revision() <= Revision((hour - 2).max(0)), "hour {hour}");
 
         let value = "v".repeat(4000 * 3_usize.pow(hour as u32));
+        // A compaction may follow the put at once, and is too small for a checkpoint of its own.
+        let before = engine.status().applied;
         revision = engine.commit(put("a", &value)).await.unwrap().revision;
-        let written = engine.status().applied;
-        wait_for(&|| engine.status().checkpoint >= written).await;
+        wait_for(&|| engine.status().checkpoint > before).await;
         member.kill().await;
         sleep(HOUR).await;
     }
