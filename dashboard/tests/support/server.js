@@ -32,11 +32,17 @@ export function scratch() {
   return dir;
 }
 
+/** The kernel may name a port again until its server has bound it. */
+const drawnPorts = new Set();
+
+/** @returns {Promise<string>} */
 export async function freeUrl(scheme = "http") {
   const listener = createServer().listen(0, "127.0.0.1");
   await once(listener, "listening");
   const { port } = /** @type {import("node:net").AddressInfo} */ (listener.address());
   await once(listener.close(), "close");
+  if (drawnPorts.has(port)) return freeUrl(scheme);
+  drawnPorts.add(port);
   return `${scheme}://127.0.0.1:${port}`;
 }
 
