@@ -66,8 +66,13 @@ func Capacity(ctx context.Context) error {
 
 // withDatabase starts a target with a PostgreSQL of its own, which ends with it.
 func withDatabase(ctx context.Context, o Options, servers int, start func(*onPostgres) (*System, error)) (*System, error) {
-	// The database spreads its checkpoints, as it does by default. The other judges have them end at once.
-	settings := map[string]string{"max_connections": "600", "checkpoint_completion_target": "0.9"}
+	settings := map[string]string{
+		"max_connections": "600",
+		// The database spreads its checkpoints, as it does by default. The other judges have them end at once.
+		"checkpoint_completion_target": "0.9",
+		// Otherwise the kernel collects the pages of an upload, and commits wait when it writes them all at once.
+		"backend_flush_after": "256kB",
+	}
 	database, err := postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: servers, FastReads: true, Settings: settings})
 	if err != nil {
 		return nil, fmt.Errorf("PostgreSQL: %w", err)
