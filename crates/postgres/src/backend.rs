@@ -139,10 +139,6 @@ impl Backend for PostgresBackend {
         self.database.lookout.failover().boxed()
     }
 
-    fn background_turn(&self) -> BoxFuture<'_, ()> {
-        self.log.pace.turn().boxed()
-    }
-
     fn limits(&self) -> Limits {
         limits(&self.database, self.dialect)
     }

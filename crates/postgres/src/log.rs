@@ -9,7 +9,6 @@ use tokio::sync::watch;
 use crate::failure::{Failure, FailureKind};
 use crate::lifetime::Lifetime;
 use crate::link::Link;
-use crate::pace::Pace;
 use crate::query::{SqlResult, Value};
 use crate::stats::Stats;
 
@@ -36,7 +35,6 @@ pub(crate) struct Log {
     /// The slot from which the last read has found nothing.
     pub(crate) idle_at: AtomicU64,
     pub(crate) removal: Removal,
-    pub(crate) pace: Pace,
 }
 
 impl Log {
@@ -51,7 +49,6 @@ impl Log {
             admitted: watch::Sender::new(None),
             idle_at: AtomicU64::new(0),
             removal: Removal::default(),
-            pace: Pace::new(),
         })
     }
 

@@ -78,7 +78,6 @@ impl<R: Route> Session for LogSession<R> {
             EntryId { nonce: None, .. } => return async { Ok(Created::Nothing) }.boxed(),
         };
 
-        self.log.pace.note_append(entry.length());
         self.route.append(&self.log, entry, before)
     }
 
@@ -113,10 +112,6 @@ impl<R: Route> Session for LogSession<R> {
     }
 
     fn put_chunk(&self, owner: Owner, number: u64, bytes: Bytes) -> Response<()> {
-        // The chunks of an entry count with its append.
-        if matches!(owner, Owner::Upload(_)) {
-            self.log.pace.note_upload(bytes.len());
-        }
         self.run(move |connection, log| async move {
             records::put_chunk(&connection, &log, owner, number, bytes).await
         })
