@@ -138,12 +138,13 @@ async fn sharing_uploads_at_most_twice_the_changes() {
 
     // A quarter of the store, in steps, so that checkpoints fall between them.
     for step in 0..20 {
+        // The checkpoint may begin anywhere in the step, and the rest is too little for another.
+        let before_step = leader.engine.status().applied;
         fill(&leader.engine, 4000 + step * 50..4050 + step * 50).await;
-        let applied = leader.engine.status().applied;
         leader.engine.commit(put("filler", &"x".repeat(40_000))).await.unwrap();
         until("a checkpoint", || {
             let status = leader.engine.status();
-            status.checkpoint >= applied || status.checkpoint_bytes > 90_000
+            status.checkpoint > before_step || status.checkpoint_bytes > 90_000
         })
         .await;
     }
