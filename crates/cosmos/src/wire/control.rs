@@ -81,7 +81,8 @@ fn validate(properties: &ContainerProperties, address: &Address) -> Result<(), F
             "lets items expire (its time to live is on), and with them the journal: turn it off",
         );
     }
-    if properties.unique_key_policy.is_some() {
+    // Resource Manager gives every container a policy, with an empty list if it has no such keys.
+    if properties.unique_key_policy.as_ref().is_some_and(|policy| !policy.unique_keys.is_empty()) {
         return refuse("has unique keys, which Meridian's items are not made for: name another");
     }
     Ok(())
@@ -227,4 +228,32 @@ fn ignore_conflict(made: Result<(), CosmosError>) -> Result<(), Failure> {
 
 fn is(error: &CosmosError, status: u16) -> bool {
     u16::from(error.status().status_code()) == status
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn validate_with(unique_keys: Value) -> Result<(), Failure> {
+        let container = json!({
+            "id": "EtcdData",
+            "partitionKey": {"paths": ["/pk"], "kind": "Hash", "version": 2},
+            "uniqueKeyPolicy": {"uniqueKeys": unique_keys},
+        });
+        let address = Address::parse("cosmos://acme/EtcdDB/EtcdData").unwrap();
+        validate(&serde_json::from_value(container).unwrap(), &address)
+    }
+
+    #[test]
+    fn an_empty_list_of_unique_keys_is_accepted() {
+        validate_with(json!([])).unwrap();
+    }
+
+    #[test]
+    fn unique_keys_are_refused() {
+        let failure = validate_with(json!([{"paths": ["/slot"]}])).unwrap_err();
+        assert!(failure.text.contains("has unique keys"), "{failure}");
+    }
 }
