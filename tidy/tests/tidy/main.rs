@@ -4,7 +4,7 @@ mod cycles;
 mod dependencies;
 mod exits;
 mod flags;
-mod index;
+mod headers;
 mod limits;
 mod logs;
 mod pages;
