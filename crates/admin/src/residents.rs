@@ -100,7 +100,7 @@ fn describe_store(services: &Services) -> StoreReport {
     let kinds = [(AlarmType::NoSpace, "NOSPACE"), (AlarmType::Corrupt, "CORRUPT")];
     let raised = kinds.iter().filter(|(kind, _)| status.alarms.iter().any(|it| it.alarm == *kind));
 
-    let archiver = if is_leader { services.metrics.archive.archiver() } else { None };
+    let archiver = if is_leader { services.archiver() } else { None };
     StoreReport {
         is_leader,
         lag_seconds: lag_seconds(services),

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
-use grpc::{Code, Status};
 use journal::{FailureSignal, OnDemand};
 use observe::exposition::{Exposition, Type};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
+use wire::grpc::{Code, Status};
 
 use super::error::AuditError;
 use super::output::Output;

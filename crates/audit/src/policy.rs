@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+pub use basics::settings::WhenFull;
 use config::Rotation;
 use config::node::{Document, Entry, Node};
 
@@ -27,17 +28,6 @@ const KINDS: [(&str, RequestKind); 7] = [
     ("admin", RequestKind::Admin),
     ("status", RequestKind::Status),
 ];
-
-/// The treatment of audited requests while the output is full or too slow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WhenFull {
-    /// Delay them. Every response also waits until its record is written.
-    Wait,
-    /// Serve them, and count the records that do not fit in the queue.
-    Drop,
-    /// Reject them without executing them.
-    Refuse,
-}
 
 /// The destination of the log.
 #[derive(Clone, Debug)]

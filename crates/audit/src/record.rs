@@ -6,10 +6,11 @@ use std::time::SystemTime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use grpc::{Code, Peer, Status};
 use observe::logs::timestamp;
+use security::Peer;
 use serde_json::{Value, json};
 use state::KeyRange;
+use wire::grpc::{Code, Status};
 
 /// Keys listed for an invalid request, to which no limit on operations has been applied.
 const MAX_INVALID_KEYS: usize = 128;

@@ -7,11 +7,12 @@ use std::time::{Duration, SystemTime};
 use std::{fs, pin::pin};
 
 use futures::FutureExt;
-use grpc::{Code, Peer, Status};
 use observe::exposition::Exposition;
 use parking_lot::Mutex;
+use security::Peer;
 use serde_json::Value;
 use state::KeyRange;
+use wire::grpc::{Code, Status};
 
 use super::log::MAX_QUEUED_BYTES;
 use super::output::Output;

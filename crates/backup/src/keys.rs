@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use basics::Retention;
 use encryption::ArchiveKeys;
 use encryption::rotation::{KeyExpiries, StorageError};
 use futures::FutureExt;
@@ -13,7 +14,6 @@ use tokio::runtime::Handle;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::Name;
-use crate::retention::Retention;
 use crate::store::Store;
 
 /// Finds the keys in use by listing the archive. It works on any member.

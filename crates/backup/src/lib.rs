@@ -24,7 +24,6 @@ mod name;
 mod note;
 pub mod owner;
 mod read;
-mod retention;
 mod segment;
 mod store;
 #[cfg(test)]
@@ -32,6 +31,7 @@ mod tests;
 pub mod timestamp;
 mod write;
 
+pub use basics::Retention;
 pub use catalog::{Catalog, Checkpoint, Segment, Timeline};
 pub use error::Error;
 pub use keys::KeyInventory;
@@ -41,6 +41,5 @@ pub use read::{
     ArchiveCopy, Doubt, Progress, Report, Restored, Selection, Target, restore, restore_into,
     verify,
 };
-pub use retention::Retention;
 pub use store::Store;
 pub use write::{Archiver, HeldJournal, Options, Prover, Stats, Turns, lost_revision};

@@ -4,11 +4,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use basics::Retention;
 use journal::Slot;
 use state::{Revision, Timestamp};
 
 use crate::name::{Link, Point, TimelineId};
-use crate::retention::Retention;
 
 /// The cluster that writes a timeline, and its settings. A restore gives the new cluster the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,11 +2,17 @@
 //! state machine may use them too.
 
 mod backoff;
+mod engine_error;
 pub mod histogram;
+pub mod pacing;
+mod retention;
+pub mod settings;
 mod size;
 mod slot;
 pub mod varint;
 
 pub use backoff::Backoff;
+pub use engine_error::EngineError;
+pub use retention::Retention;
 pub use size::human_size;
 pub use slot::Slot;

@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use backup::Retention;
-use object_journal::Address;
+use address::bucket::Address;
+use basics::Retention;
 
 use super::duration;
 use super::url::shown_scheme;

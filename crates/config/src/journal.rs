@@ -3,9 +3,9 @@
 
 use std::fmt;
 
-use cosmos_journal::Address as Container;
-use object_journal::Address as Bucket;
-use postgres_journal::Address as Database;
+use address::bucket::Address as Bucket;
+use address::cosmos::Address as Container;
+use address::postgres::Address as Database;
 
 use super::url::shown_scheme;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::time::Duration;
 
-use engine::replication::Listing;
+use basics::settings::Listing;
 
 use super::flags::{FlagError, Flags};
 use super::identity::{self, Identity};

@@ -1,6 +1,6 @@
 //! `--memory-limit` and `--values-in-memory`.
 
-use engine::ValueOptions;
+use basics::settings::MIN_MEMORY_LIMIT;
 
 use super::flags::Flags;
 use super::size;
@@ -31,10 +31,10 @@ pub(super) fn resolve(flags: &Flags) -> Result<Values, String> {
              --hold-level"
                 .to_owned())
         }
-        1..ValueOptions::MIN_MEMORY_LIMIT => Err(format!(
+        1..MIN_MEMORY_LIMIT => Err(format!(
             "--memory-limit {text} is too small: give at least {}MiB, and about 110 bytes more for \
              each key",
-            ValueOptions::MIN_MEMORY_LIMIT >> 20
+            MIN_MEMORY_LIMIT >> 20
         )),
         _ => Ok(Values::OnDisk { memory_limit: Some(limit) }),
     }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use address::cosmos::Address;
 use journal::remote;
 
-use crate::address::Address;
 use crate::container::Container;
 use crate::failure::Failure;
 use crate::journal::{CosmosJournal, Options};

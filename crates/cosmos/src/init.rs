@@ -3,7 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::address::Address;
+use address::cosmos::Address;
+
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;
 use crate::throughput::Throughput;

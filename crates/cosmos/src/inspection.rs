@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use address::cosmos::{Address, Credential};
 use futures::future::BoxFuture;
 
-use crate::address::{Address, Credential};
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;
 use crate::throughput::Throughput;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::cosmos::Address;
 use journal::FailureSignal;
 use journal::remote::items::{ItemBackend, ItemOptions, ItemSizes, Items};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
 
-use crate::address::Address;
 use crate::container::Container;
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;

@@ -10,7 +10,6 @@
 //! lose entries, so the client compares what it knows with every response.
 
 mod account;
-mod address;
 mod client;
 mod container;
 mod failure;
@@ -27,7 +26,7 @@ mod wire;
 
 pub use ::journal::remote::MAX_BODY;
 pub use ::journal::remote::items::Purpose;
-pub use address::{Address, AddressError, Credential};
+pub use address::cosmos::Address;
 pub use client::{Charges, CosmosClient};
 pub use failure::{Failure, FailureKind};
 pub use guarantee::Guarantee;

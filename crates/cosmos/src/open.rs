@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::cosmos::Address;
 use tokio::time::{Instant, sleep};
 
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 use crate::wire::ServiceContainer;

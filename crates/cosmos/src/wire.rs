@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::AccountReader;
+use address::cosmos::Address;
 use azure_data_cosmos::diagnostics::DiagnosticsContext;
 use azure_data_cosmos::feed::FeedScope;
 use azure_data_cosmos::models::ItemResponse;
@@ -39,7 +40,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, interval, sleep};
 
 use crate::account::Account;
-use crate::address::Address;
 use crate::container::Container;
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;

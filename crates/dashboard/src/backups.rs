@@ -25,7 +25,7 @@ impl Backups {
         let metrics = &caller.services.metrics;
         let sees_host = caller.services.audience().sees_host();
         let mut archive = Value::Null;
-        if let Some(archiver) = metrics.archive.archiver() {
+        if let Some(archiver) = caller.services.archiver() {
             archive = self.listing(&archiver).await;
             if !sees_host && archive.get("error").is_some() {
                 archive["error"] =

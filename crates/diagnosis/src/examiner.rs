@@ -10,7 +10,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use audit::AuditLog;
 use config::Config;
 use journal::remote::Outage;
 use observe::journal::SharedJournal;
@@ -22,7 +21,7 @@ use wire::doctor::Diagnosis;
 use crate::cached::Cached;
 use crate::clock::now_ms;
 use crate::facts::{Backend, Database, Facts, Files, Read, Runtime, Settings, Share};
-use crate::gather::{self, Running};
+use crate::gather::{self, Inspect, Running};
 use crate::peers::{Peers, Position, Survey};
 use crate::recent::{Recent, Totals};
 use crate::{rules, summary};
@@ -68,6 +67,8 @@ impl Asker {
 pub struct Surroundings {
     /// Names its files and its database.
     pub config: Arc<Config>,
+    /// Looks at its database.
+    pub inspect: Inspect,
     /// Reaches the other members.
     pub peers: Arc<dyn Peers>,
     /// The connections that its listeners accept at a time.
@@ -200,7 +201,7 @@ impl Examiner {
         asker: Asker,
         has_outage: bool,
     ) -> Option<Arc<Database>> {
-        let config = &self.surroundings()?.config;
+        let surroundings = self.surroundings()?;
         let max_age = |last: &Option<Arc<Database>>| {
             let has_problem = has_outage || last.as_deref().is_some_and(rules::has_problem);
             match (backend, has_problem) {
@@ -212,8 +213,9 @@ impl Examiner {
             }
         };
         let fetch = || {
-            let config = Arc::clone(config);
-            async move { gather::database(&config, None).await.map(Arc::new) }
+            let config = Arc::clone(&surroundings.config);
+            let inspect = surroundings.inspect;
+            async move { gather::database(inspect, &config, None).await.map(Arc::new) }
         };
 
         // A person waits even in an outage, because the inspection may find its cause.
@@ -281,13 +283,14 @@ impl Examiner {
         let status = engine.status();
         let standings = engine.cluster().overview();
         let view = engine.view();
+        let archiver = member.archiver.upgrade();
         let connections = self.surroundings().map(|surroundings| Share {
             used: metrics.connections.count() as u64,
             limit: surroundings.max_connections as u64,
         });
 
         Runtime {
-            position: Position::of(&status, &standings, metrics),
+            position: Position::of(&status, &standings, archiver.as_deref()),
             status,
             survey,
             standings,
@@ -304,8 +307,8 @@ impl Examiner {
             connections,
             client_certificates: metrics.connections.first_to_expire(MAX_CLIENT_CERTIFICATES),
             slow_watchers: engine.hub().counts().slow_watchers,
-            audit_blocked: member.audit_log.and_then(AuditLog::blocked),
-            archive_error: metrics.archive.archiver().and_then(|archiver| archiver.last_error()),
+            audit_blocked: (member.audit_blocked)(),
+            archive_error: archiver.and_then(|archiver| archiver.last_error()),
             encryption_problems: metrics.encryption.problems(),
             rotating: metrics.encryption.rotating(),
             usage,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::WhenFull;
+use basics::settings::WhenFull;
 use engine::EngineError;
 use engine::replication::{Place, Standing};
 use journal::remote::Outage;
@@ -14,6 +14,7 @@ use observe::usage::Report;
 use security::Validity;
 use state::{AlarmType, Level, MemberId};
 
+use crate::findings::Findings;
 use crate::peers::{ArchiveProgress, Position, Survey};
 use crate::recent::Totals;
 
@@ -111,9 +112,14 @@ pub struct Certificate {
 }
 
 /// What a new connection finds in the journal's database.
-pub(super) enum Database {
-    Postgres(Box<postgres_journal::Inspection>),
-    Cosmos(cosmos_journal::Inspection),
+pub enum Database {
+    /// It has answered.
+    Inspected {
+        /// What the backend's rules have found. Those without a subject are about the member.
+        findings: Findings,
+        /// The database does not have the journal.
+        is_empty: bool,
+    },
     /// It cannot be inspected, for this reason.
     Failed(String),
 }

@@ -36,6 +36,16 @@ impl Findings {
         });
     }
 
+    /// Adds the findings of `other`. Those that have no subject get the current one.
+    pub(super) fn include(&mut self, other: &Self) {
+        for mut finding in other.all.iter().cloned() {
+            if finding.subject.is_empty() {
+                finding.subject.clone_from(&self.subject);
+            }
+            self.all.push(finding);
+        }
+    }
+
     /// True if one of `checks` has found something critical.
     pub(super) fn has_critical(&self, checks: &[Check]) -> bool {
         let is_wanted = |finding: &Finding| checks.iter().any(|it| it.name() == finding.check);

@@ -1,12 +1,14 @@
 //! Reads the facts about a member from its files and its database.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use audit::AuditLog;
+use backup::Archiver;
+use basics::settings::WhenFull;
 use config::{Config, JournalPlace, Side, Tls};
 use engine::Engine;
+use futures::future::BoxFuture;
 use journal::remote::EntryId;
 use observe::journal::SharedJournal;
 use observe::metrics::Metrics;
@@ -20,7 +22,11 @@ use super::clock::now_ms;
 use super::facts::{Backend, Certificate, Database, Disk, Facts, Files, Settings, Share};
 
 /// The time limit of each source. The sources are read concurrently.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Inspects the journal's database over new connections, and looks there for an entry that the
+/// member has applied. The result is `None` if the backend has no inspection.
+pub type Inspect = fn(&Config, Option<EntryId>) -> BoxFuture<'_, Option<Database>>;
 
 /// The parts of a running member that are examined.
 pub struct Running<'a> {
@@ -30,8 +36,10 @@ pub struct Running<'a> {
     pub metrics: &'a Arc<Metrics>,
     /// The backend, unless the journal is a file.
     pub journal: Option<Arc<dyn SharedJournal>>,
-    /// The audit log, if there is a policy.
-    pub audit_log: Option<&'a AuditLog>,
+    /// The archiver, if there is an archive.
+    pub archiver: Weak<Archiver>,
+    /// Tells what happens to audited requests, if the audit log is blocked at that moment.
+    pub audit_blocked: Box<dyn Fn() -> Option<WhenFull> + Send + Sync + 'a>,
     /// The id of its cluster.
     pub cluster_id: u64,
     /// `--name`
@@ -41,11 +49,13 @@ pub struct Running<'a> {
 }
 
 /// All that can be known of a member that does not run.
-pub(super) async fn without_member(config: &Config) -> Facts {
+pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
     // A running member makes this comparison itself, and stops if it fails.
-    let applied = offline::repair::last_applied(&config.data_dir.join("checkpoints"));
-    let (files, database) =
-        tokio::join!(timeout(TIMEOUT, files(Arc::new(config.clone()))), database(config, applied));
+    let applied = engine::checkpoint::read_applied(&config.data_dir.join("checkpoints"));
+    let (files, database) = tokio::join!(
+        timeout(TIMEOUT, files(Arc::new(config.clone()))),
+        database(inspect, config, applied)
+    );
     Facts {
         name: config.flags.name.clone(),
         now: now_ms() / 1000,
@@ -149,34 +159,14 @@ fn listener_certificates(tls: &Tls) -> Vec<Certificate> {
     all
 }
 
-/// Inspects the journal's database over new connections, and looks for the entry `applied` there.
-/// Returns `None` for a file, and for a bucket, which can be tested only by writing to it.
-pub(super) async fn database(config: &Config, applied: Option<EntryId>) -> Option<Database> {
-    let inspection = async {
-        Some(match &config.journal {
-            JournalPlace::File | JournalPlace::Bucket(_) => return None,
-            JournalPlace::Cosmos(address) => {
-                match cosmos_journal::inspect(address, TIMEOUT).await {
-                    Ok(found) => Database::Cosmos(found),
-                    Err(failure) => Database::Failed(failure.text),
-                }
-            }
-            JournalPlace::Postgres(address) => {
-                let options = postgres_journal::Options {
-                    log: config.initial_cluster_token.clone(),
-                    cluster: config.journal_owner(),
-                    unsafe_no_fsync: config.flags.unsafe_no_fsync,
-                    ..postgres_journal::Options::default()
-                };
-                match postgres_journal::inspect(address, &options, applied).await {
-                    Ok(found) => Database::Postgres(Box::new(found)),
-                    Err(failure) => Database::Failed(failure.text),
-                }
-            }
-        })
-    };
+/// Inspects the database within the time limit.
+pub(super) async fn database(
+    inspect: Inspect,
+    config: &Config,
+    applied: Option<EntryId>,
+) -> Option<Database> {
     let late = format!(
         "no response within {TIMEOUT:?}: check the network, and the database's load and locks"
     );
-    timeout(TIMEOUT, inspection).await.unwrap_or(Some(Database::Failed(late)))
+    timeout(TIMEOUT, inspect(config, applied)).await.unwrap_or(Some(Database::Failed(late)))
 }

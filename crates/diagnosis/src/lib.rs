@@ -5,6 +5,7 @@
 //! `rules/` turns the facts into findings without I/O, so its tests make up the facts. `check.rs`
 //! lists all that can be found.
 
+mod archive_metrics;
 mod cached;
 mod check;
 mod clock;
@@ -22,14 +23,16 @@ mod rules;
 mod summary;
 mod verdict;
 
+pub use archive_metrics::expose_archive;
 pub use cached::{Cached, Reading};
 pub use check::Check;
 pub use clock::now_ms;
 use config::Config;
 pub use distance::is_spread;
 pub use examiner::{Asker, Examiner, Surroundings};
+pub use facts::Database;
 pub use findings::Findings;
-pub use gather::{Running, certificate};
+pub use gather::{Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate};
 pub use json::finding_json;
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, Peers, Position};
@@ -40,6 +43,6 @@ use wire::doctor::Finding;
 
 /// Examines the files and the database that `config` names, without a running member. Takes ten
 /// seconds at most.
-pub async fn examine_settings(config: &Config) -> Vec<Finding> {
-    rules::evaluate(&gather::without_member(config).await)
+pub async fn examine_settings(config: &Config, inspect: Inspect) -> Vec<Finding> {
+    rules::evaluate(&gather::without_member(config, inspect).await)
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use backup::Archiver;
 use engine::Status;
 use engine::replication::{Place, Role, Standing};
 use futures::future::{BoxFuture, join_all};
-use observe::metrics::Metrics;
 use state::{MemberId, Revision, Slot};
 
 use crate::clock::now_ms;
@@ -64,9 +64,9 @@ pub struct ArchiveProgress {
 }
 
 impl Position {
-    /// The position of the member with this status, overview and metrics.
+    /// The position of the member with this status, overview and archiver.
     #[must_use]
-    pub fn of(status: &Status, overview: &[Standing], metrics: &Metrics) -> Self {
+    pub fn of(status: &Status, overview: &[Standing], archiver: Option<&Archiver>) -> Self {
         let role = match status.role {
             Role::Leader => "leader",
             Role::Follower => "follower",
@@ -81,26 +81,29 @@ impl Position {
             revision: status.revision,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             place: own.map(|own| own.place.clone()).unwrap_or_default(),
-            archive: if status.leader == status.member { archive_progress(metrics) } else { None },
+            archive: if status.leader == status.member {
+                archiver.map(archive_progress)
+            } else {
+                None
+            },
         }
     }
 }
 
-fn archive_progress(metrics: &Metrics) -> Option<ArchiveProgress> {
-    let archiver = metrics.archive.archiver()?;
+fn archive_progress(archiver: &Archiver) -> ArchiveProgress {
     let stats = archiver.stats();
     let proven_ms = stats.proof.map_or(0, |proof| proof.time.0);
 
     // A missing proof alone is no problem: a new leader may not have got to it yet.
     let age = Duration::from_millis(now_ms().unsigned_abs().saturating_sub(proven_ms));
     let is_overdue = archiver.options().proof_interval.is_some_and(|interval| age > interval * 2);
-    Some(ArchiveProgress {
+    ArchiveProgress {
         lag: archiver.lag(),
         is_failing: archiver.last_error().is_some(),
         proven_ms,
         proven_revision: stats.proof.map(|proof| proof.revision).unwrap_or_default(),
         is_proof_failing: is_overdue && stats.proof_failures > 0,
-    })
+    }
 }
 
 /// The answers of the members at about one moment.

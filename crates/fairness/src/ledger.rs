@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use account::Throughput;
-use services::Lane;
+use basics::pacing::Lane;
 
 use crate::bucket::Bucket;
 

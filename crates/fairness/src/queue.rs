@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use account::Throughput;
-use services::Lane;
+use basics::pacing::Lane;
 
 use crate::bucket::Bucket;
 use crate::capacity::{Capacity, PERIOD};

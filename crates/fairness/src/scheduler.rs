@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::Throughput;
+use basics::pacing::{Admission, Lane, Pacer};
 use parking_lot::Mutex;
-use services::{Admission, Lane, Pacer};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 

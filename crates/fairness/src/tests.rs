@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::Throughput;
-use services::{Admission, Lane, Pacer};
+use basics::pacing::{Admission, Lane, Pacer};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -22,7 +22,6 @@ mod send;
 mod settings;
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -38,7 +37,7 @@ use observe::metrics::Meter;
 use observe::spans::CallSpan;
 pub use pieces::{Boundaries, Pieces, Place, message_length};
 pub use room::{RequestRoom, Seat};
-use security::ClientCertificate;
+pub use security::Peer;
 pub use settings::Settings;
 pub use wire::grpc::{
     ByteStream, Code, Decoder, MethodKind, PREFIX, Status, frame, frame_with, put_prefix,
@@ -57,23 +56,6 @@ pub enum Payload {
     Whole(Bytes),
     /// A large response, encoded while it is sent.
     Pieces(Pieces),
-}
-
-/// The other end of a connection.
-#[derive(Clone, Debug, Default)]
-pub struct Peer {
-    /// `None` on a unix socket.
-    pub address: Option<SocketAddr>,
-    /// `None` without TLS, or if the listener requests no client certificate.
-    pub certificate: Option<Arc<ClientCertificate>>,
-}
-
-impl Peer {
-    /// The common name of the client certificate, which may be empty.
-    #[must_use]
-    pub fn common_name(&self) -> Option<&Arc<str>> {
-        self.certificate.as_ref().map(|certificate| &certificate.common_name)
-    }
 }
 
 /// The metadata and origin of a request.

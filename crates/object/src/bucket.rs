@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use address::bucket::Address;
 use basics::Backoff;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -14,7 +15,6 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::{Instant, sleep};
 
-use crate::address::Address;
 use crate::config::{self, Environment};
 use crate::error::{Error, ErrorKind};
 use crate::stats::{Operation, Stats};

@@ -1,10 +1,9 @@
-//! The stored formats: escaped names, journal items, and the manifests of large objects. Integers
-//! are little-endian.
+//! The stored formats: journal items, and the manifests of large objects. Integers are
+//! little-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use journal::Nonce;
 use journal::remote::items::{Item, Name};
-use percent_encoding::percent_decode_str;
 
 const ITEM_MAGIC: &[u8; 4] = b"MRDI";
 
@@ -14,28 +13,6 @@ pub(crate) const ITEM_HEADER: usize = 40;
 
 /// The first bytes of a [`Manifest`].
 pub(crate) const MANIFEST_MAGIC: &[u8; 8] = b"MRDPARTS";
-
-/// Turns any text into one segment of a key: other bytes than letters, digits and `-_.` become
-/// `~xx`. So does a final dot, which Azure drops. The result never contains `~~`.
-pub(crate) fn escape(name: &str) -> String {
-    let mut escaped = String::from(if name.is_empty() { "~-" } else { "" });
-    for (index, byte) in name.bytes().enumerate() {
-        let inner_dot = byte == b'.' && index + 1 < name.len();
-        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) || inner_dot {
-            escaped.push(byte.into());
-        } else {
-            escaped += &format!("~{byte:02x}");
-        }
-    }
-    escaped
-}
-
-/// The inverse of [`escape`]; `None` for a key that it does not produce.
-pub(crate) fn unescape(key: &str) -> Option<String> {
-    let encoded = key.replace("~-", "").replace('~', "%");
-    let name = percent_decode_str(&encoded).decode_utf8().ok()?;
-    (escape(&name) == key).then(|| name.into_owned())
-}
 
 pub(crate) fn encode_item(item: &Item) -> Bytes {
     let mut bytes = BytesMut::with_capacity(ITEM_HEADER + item.body.len());

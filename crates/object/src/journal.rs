@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::bucket::Address;
 use futures::future::{join, try_join};
 use journal::remote::items::{
     Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose,
@@ -12,7 +13,6 @@ use journal::remote::{Client, Failure, Options, Remote};
 use journal::{FailureSignal, Journal, JournalError};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::address::Address;
 use crate::bucket::Bucket;
 use crate::error::{Error, ErrorKind};
 use crate::items::{BucketItems, key};

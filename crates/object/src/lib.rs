@@ -9,7 +9,6 @@
 //! lets one create of a key succeed, and a read sees every acknowledged write. `probe` tests that
 //! at each start, and `refusal` takes care that no other error passes for "absent" or "taken".
 
-mod address;
 mod bucket;
 mod config;
 mod error;
@@ -24,7 +23,7 @@ pub mod service;
 mod stats;
 mod store;
 
-pub use address::{Address, AddressError};
+pub use address::bucket::Address;
 pub use journal::BucketJournal;
 pub use objects::BucketObjects;
 pub use prefix::Prefix;

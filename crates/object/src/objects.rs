@@ -10,15 +10,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use address::bucket::Address;
+use address::bucket::{escape, unescape};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use journal::{JournalError, Object, Objects, Pieces, cut_to};
 
-use crate::address::Address;
 use crate::bucket::Bucket;
 use crate::error::{Error, ErrorKind};
-use crate::format::{MANIFEST_MAGIC, Manifest, PartOwner, escape, unescape};
+use crate::format::{MANIFEST_MAGIC, Manifest, PartOwner};
 use crate::store::Condition;
 
 /// Bytes of a part.

@@ -1,9 +1,9 @@
 //! One client for the journals or archives of many stores, each below a prefix of its own.
 
+use address::bucket::Address;
 use journal::remote::items::ItemOptions;
 use journal::{FailureSignal, JournalError};
 
-use crate::address::Address;
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::journal::{BucketJournal, LOG, options, wait_for_store};

@@ -1,9 +1,5 @@
 //! The status interface of a shared journal backend.
 
-mod bucket;
-mod cosmos;
-mod postgres;
-
 use journal::remote::Outage;
 use wire::doctor::Detail;
 

@@ -1,8 +1,8 @@
 //! What a member tells its operator: metrics, logs, traces and CPU profiles.
 //!
 //! * **Metrics.** Begin with [`metrics`], which counts calls and owns the other recorded numbers:
-//!   those of the [`store`], of [`peers`] and of the [`archive`]. [`gauges`] are read from the
-//!   engine at each scrape. [`exposition`] writes them in Prometheus' format.
+//!   those of the [`store`] and of [`peers`]. [`gauges`] are read from the engine at each scrape.
+//!   [`exposition`] writes them in Prometheus' format.
 //! * **Logs.** [`logs`] formats lines as etcd does, [`rotation`] rotates their files, and
 //!   [`request`] describes a slow request.
 //! * **Traces and profiles** are in [`spans`] and [`profile`].
@@ -12,7 +12,6 @@
 //! * [`supervisor`] tells systemd that the member is ready.
 
 pub mod activity;
-pub mod archive;
 pub mod connections;
 pub mod encryption;
 pub mod exposition;

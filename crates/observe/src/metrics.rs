@@ -9,7 +9,6 @@ use basics::histogram::{Histogram, Unit};
 use parking_lot::RwLock;
 use wire::grpc::{Code, MethodKind};
 
-use super::archive::ArchiveMetrics;
 use super::connections::Connections;
 use super::encryption::EncryptionStatus;
 use super::exposition::{Exposition, Type};
@@ -85,8 +84,6 @@ pub struct Metrics {
     pub store: Arc<StoreMetrics>,
     /// Peer connection metrics.
     pub peers: PeerMetrics,
-    /// The progress of `--archive`.
-    pub archive: ArchiveMetrics,
     /// The durations of successful transactions, for the dashboard.
     pub transactions: Transactions,
     /// Long work, for the dashboard.
@@ -186,7 +183,6 @@ impl Metrics {
             versions: RwLock::default(),
             store: Arc::new(StoreMetrics::new(settings.warn_apply_after)),
             peers: PeerMetrics::default(),
-            archive: ArchiveMetrics::default(),
             transactions: Transactions { reading: call_durations(), writing: call_durations() },
             jobs: Jobs::default(),
             journal: crate::journal::PresentJournal::default(),

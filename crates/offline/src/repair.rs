@@ -320,9 +320,3 @@ fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
     (our.at(), our.key, our.value, our.tombstone)
         == (their.at(), their.key, their.value, their.tombstone)
 }
-
-/// The last entry that the member with this checkpoint folder has recorded as applied.
-#[must_use]
-pub fn last_applied(folder: &Path) -> Option<EntryId> {
-    checkpoint::read_applied(folder)
-}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use address::postgres::Address;
 use futures::future::{join, ready};
 use journal::remote::Role;
 use journal::{FailureSignal, Nonce};
@@ -14,7 +15,6 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Client;
 
-use crate::address::Address;
 use crate::echo;
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::{Dialect, Guarantee, Level, inspect_server};

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use address::postgres::Durability;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use crate::failure::{Failure, FailureKind};
@@ -51,19 +52,6 @@ impl fmt::Display for Guarantee {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.description.fmt(f)
     }
-}
-
-/// The `durability` parameter of the address.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Durability {
-    /// Derive the guarantee from the settings and the service. A weak one is reported, and writes
-    /// continue.
-    #[default]
-    Detect,
-    /// Like `Detect`, but refuse writes that would be on one machine only.
-    Standby,
-    /// The operator states that the storage keeps several copies.
-    Storage,
 }
 
 /// The settings and state that determine the guarantee.

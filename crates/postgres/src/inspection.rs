@@ -3,14 +3,14 @@
 
 use std::net::IpAddr;
 
+use address::postgres::{Address, Durability, SslMode};
 use journal::remote::EntryId;
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
 
-use crate::address::{Address, SslMode};
 use crate::database::Options;
 use crate::failure::{Failure, FailureKind, POOLER};
-use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
+use crate::guarantee::{Dialect, Guarantee, inspect_server};
 use crate::link::{Link, Purpose};
 use crate::query::{SqlResult, column, nonce_of};
 use crate::{schema, statements as sql};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use address::postgres::Address;
 use journal::remote::{Backend, Client, Remote};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::address::Address;
 use crate::backend::PostgresBackend;
 use crate::database::{Connected, Database, Options};
 use crate::failure::{Failure, FailureKind};

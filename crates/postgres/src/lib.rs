@@ -20,17 +20,14 @@
 //! single server's journal has connections of its own (`backend`). Those of a host share theirs
 //! (`pool`).
 
-mod address;
 mod backend;
 mod barrier;
 mod connection;
 mod database;
 mod echo;
 mod entries;
-mod environment;
 mod failure;
 mod guarantee;
-mod host;
 mod inspection;
 mod journal;
 mod lifetime;
@@ -40,7 +37,6 @@ mod log_session;
 mod lookout;
 mod managed;
 mod pace;
-mod parameters;
 mod password;
 mod pool;
 mod query;
@@ -60,7 +56,7 @@ mod tls;
 mod witnesses;
 
 pub use ::journal::remote::MAX_BODY;
-pub use address::{Address, AddressError, ClientCertificate};
+pub use address::postgres::Address;
 pub use database::Options;
 pub use failure::{Failure, FailureKind};
 pub use guarantee::{Guarantee, Level};

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
+use address::postgres::{Address, ChannelBinding, Durability, Host, SslMode};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready, try_join};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -20,12 +21,10 @@ use tokio_postgres::error::DbError;
 use tokio_postgres::tls::NoTls;
 use tokio_postgres::{AsyncMessage, Client, Config, Connection};
 
-use crate::address::{Address, ChannelBinding, SslMode};
 use crate::barrier::Identity;
 use crate::echo;
 use crate::failure::{Failure, FailureKind, POOLER, is_durability_warning};
-use crate::guarantee::{Dialect, Durability, Guarantee, inspect_server};
-use crate::host::Host;
+use crate::guarantee::{Dialect, Guarantee, inspect_server};
 use crate::lifetime::{self, Lifetime};
 use crate::password::PasswordEnvironment;
 pub(crate) use crate::query::SqlResult;
@@ -565,10 +564,8 @@ fn unreachable(error: tokio_postgres::Error) -> Failure {
 }
 
 fn configure(address: &Address, host: &Host, ip: Option<IpAddr>) -> SqlResult<Config> {
-    let environment = PasswordEnvironment::of_process();
-    let password = address
-        .passwords
-        .find(&environment, host, &address.database, &address.user)
+    let password = PasswordEnvironment::of_process()
+        .find(&address.passwords, host, &address.database, &address.user)
         .map_err(|why| Failure::new(FailureKind::Local, why))?;
     let mut config = Config::new();
     config

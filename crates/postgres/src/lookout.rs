@@ -13,11 +13,11 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
+use address::postgres::Address;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::lifetime::Lifetime;
 use crate::link::Link;

@@ -8,18 +8,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use address::postgres::{Host, Passwords};
 use parking_lot::Mutex;
-
-use crate::host::Host;
-
-/// The password files named in the address.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Passwords {
-    /// A file that holds nothing but the password (or a token that something else renews).
-    pub(crate) file: Option<PathBuf>,
-    /// A file in the form of `~/.pgpass`.
-    pub(crate) passfile: Option<PathBuf>,
-}
 
 /// The password settings of the environment.
 pub(crate) struct PasswordEnvironment {
@@ -37,26 +27,24 @@ impl PasswordEnvironment {
             passfile: std::env::var_os("PGPASSFILE").map(PathBuf::from).or_else(home),
         }
     }
-}
 
-impl Passwords {
     /// The password for this host, if there is one: `password_file`, `PGPASSWORD`, `passfile`,
     /// `PGPASSFILE`, `~/.pgpass`, in this order. The error names the file, never what is in it.
     pub(crate) fn find(
         &self,
-        environment: &PasswordEnvironment,
+        files: &Passwords,
         host: &Host,
         database: &str,
         user: &str,
     ) -> Result<Option<Vec<u8>>, String> {
-        if let Some(path) = &self.file {
+        if let Some(path) = &files.file {
             let password = text::read_secret(path);
             return password.map(Some).map_err(|error| format!("password_file {error}"));
         }
-        if let Some(password) = &environment.password {
+        if let Some(password) = &self.password {
             return Ok(Some(password.clone()));
         }
-        let Some(path) = self.passfile.as_ref().or(environment.passfile.as_ref()) else {
+        let Some(path) = files.passfile.as_ref().or(self.passfile.as_ref()) else {
             return Ok(None);
         };
 
@@ -64,7 +52,7 @@ impl Passwords {
         // password.
         match read_passfile(path) {
             Ok(text) => Ok(lookup(&text, host, database, user)),
-            Err(_) if self.passfile.is_none() && !path.exists() => Ok(None),
+            Err(_) if files.passfile.is_none() && !path.exists() => Ok(None),
             Err(why) => {
                 warn_once(why);
                 Ok(None)
@@ -138,7 +126,7 @@ mod tests {
         passwords: &Passwords,
         environment: &PasswordEnvironment,
     ) -> Result<Option<Vec<u8>>, String> {
-        passwords.find(environment, &host(), "db", "me")
+        environment.find(passwords, &host(), "db", "me")
     }
 
     #[test]

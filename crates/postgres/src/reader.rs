@@ -1,8 +1,8 @@
 //! Looks into a log without opening it as a journal, which would create its tables and its row.
 
+use address::postgres::Address;
 use tokio_postgres::types::Type;
 
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::link::{Link, Purpose};
 use crate::query::column;

@@ -19,14 +19,14 @@ use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use address::postgres::{Address, Durability};
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::address::Address;
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{Durability, inspect_server};
+use crate::guarantee::inspect_server;
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose};
 use crate::lookout::Primary;

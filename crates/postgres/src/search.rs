@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
+use address::postgres::Address;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::address::Address;
 use crate::link::{ATTEMPT_DELAY, Link, Purpose, all_failed, first_of, positions};
 use crate::lookout::Lookout;
 use crate::query::SqlResult;

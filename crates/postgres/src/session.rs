@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use address::postgres::{Durability, Timeouts};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join, join_all, ready};
 use journal::{Nonce, Slot};
@@ -22,10 +23,9 @@ use rand::Rng;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 
-use crate::address::Timeouts;
 use crate::barrier::{Barrier, Identity, Passed, Supported};
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{Durability, Server, is_postgres};
+use crate::guarantee::{Server, is_postgres};
 use crate::managed::Service;
 use crate::query::{SqlResult, Value, column, nonce_of, query};
 use crate::requirements;

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::postgres::Durability;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::{Instant, timeout};
@@ -18,7 +19,7 @@ use tokio_postgres::Row;
 use crate::barrier::Identity;
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{Durability, named_standbys, needed_standbys};
+use crate::guarantee::{named_standbys, needed_standbys};
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose};
 use crate::query::{SqlResult, column, query};

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use address::postgres::{Ssl, SslMode};
 use rustls::ClientConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -17,8 +18,6 @@ use tls::{Certificate, Certificates, Names, Roots, ServerVerifier};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect};
 use tokio_rustls::TlsConnector;
-
-use crate::address::{Ssl, SslMode};
 
 /// The usual locations of the system's CA bundle.
 const SYSTEM_ROOTS: [&str; 3] =

@@ -17,6 +17,7 @@ mod material;
 mod passwords;
 #[cfg(test)]
 mod passwords_tests;
+mod peer;
 mod queue;
 mod reason;
 mod revoked;
@@ -33,6 +34,7 @@ pub use configuration::{protocol_versions, provider};
 pub use credentials::Credentials;
 pub use error::CredentialsError;
 pub use passwords::{Password, Passwords};
+pub use peer::Peer;
 pub use reason::HandshakeSources;
 pub use tokens::Tokens;
 pub use validity::Validity;

@@ -3,6 +3,7 @@
 
 pub mod announce;
 pub mod archive;
+pub mod backends;
 pub mod descriptors;
 pub mod etcd_log;
 pub mod hosted;

@@ -124,6 +124,7 @@ impl Member {
             authentication: setup.authentication,
             shared_journal: setup.shared_journal,
             pacer: services::PacerSlot::default(),
+            archiver: std::sync::OnceLock::new(),
         });
         let serving = serve::Parts {
             services,

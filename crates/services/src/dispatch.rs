@@ -61,6 +61,7 @@ impl Services {
             authentication: Authentication::default(),
             shared_journal: None,
             pacer: PacerSlot::default(),
+            archiver: std::sync::OnceLock::new(),
         })
     }
 

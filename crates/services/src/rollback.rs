@@ -65,7 +65,7 @@ pub(super) async fn begin(
     request: pb::RollbackRequest,
 ) -> Result<RollbackSteps, Status> {
     let selection = selection(&request)?;
-    let (Some(rollbacks), Some(archiver)) = (rollbacks, server.metrics.archive.archiver()) else {
+    let (Some(rollbacks), Some(archiver)) = (rollbacks, server.archiver()) else {
         return Err(refused(
             "this member has no --archive, which is where earlier states are kept; with a \
              snapshot, use `meridian restore`",

@@ -1,9 +1,10 @@
 //! The state that all request handlers share, and the steps that most of them take.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use backup::Archiver;
 use engine::{Committed, Engine, EngineError};
 use grpc::Status;
 use observe::journal::SharedJournal;
@@ -36,6 +37,9 @@ pub struct ServerState {
     pub shared_journal: Option<Arc<dyn SharedJournal>>,
     /// Empty unless the member is an account's.
     pub pacer: PacerSlot,
+    /// Set during the start if there is an archive. The reference is weak because the archiver
+    /// holds the journal open, which a lingering call must not do.
+    pub archiver: OnceLock<Weak<Archiver>>,
 }
 
 /// The place of the pacer that [`Services::with_pacer`](crate::Services::with_pacer) gives.
@@ -47,6 +51,12 @@ impl ServerState {
     #[must_use]
     pub fn journal(&self) -> Option<Arc<dyn SharedJournal>> {
         self.metrics.journal.get().or_else(|| self.shared_journal.clone())
+    }
+
+    /// The archiver, while one runs.
+    #[must_use]
+    pub fn archiver(&self) -> Option<Arc<Archiver>> {
+        self.archiver.get()?.upgrade()
     }
 
     pub(super) fn pacing(&self) -> &Pacing {

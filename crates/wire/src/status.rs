@@ -1,7 +1,7 @@
 //! Maps errors to etcd's gRPC codes and exact messages. Go clients match on the message, others on
 //! the code.
 
-use engine::EngineError;
+use basics::EngineError;
 use state::Refusal;
 
 use crate::grpc::{Code, Status};

@@ -68,6 +68,7 @@ impl Store {
             authentication,
             shared_journal: None,
             pacer: services::PacerSlot::default(),
+            archiver: std::sync::OnceLock::new(),
         });
         Self { services, engine, tasks, requests: 0 }
     }

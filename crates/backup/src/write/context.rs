@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::Retention;
 use encryption::WriteKey;
 use engine::{Clock, Engine, SystemClock};
 use futures::FutureExt;
@@ -26,7 +27,6 @@ use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin};
 use crate::owner::Owner;
-use crate::retention::Retention;
 use crate::store::Store;
 
 /// The shortest time between two warnings about failures.

@@ -12,10 +12,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use basics::Retention;
+
 use crate::catalog::{Catalog, Timeline};
 use crate::name::{Content, Name, Point, TimelineId};
 use crate::note::Sighting;
-use crate::retention::Retention;
 
 /// The ages of the objects in one listing.
 pub(super) struct Ages<'a> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use basics::Retention;
 use journal::Slot;
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +14,6 @@ use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::{Content, Name, Point};
 use crate::note::Note;
-use crate::retention::Retention;
 
 /// The longest time between two listings.
 const PERIOD: Duration = Duration::from_secs(300);

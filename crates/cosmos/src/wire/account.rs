@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use address::cosmos::Address;
 use azure_core::http::headers::{HeaderName, Headers};
 use azure_core::http::{HttpClient, Method, Request, Url, new_http_client};
 use azure_core::time::parse_rfc7231;
@@ -11,7 +12,6 @@ use tokio::time::timeout;
 use super::credentials::{self, Credentials};
 use super::sdk_client::endpoint;
 use crate::account::Account;
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use address::cosmos::Address;
 use azure_data_cosmos::ContainerClient;
 use azure_data_cosmos::models::{
     ContainerProperties, IndexingMode, IndexingPolicy, PropertyPath, ThroughputProperties,
@@ -15,7 +16,6 @@ use super::answer::failure;
 use super::credentials::Credentials;
 use super::sdk_client::{self, SdkClient};
 use crate::account::Account;
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 use crate::throughput::Throughput;

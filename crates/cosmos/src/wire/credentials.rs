@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use address::cosmos::{Address, Credential};
 use aws_lc_rs::hmac;
 use azure_core::credentials::{Secret, TokenCredential};
 use azure_core::http::Url;
@@ -16,7 +17,6 @@ use azure_identity::{
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::address::{Address, Credential};
 use crate::failure::{Failure, FailureKind};
 
 /// The scope of Entra ID tokens; the same in every cloud.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::cosmos::Address;
 use azure_core::http::Url;
 use azure_data_cosmos::options::{
     BinaryEncodingOptions, ConnectionPoolOptions, EndToEndOperationLatencyPolicy, ExcludedRegions,
@@ -16,7 +17,6 @@ use azure_data_cosmos::{
 use super::answer::failure;
 use super::credentials::Credentials;
 use crate::account::Account;
-use crate::address::Address;
 use crate::failure::{Failure, FailureKind};
 
 /// A container client with its request options.

@@ -6,7 +6,6 @@ use journal::remote::Outage;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::format::period;
-use super::{cosmos, postgres};
 use crate::check::Check;
 use crate::facts::{Backend, Database, Facts, Runtime};
 use crate::findings::Findings;
@@ -42,8 +41,8 @@ pub(super) fn check_storage(facts: &Facts, member: &str, out: &mut Findings) {
     }
 
     let database = facts.database.as_deref();
-    if let Some(database) = database {
-        check_inspection(database, out.about(member));
+    if let Some(Database::Inspected { findings, .. }) = database {
+        out.about(member).include(findings);
     }
     match &facts.runtime {
         Some(runtime) => check_in_use(runtime, backend, database, out.about(member)),
@@ -54,19 +53,9 @@ pub(super) fn check_storage(facts: &Facts, member: &str, out: &mut Findings) {
 /// True if an inspection shows something that an operator is likely to mend soon. Most notices and
 /// warnings describe a choice and may stay for good, but not those about vacuum.
 pub(crate) fn has_problem(database: &Database) -> bool {
-    let mut out = Findings::default();
-    check_inspection(database, &mut out);
-    matches!(database, Database::Failed(_))
-        || Verdict::of(&out.all) == Verdict::Critical
-        || out.all.iter().any(|finding| finding.check == Check::Vacuum.name())
-}
-
-fn check_inspection(database: &Database, out: &mut Findings) {
-    match database {
-        Database::Postgres(found) => postgres::check(found, out),
-        Database::Cosmos(found) => cosmos::check(found, out),
-        Database::Failed(_) => {}
-    }
+    let Database::Inspected { findings, .. } = database else { return true };
+    Verdict::of(&findings.all) == Verdict::Critical
+        || findings.all.iter().any(|finding| finding.check == Check::Vacuum.name())
 }
 
 fn check_before_start(backend: Backend, database: Option<&Database>, out: &mut Findings) {
@@ -92,7 +81,7 @@ fn check_in_use(
     }
 
     match (&runtime.outage, database) {
-        (_, Some(Database::Postgres(found))) if found.is_empty => out.about("database").add(
+        (_, Some(Database::Inspected { is_empty: true, .. })) => out.about("database").add(
             Critical,
             Check::EmptyDatabase,
             "The database answers, but the journal is gone from it: its tables were dropped, or \

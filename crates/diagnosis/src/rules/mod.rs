@@ -5,7 +5,6 @@
 mod account;
 mod archive;
 mod clients;
-mod cosmos;
 mod damage;
 mod encryption;
 mod files;
@@ -13,7 +12,6 @@ mod format;
 mod growth;
 mod journal;
 mod members;
-mod postgres;
 mod regions;
 mod store;
 

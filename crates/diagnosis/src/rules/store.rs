@@ -2,8 +2,8 @@
 //!
 //! The matches here have no default, so that a new state of the engine needs a finding.
 
-use audit::WhenFull;
 use basics::human_size;
+use basics::settings::WhenFull;
 use engine::{Pressure, StopReason, WritesRefused};
 use state::{AlarmType, ImportPhase};
 use wire::doctor::Severity::{Critical, Warning};

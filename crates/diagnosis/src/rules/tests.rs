@@ -5,8 +5,7 @@ mod regions;
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::WhenFull;
-use cosmos_journal::{Indexing, Throughput};
+use basics::settings::WhenFull;
 use encryption::rotation::Phase;
 use engine::replication::Role;
 use engine::{EngineError, Pressure};
@@ -16,10 +15,9 @@ use observe::connections::Presented;
 use observe::encryption::Rotating;
 use observe::limits::Limits;
 use observe::usage::{Point, PrefixUsage, Report, Size};
-use postgres_journal::{Catalog, Inspection, Transaction};
 use security::Validity;
 use state::{Alarm, AlarmType, Level, MemberId};
-use wire::doctor::{Diagnosis, Finding};
+use wire::doctor::{Diagnosis, Finding, Severity};
 use wire::grpc::{Code, Status};
 
 use super::format::quoted;
@@ -27,7 +25,7 @@ use super::{evaluate, has_problem};
 use crate::facts::{Backend, Certificate, Database, Disk, Facts, Files, Runtime, Settings, Share};
 use crate::peers::{ArchiveProgress, Position};
 use crate::recent::Totals;
-use crate::{Check, Verdict, redacted};
+use crate::{Check, Findings, Verdict, redacted};
 
 fn healthy_files() -> Files {
     let disk = Ok(Disk { writable: true, ..Disk::default() });
@@ -101,21 +99,13 @@ fn with_files(change: impl FnOnce(&mut Files)) -> String {
     found(|facts| facts.files = Some(Arc::new(files)))
 }
 
-/// A database with nothing wrong but what `change` does to its catalog.
-fn postgres(change: impl FnOnce(&mut Catalog)) -> Inspection {
-    let mut catalog = Catalog {
-        synchronous_standbys: Some(1),
-        free_connections: 9,
-        connection_limit: true,
-        autovacuum: true,
-        ..Catalog::default()
-    };
-    change(&mut catalog);
-    Inspection { catalog: Some(catalog), requires_standby: true, ..Inspection::default() }
-}
-
-fn with_postgres(change: impl FnOnce(&mut Catalog)) -> String {
-    found(|it| it.database = Some(Arc::new(Database::Postgres(Box::new(postgres(change))))))
+/// A database in which the backend's rules have found these things.
+fn inspected(found: &[(Severity, Check)]) -> Database {
+    let mut findings = Findings::default();
+    for &(severity, check) in found {
+        findings.add(severity, check, "A problem.", "A remedy.");
+    }
+    Database::Inspected { findings, is_empty: false }
 }
 
 fn refuse(runtime: &mut Runtime, status: impl Into<Status>) {
@@ -186,10 +176,11 @@ fn an_outage_is_reported_by_its_most_exact_cause_and_without_its_consequences() 
         assert_eq!(check, "database");
         assert!(problem.ends_with("for 9 s: Connection refused: start it"), "{problem}");
     }
-    let check = |found| outage(Some(Database::Postgres(Box::new(found)))).check;
-    assert_eq!(check(postgres(|_| {})), "database");
-    assert_eq!(check(postgres(|it| it.standby_names = "2 (*)".into())), "missing-standby");
-    assert_eq!(check(Inspection { is_empty: true, ..postgres(|_| {}) }), "empty-database");
+    assert_eq!(outage(Some(inspected(&[]))).check, "database");
+    let exact = outage(Some(inspected(&[(Severity::Critical, Check::MissingStandby)])));
+    assert_eq!([exact.check, exact.subject], ["missing-standby", "member m1"]);
+    let empty = Database::Inspected { findings: Findings::default(), is_empty: true };
+    assert_eq!(outage(Some(empty)).check, "empty-database");
 }
 
 #[test]
@@ -215,10 +206,9 @@ fn few_appends_are_rated_only_if_they_have_taken_long() {
 
 #[test]
 fn a_lasting_warning_does_not_have_the_database_inspected_more_often() {
-    let is_watched = |found| has_problem(&Database::Postgres(Box::new(found)));
-    assert!(!is_watched(Inspection { unverified_tls: true, ..postgres(|_| {}) }));
-    assert!(is_watched(postgres(|it| it.standby_names = "2 (*)".into())));
-    assert!(is_watched(postgres(|it| it.autovacuum = false)));
+    assert!(!has_problem(&inspected(&[(Severity::Warning, Check::DatabaseTls)])));
+    assert!(has_problem(&inspected(&[(Severity::Critical, Check::MissingStandby)])));
+    assert!(has_problem(&inspected(&[(Severity::Warning, Check::Vacuum)])));
 }
 
 #[test]
@@ -274,16 +264,6 @@ fn a_rotation_becomes_a_warning_when_it_stands_still() {
     assert_eq!(minutes(Phase::Checking, 0), "");
     assert_eq!([minutes(waiting(), 0), minutes(Phase::Draining, 20)], ["Notice rotation"; 2]);
     assert_eq!([minutes(waiting(), 2), minutes(Phase::Draining, 40)], ["Warning rotation"; 2]);
-}
-
-#[test]
-fn an_open_transaction_is_rated_by_its_age() {
-    let open = |age, seconds| {
-        with_postgres(|it| it.oldest_transaction = Some(Transaction { pid: 7, age, seconds }))
-    };
-    assert_eq!([open(10, Some(9000)), open(5000, Some(1))], ["", ""]);
-    assert_eq!([open(5000, Some(60)), open(5000, None)], ["Notice vacuum"; 2]);
-    assert_eq!([open(5000, Some(900)), open(2_000_000, None)], ["Warning vacuum"; 2]);
 }
 
 #[test]
@@ -347,34 +327,6 @@ fn only_steady_growth_is_reported_and_only_for_the_longest_prefix() {
     assert_eq!(grows(3600, &[10, 20, 30, 40, 40, 40, 40]), "", "a plateau");
     assert_eq!(grows(3600, &[10, 20, 30, 40, 10, 20, 30, 40]), "", "a sawtooth");
     assert_eq!(grows(3600, &[1000, 1010, 1020, 1030]), "", "a small share");
-}
-
-#[test]
-fn standbys_are_counted_against_the_required_number() {
-    let database = |names: &str, dead_rows| {
-        with_postgres(|catalog| {
-            catalog.standby_names = names.into();
-            catalog.dead_rows = dead_rows;
-        })
-    };
-    assert_eq!(["a, b", "ANY 1 (a, b)"].map(|names| database(names, 0)), ["", ""]);
-    for names in ["any 2 (a, b)", "FIRST 2(a, b)", "2 (*)"] {
-        assert_eq!(database(names, 0), "Critical missing-standby");
-    }
-    assert_eq!(database("a", 2_000_000), "Warning vacuum");
-}
-
-#[test]
-fn a_single_region_and_the_metadata_address_are_notices() {
-    let account = cosmos_journal::Inspection {
-        guarantee: String::new(),
-        regions: 1,
-        may_lose_writes: false,
-        container: Some((Throughput::Shared, Indexing::Slot)),
-        contacts_metadata: true,
-    };
-    let findings = found(|it| it.database = Some(Arc::new(Database::Cosmos(account))));
-    assert_eq!(findings, "Notice metadata-address, Notice single-copy");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use basics::settings::Listing;
 use futures::future::BoxFuture;
 use journal::Objects;
 use state::{ClusterVersion, Member, MemberId};
@@ -61,18 +62,6 @@ pub struct Joining {
     /// The owner knows that a better placed member runs, so a process that takes over leaves out
     /// its claim while it joins.
     pub defers: bool,
-}
-
-/// What a process without a data directory does if the cluster has none of its initial members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Listing {
-    /// It joins: the operator has not described a cluster.
-    #[default]
-    Open,
-    /// It joins with a warning.
-    Advisory,
-    /// It is refused, because it was meant for another cluster.
-    Binding,
 }
 
 /// The attributes that a member publishes when it starts.

@@ -15,7 +15,7 @@ pub struct ValueOptions {
 
 impl ValueOptions {
     /// The lowest useful [`ValueOptions::memory_limit`].
-    pub const MIN_MEMORY_LIMIT: u64 = 64 << 20;
+    pub const MIN_MEMORY_LIMIT: u64 = basics::settings::MIN_MEMORY_LIMIT;
 }
 
 impl Default for ValueOptions {

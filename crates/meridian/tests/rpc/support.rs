@@ -156,6 +156,7 @@ async fn services_with(
         authentication,
         shared_journal: None,
         pacer: services::PacerSlot::default(),
+        archiver: std::sync::OnceLock::new(),
     };
     (engine, Services::of(parts))
 }

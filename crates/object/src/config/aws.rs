@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use address::bucket::Address;
 use http::HeaderValue;
 use object_store::ClientOptions;
 use object_store::aws::{AmazonS3Builder, AwsCredentialProvider};
@@ -10,7 +11,6 @@ use object_store::client::HttpConnector;
 
 use super::ini::Section;
 use super::settings::{Environment, Settings, TOKEN_PUNCTUATION, no_retries};
-use crate::address::Address;
 use crate::store::container::ContainerCredentials;
 use crate::store::library::LibraryStore;
 use crate::store::renewal::Renewing;

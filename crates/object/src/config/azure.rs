@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
+use address::bucket::Address;
 use object_store::azure::{AzureAccessKey, MicrosoftAzureBuilder};
 
 use super::ini::Section;
 use super::settings::{Environment, Settings, TOKEN_PUNCTUATION, no_retries, read};
-use crate::address::Address;
 use crate::store::library::LibraryStore;
 use crate::store::renewal::Renewing;
 use crate::store::transport::Transport;

@@ -3,13 +3,13 @@
 
 use std::path::PathBuf;
 
+use address::bucket::Address;
 use object_store::ClientOptions;
 use object_store::client::HttpConnector;
 use object_store::gcp::GoogleCloudStorageBuilder as Builder;
 use serde_json::Value;
 
 use super::settings::{Environment, Settings, no_retries, read};
-use crate::address::Address;
 use crate::store::google::GoogleStore;
 use crate::store::renewal::Renewing;
 use crate::store::transport::Transport;

@@ -16,11 +16,11 @@ mod tests;
 use std::path::Path;
 use std::sync::Arc;
 
+use address::bucket::{Address, Service};
 use object_store::Certificate;
 use object_store::client::HttpConnector;
 pub(crate) use settings::Environment;
 
-use crate::address::{Address, Service};
 use crate::store::Store;
 use crate::store::transport::Transport;
 

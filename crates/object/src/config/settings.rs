@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use address::bucket::{Address, Service, check_endpoint};
 use object_store::RetryConfig;
-
-use crate::address::{Address, Service, check_endpoint};
 
 /// A copy of the environment variables. An empty variable counts as unset.
 pub(crate) struct Environment(pub(crate) BTreeMap<String, String>);

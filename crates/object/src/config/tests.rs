@@ -1,9 +1,10 @@
 //! The sources of settings and their precedence. These tests build no client, so they cannot send a
 //! request.
 
+use address::bucket::{Address, Service};
+
 use super::settings::{Environment, Settings};
 use super::{aws, azure, google};
-use crate::address::{Address, Service};
 
 const FILES: [(&str, &str); 6] = [
     (

@@ -1,12 +1,13 @@
 //! URLs, error responses and stored bytes.
 
+use address::bucket::{escape, unescape};
 use journal::Nonce;
 use journal::remote::items::{Item, Name};
 
 use super::memory::refused;
 use crate::Address;
 use crate::error::ErrorKind;
-use crate::format::{Portion, decode_item, encode_item, escape, unescape};
+use crate::format::{Portion, decode_item, encode_item};
 
 #[test]
 fn urls_are_normalized() {

@@ -34,6 +34,7 @@ mod stats;
 use std::sync::Arc;
 use std::time::Duration;
 
+use address::postgres::Address;
 use basics::Backoff;
 use futures::future::ready;
 use tokio::time::{Instant, sleep};
@@ -43,7 +44,6 @@ use self::backend::PooledBackend;
 use self::lanes::Lanes;
 use self::statements as sql;
 pub use self::stats::PoolStats;
-use crate::address::Address;
 use crate::connection::Connection;
 use crate::database::{Connected, Database, Options};
 use crate::failure::{Failure, FailureKind};

@@ -24,7 +24,9 @@ pub(super) async fn of_member(services: &Services) -> String {
     if let Some(log) = services.audit_log() {
         log.expose(&mut out);
     }
-    services.metrics.archive.expose(&mut out);
+    if let Some(archiver) = services.archiver() {
+        diagnosis::expose_archive(&archiver, &mut out);
+    }
     diagnosis::expose(&found.findings, &mut out);
     diagnosis::expose_place(&found, &mut out);
     if sources.shows_machine {

@@ -158,7 +158,8 @@ impl Pages {
                     return page(StatusCode::OK, JSON, body.to_string()).map(ReplyBody::plain);
                 }
                 let overview = self.services.engine.cluster().overview();
-                let position = Position::of(&status, &overview, &self.services.metrics);
+                let archiver = self.services.archiver();
+                let position = Position::of(&status, &overview, archiver.as_deref());
                 let progress = progress::describe(&position);
                 page(StatusCode::OK, JSON, progress.to_string()).map(ReplyBody::plain)
             }

@@ -11,8 +11,8 @@ use config::{ArchiveSettings, ArchiveUrl, Config};
 use encryption::{ArchiveKeys, Encryption};
 use engine::Engine;
 use journal::FolderObjects;
-use observe::metrics::Metrics;
 use offline::restore::ARCHIVE;
+use services::ServerState;
 use state::Revision;
 
 use super::StartError;
@@ -198,13 +198,12 @@ impl BoundArchive {
         Arc::new(KeyInventory::new(self.store.clone(), self.options.retention))
     }
 
-    /// Starts the archiver and registers it with the metrics. The key rotation must exist already:
+    /// Starts the archiver and gives it to the services. The key rotation must exist already:
     /// before that, reading an old entry changes the write key.
     pub(super) fn start(
         self,
-        engine: &Engine,
+        server: &ServerState,
         cluster_id: u64,
-        metrics: &Metrics,
         threads: Option<&ArchiveThreads>,
     ) -> Result<ArchiverThread, StartError> {
         let Self { journal, store, owner, options, scratch, has_lookup_failed, .. } = self;
@@ -213,11 +212,12 @@ impl BoundArchive {
             threads.share_turns(&mut options);
         }
 
+        let engine = &server.engine;
         let archiver = Arc::new(Archiver::new(engine.clone(), journal, store, owner, options));
         if has_lookup_failed.into_inner() {
             archiver.check_start_later();
         }
-        metrics.archive.register(&archiver);
+        server.archiver.get_or_init(|| Arc::downgrade(&archiver));
         let thread = ArchiverThread::spawn(archiver, scratch, engine.failure(), threads);
         thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
     }

@@ -344,8 +344,8 @@ impl Storage {
         }
 
         let threads = hosting.and_then(|hosting| hosting.archive_threads.as_ref());
-        let start =
-            |archive: BoundArchive| archive.start(&engine, ids.cluster_id, metrics, threads);
+        let services = &member.serving.services;
+        let start = |archive: BoundArchive| archive.start(services, ids.cluster_id, threads);
         let archiver = archive.map(start).transpose()?;
 
         member.extras.archiver = archiver;

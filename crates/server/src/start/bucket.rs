@@ -8,6 +8,7 @@ use object_journal::{Address, BucketJournal};
 
 use super::journal::{Context, Opened, archive, known_by};
 use super::{StartError, directory, store};
+use crate::backends::Status;
 
 /// Checks the bucket and opens the journal. Waits up to a minute for a store that does not answer.
 pub(super) async fn open(
@@ -37,7 +38,7 @@ pub(super) async fn open(
     tracing::info!(store = journal.store_name(), "opened the journal");
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<BucketJournal>::clone(&journal)).await?;
-    let shared = Arc::<BucketJournal>::clone(&journal);
+    let shared = Arc::new(Status(Arc::clone(&journal)));
     Ok(Opened {
         journal,
         shared: Some(shared),

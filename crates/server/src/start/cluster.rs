@@ -90,6 +90,7 @@ pub(super) fn surroundings(config: &Config, identity: &Identity, dialer: Dialer)
     let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
     Surroundings {
         config: Arc::new(config.clone()),
+        inspect: crate::backends::inspect,
         peers: Arc::new(Inquirer { dialer, caller }),
         max_connections: crate::descriptors::connection_limit(),
     }

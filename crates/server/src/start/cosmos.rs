@@ -7,6 +7,7 @@ use cosmos_journal::{Address, CosmosJournal, Options};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive, known_by};
+use crate::backends::Status;
 
 /// Opens the journal. Waits up to a minute for an account that does not answer.
 pub(super) async fn open(
@@ -38,7 +39,7 @@ pub(super) async fn open(
     }
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<CosmosJournal>::clone(&journal)).await?;
-    let shared = Arc::<CosmosJournal>::clone(&journal);
+    let shared = Arc::new(Status(Arc::clone(&journal)));
     let database = Some(known_by(&address.container_name()));
     Ok(Opened {
         journal,

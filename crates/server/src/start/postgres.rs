@@ -8,6 +8,7 @@ use postgres_journal::{Address, Lifetime, Pool, PostgresJournal};
 
 use super::StartError;
 use super::journal::{Context, Opened, archive};
+use crate::backends::Status;
 
 /// Opens the connections that the journals of a host share.
 pub(crate) async fn pool(config: &Config, address: &Address) -> Result<Pool, StartError> {
@@ -42,7 +43,7 @@ pub(super) async fn open(
     tracing::info!("opened the journal");
     let journal = Arc::new(journal);
     let objects = archive(config, Arc::<PostgresJournal>::clone(&journal)).await?;
-    let shared = Arc::<PostgresJournal>::clone(&journal);
+    let shared = Arc::new(Status(Arc::clone(&journal)));
     let database = Arc::new(Postgres(Arc::clone(&journal)));
     Ok(Opened {
         journal,

@@ -1,27 +1,28 @@
 //! The status and the metrics of a journal in PostgreSQL.
 
 use journal::remote::Outage;
+use observe::exposition::{Exposition, Type};
+use observe::journal::SharedJournal;
+use observe::latencies::Latencies;
 use postgres_journal::PostgresJournal;
 
-use super::SharedJournal;
-use crate::exposition::{Exposition, Type};
-use crate::latencies::Latencies;
+use super::Status;
 
-impl SharedJournal for PostgresJournal {
+impl SharedJournal for Status<PostgresJournal> {
     fn guarantee(&self) -> String {
-        PostgresJournal::guarantee(self).to_string()
+        self.0.guarantee().to_string()
     }
 
     fn tail_latencies(&self) -> Latencies {
-        Latencies::read([&self.stats().tail])
+        Latencies::read([&self.0.stats().tail])
     }
 
     fn outage(&self) -> Option<Outage> {
-        self.stats().outage()
+        self.0.stats().outage()
     }
 
     fn expose(&self, out: &mut Exposition) {
-        let stats = self.stats();
+        let stats = self.0.stats();
         for (name, help, latency) in [
             (
                 "meridian_postgres_append_duration_seconds",

@@ -1,11 +1,8 @@
 //! Rules for PostgreSQL.
 
+use diagnosis::{Check, Findings, period};
 use postgres_journal::{Catalog, FailureKind, Inspection, Level, Transaction};
 use wire::doctor::Severity::{Critical, Notice, Warning};
-
-use super::format::period;
-use crate::check::Check;
-use crate::findings::Findings;
 
 /// A member needs this many connections to start.
 const CONNECTIONS_TO_START: i64 = 4;
@@ -18,7 +15,7 @@ const MANY_TRANSACTIONS: i64 = 1000;
 const LONG_SECONDS: i64 = 5;
 const FORGOTTEN_SECONDS: i64 = 600;
 
-/// The subject of `out` must be the member.
+/// The findings that it gives no subject are about the member.
 pub(super) fn check(found: &Inspection, out: &mut Findings) {
     check_access(found, out);
     out.about("database");

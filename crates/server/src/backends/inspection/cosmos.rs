@@ -1,12 +1,10 @@
 //! Rules for Azure Cosmos DB.
 
 use cosmos_journal::{Indexing, Inspection, Throughput};
+use diagnosis::{Check, Findings};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
-use crate::check::Check;
-use crate::findings::Findings;
-
-/// The subject of `out` must be the member.
+/// The findings that it gives no subject are about the member.
 pub(super) fn check(found: &Inspection, out: &mut Findings) {
     if found.contacts_metadata {
         let problem = "The Azure SDK contacts the metadata address although a key file is used.";

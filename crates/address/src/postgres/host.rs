@@ -4,10 +4,11 @@ use std::fmt;
 
 /// A server that may be the primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Host {
+pub struct Host {
     /// A host name, an IP address or the directory of a Unix socket.
-    pub(crate) name: String,
-    pub(crate) port: u16,
+    pub name: String,
+    /// Its port, which also names the socket in a directory.
+    pub port: u16,
 }
 
 impl fmt::Display for Host {

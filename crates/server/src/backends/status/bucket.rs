@@ -2,26 +2,27 @@
 
 use journal::remote::Outage;
 use object_journal::{BucketJournal, Operation};
+use observe::exposition::{Exposition, Type};
+use observe::journal::SharedJournal;
+use observe::latencies::Latencies;
 
-use super::SharedJournal;
-use crate::exposition::{Exposition, Type};
-use crate::latencies::Latencies;
+use super::Status;
 
-impl SharedJournal for BucketJournal {
+impl SharedJournal for Status<BucketJournal> {
     fn guarantee(&self) -> String {
-        format!("object store at {}: a write is as durable as the bucket", self.store_name())
+        format!("object store at {}: a write is as durable as the bucket", self.0.store_name())
     }
 
     fn tail_latencies(&self) -> Latencies {
-        Latencies::read([&self.stats().client.tail])
+        Latencies::read([&self.0.stats().client.tail])
     }
 
     fn outage(&self) -> Option<Outage> {
-        self.stats().client.outage()
+        self.0.stats().client.outage()
     }
 
     fn expose(&self, out: &mut Exposition) {
-        let stats = self.stats();
+        let stats = self.0.stats();
         for (name, help, latency) in [
             (
                 "meridian_bucket_append_duration_seconds",

@@ -2,41 +2,42 @@
 
 use cosmos_journal::{CosmosJournal, Purpose, Throughput};
 use journal::remote::Outage;
+use observe::exposition::{Exposition, Type};
+use observe::journal::SharedJournal;
+use observe::latencies::Latencies;
 use wire::doctor::Detail;
 
-use super::SharedJournal;
-use crate::exposition::{Exposition, Type};
-use crate::latencies::Latencies;
+use super::Status;
 
-impl SharedJournal for CosmosJournal {
+impl SharedJournal for Status<CosmosJournal> {
     fn guarantee(&self) -> String {
-        let stats = self.stats();
+        let stats = self.0.stats();
         format!(
             "Azure Cosmos DB: {}; throughput {}, of which this member spends {:.1} RU/s",
-            CosmosJournal::guarantee(self),
-            self.throughput(),
+            self.0.guarantee(),
+            self.0.throughput(),
             stats.spent_recently()
         )
     }
 
     fn tail_latencies(&self) -> Latencies {
-        Latencies::read([&self.stats().tail])
+        Latencies::read([&self.0.stats().tail])
     }
 
     fn outage(&self) -> Option<Outage> {
-        self.stats().outage()
+        self.0.stats().outage()
     }
 
     fn throttled_requests(&self) -> u64 {
-        self.stats().throttles()
+        self.0.stats().throttles()
     }
 
     fn details(&self) -> Vec<Detail> {
-        let stats = self.stats();
+        let stats = self.0.stats();
         let detail = |name: &str, text| Detail { name: name.to_owned(), text };
 
         let spent = stats.spent_recently();
-        let throughput = self.throughput();
+        let throughput = self.0.throughput();
         let share = throughput.max_rate().map_or_else(String::new, |most| {
             let percent = spent * 100.0 / most.max(1) as f64;
             format!(" of {most} ({}), {percent:.0} %", kind(throughput))
@@ -59,9 +60,9 @@ impl SharedJournal for CosmosJournal {
     }
 
     fn expose(&self, out: &mut Exposition) {
-        latencies(self, out);
-        charges(self, out);
-        limits(self, out);
+        latencies(&self.0, out);
+        charges(&self.0, out);
+        limits(&self.0, out);
     }
 }
 

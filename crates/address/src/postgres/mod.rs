@@ -3,24 +3,28 @@
 //! An unknown or unsupported parameter is refused by name. An address holds no password, so it may
 //! be logged.
 
+mod environment;
+mod host;
+mod parameters;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::environment::{Environment, ServiceDefinition};
-use crate::guarantee::Durability;
-use crate::host::Host;
-use crate::parameters::{self, NO_PASSWORD, PARAMETERS, Treatment};
-use crate::password::Passwords;
+use self::environment::{Environment, ServiceDefinition};
+pub use self::host::Host;
+use self::parameters::{NO_PASSWORD, PARAMETERS, Treatment};
+use crate::error::{AddressError, refuse};
 
 /// The time limit of connecting where `connect_timeout=0` asks for none.
 const LONGEST_CONNECT: Duration = Duration::from_secs(60);
 
 /// libpq's `sslmode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SslMode {
+#[allow(missing_docs, reason = "libpq's parameters, as PostgreSQL documents them")]
+pub enum SslMode {
     Disable,
     Prefer,
     Require,
@@ -30,53 +34,79 @@ pub(crate) enum SslMode {
 
 /// The TLS settings. The files are read again for each connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ssl {
-    pub(crate) mode: SslMode,
-    pub(crate) root: Option<PathBuf>,
-    pub(crate) cert: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
+#[allow(missing_docs, reason = "libpq's parameters, as PostgreSQL documents them")]
+pub struct Ssl {
+    pub mode: SslMode,
+    pub root: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
 }
 
 /// When a connection counts as lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Timeouts {
-    pub(crate) connect: Duration,
+#[allow(missing_docs, reason = "libpq's parameters, as PostgreSQL documents them")]
+pub struct Timeouts {
+    pub connect: Duration,
     /// How long sent data may stay unacknowledged.
-    pub(crate) user: Duration,
+    pub user: Duration,
     /// Probe an idle connection after `idle`, every `interval`, `count` times.
-    pub(crate) keepalives: bool,
-    pub(crate) idle: Duration,
-    pub(crate) interval: Duration,
-    pub(crate) count: u32,
+    pub keepalives: bool,
+    pub idle: Duration,
+    pub interval: Duration,
+    pub count: u32,
 }
 
 /// libpq's `channel_binding`, which ties the password exchange to the TLS connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChannelBinding {
+#[allow(missing_docs, reason = "libpq's parameters, as PostgreSQL documents them")]
+pub enum ChannelBinding {
     Disable,
     Prefer,
     Require,
 }
 
+/// The `durability` parameter of the address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Durability {
+    /// Derive the guarantee from the settings and the service. A weak one is reported, and writes
+    /// continue.
+    #[default]
+    Detect,
+    /// Like `Detect`, but refuse writes that would be on one machine only.
+    Standby,
+    /// The operator states that the storage keeps several copies.
+    Storage,
+}
+
+/// The password files named in the address.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Passwords {
+    /// A file that holds nothing but the password (or a token that something else renews).
+    pub file: Option<PathBuf>,
+    /// A file in the form of `~/.pgpass`.
+    pub passfile: Option<PathBuf>,
+}
+
 /// The address of a database. Holds no password, so it may be logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "libpq's parameters, as PostgreSQL documents them")]
 pub struct Address {
-    pub(crate) hosts: Vec<Host>,
+    pub hosts: Vec<Host>,
     /// For each host, the IP address that is used instead of looking its name up.
-    pub(crate) addresses: Vec<Option<IpAddr>>,
+    pub addresses: Vec<Option<IpAddr>>,
     /// Try the hosts in random order.
-    pub(crate) shuffled: bool,
-    pub(crate) user: String,
-    pub(crate) database: String,
-    pub(crate) ssl: Ssl,
-    pub(crate) binding: ChannelBinding,
-    pub(crate) passwords: Passwords,
-    pub(crate) timeouts: Timeouts,
-    pub(crate) application: String,
-    pub(crate) options: Option<String>,
-    pub(crate) durability: Durability,
+    pub shuffled: bool,
+    pub user: String,
+    pub database: String,
+    pub ssl: Ssl,
+    pub binding: ChannelBinding,
+    pub passwords: Passwords,
+    pub timeouts: Timeouts,
+    pub application: String,
+    pub options: Option<String>,
+    pub durability: Durability,
     /// The least time between the starts of two read barriers.
-    pub(crate) barrier_interval: Duration,
+    pub barrier_interval: Duration,
 }
 
 /// The files with which a member proves its identity to the server.
@@ -86,22 +116,6 @@ pub struct ClientCertificate<'a> {
     pub certificate: &'a Path,
     /// The file of `sslkey`.
     pub key: &'a Path,
-}
-
-/// An invalid address. The text includes the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AddressError(pub String);
-
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for AddressError {}
-
-fn refuse<T>(why: impl Into<String>) -> Result<T, AddressError> {
-    Err(AddressError(why.into()))
 }
 
 impl fmt::Display for Address {
@@ -137,7 +151,7 @@ impl Address {
         Self::parse_in(url, &Environment::of_process())
     }
 
-    pub(crate) fn parse_in(url: &str, environment: &Environment) -> Result<Self, AddressError> {
+    fn parse_in(url: &str, environment: &Environment) -> Result<Self, AddressError> {
         let rest = ["postgres://", "postgresql://"].iter().find_map(|s| url.strip_prefix(s));
         let Some(rest) = rest else {
             return refuse("an address begins with postgres:// or postgresql://");
@@ -463,5 +477,4 @@ fn decode(text: &str) -> Result<String, AddressError> {
 }
 
 #[cfg(test)]
-#[path = "address_tests.rs"]
 mod tests;

@@ -25,7 +25,8 @@ impl Default for Retention {
 
 impl Retention {
     /// Reads what `Display` writes.
-    pub(crate) fn from_note(text: &str) -> Option<Self> {
+    #[must_use]
+    pub fn from_note(text: &str) -> Option<Self> {
         if text == "forever" {
             return Some(Self::Unlimited);
         }

@@ -9,7 +9,7 @@ use object_store::azure::AzureConfigKey;
 use object_store::gcp::GoogleConfigKey;
 use percent_encoding::percent_decode_str;
 
-use crate::format::escape;
+use crate::error::AddressError;
 
 /// Keys have at most 1,024 bytes on all three services; the rest is left for names below the
 /// prefix.
@@ -21,14 +21,17 @@ const SECRETS: [&str; 8] =
 
 /// The protocol of an object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Service {
+pub enum Service {
+    /// `s3://`
     S3,
+    /// `az://`
     Azure,
+    /// `gs://`
     Google,
 }
 
 impl Service {
-    /// The parameters that this crate interprets. All others are configuration keys of
+    /// The parameters that Meridian interprets. All others are configuration keys of
     /// `object_store`.
     const fn parameters(self) -> &'static [&'static str] {
         match self {
@@ -39,7 +42,7 @@ impl Service {
     }
 
     /// The `object_store` key that `name` is an alias of.
-    pub(crate) fn library_key(self, name: &str) -> Option<String> {
+    pub fn library_key(self, name: &str) -> Option<String> {
         Some(match self {
             Self::S3 => name.parse::<AmazonS3ConfigKey>().ok()?.as_ref().to_owned(),
             Self::Azure => name.parse::<AzureConfigKey>().ok()?.as_ref().to_owned(),
@@ -48,27 +51,17 @@ impl Service {
     }
 }
 
-/// An invalid URL. The text names the part that is wrong and the expected form, and never repeats
-/// the value of a parameter.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AddressError(String);
-
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for AddressError {}
-
 /// A prefix in a bucket, with the parameters of its URL. It is displayed without the parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    pub(crate) service: Service,
-    pub(crate) bucket: String,
+    /// The protocol that the scheme names.
+    pub service: Service,
+    /// The bucket, which Azure calls a container.
+    pub bucket: String,
     /// Empty, or ends with a slash.
-    pub(crate) prefix: String,
-    pub(crate) parameters: BTreeMap<String, String>,
+    pub prefix: String,
+    /// By name, in lower case and with underscores.
+    pub parameters: BTreeMap<String, String>,
 }
 
 impl Address {
@@ -104,7 +97,8 @@ impl Address {
         Self { prefix: format!("{}{}/", self.prefix, escape(segment)), ..self.clone() }
     }
 
-    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
+    /// The value of a parameter, if the URL has it.
+    pub fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.get(name).map(String::as_str)
     }
 }
@@ -189,7 +183,7 @@ fn check_parameter(service: Service, name: &str, value: &str) -> Result<(), Stri
 }
 
 /// Returns a valid endpoint URL without its trailing slash.
-pub(crate) fn check_endpoint(endpoint: &str) -> Result<&str, String> {
+pub fn check_endpoint(endpoint: &str) -> Result<&str, String> {
     let valid = |uri: http::Uri| {
         matches!(uri.scheme_str(), Some("http" | "https")) && !endpoint.contains(['@', '?', '#'])
     };
@@ -198,4 +192,26 @@ pub(crate) fn check_endpoint(endpoint: &str) -> Result<&str, String> {
         return Err("the endpoint is invalid: expected http(s)://HOST[:PORT][/PATH]".into());
     }
     Ok(endpoint.trim_end_matches('/'))
+}
+
+/// Turns any text into one segment of a key: other bytes than letters, digits and `-_.` become
+/// `~xx`. So does a final dot, which Azure drops. The result never contains `~~`.
+pub fn escape(name: &str) -> String {
+    let mut escaped = String::from(if name.is_empty() { "~-" } else { "" });
+    for (index, byte) in name.bytes().enumerate() {
+        let inner_dot = byte == b'.' && index + 1 < name.len();
+        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) || inner_dot {
+            escaped.push(byte.into());
+        } else {
+            escaped += &format!("~{byte:02x}");
+        }
+    }
+    escaped
+}
+
+/// The inverse of [`escape`]; `None` for a key that it does not produce.
+pub fn unescape(key: &str) -> Option<String> {
+    let encoded = key.replace("~-", "").replace('~', "%");
+    let name = percent_decode_str(&encoded).decode_utf8().ok()?;
+    (escape(&name) == key).then(|| name.into_owned())
 }

@@ -4,6 +4,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use crate::error::{AddressError, refuse};
+
 /// The method of authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
@@ -20,31 +22,19 @@ pub enum Credential {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
     /// `https://HOST:PORT/`.
-    pub(crate) endpoint: String,
-    pub(crate) account: String,
-    pub(crate) database: String,
-    pub(crate) container: String,
-    pub(crate) credential: Credential,
+    pub endpoint: String,
+    /// As it was written: a name, or a host with an optional port.
+    pub account: String,
+    /// The id of the database.
+    pub database: String,
+    /// The id of the container.
+    pub container: String,
+    /// How requests are authenticated.
+    pub credential: Credential,
     /// The Azure region of this member, such as "West Europe".
-    pub(crate) region: Option<String>,
+    pub region: Option<String>,
     /// A local emulator: no TLS, and no protocol features that emulators lack.
-    pub(crate) emulator: bool,
-}
-
-/// An invalid address. The text includes the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AddressError(pub String);
-
-impl fmt::Display for AddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for AddressError {}
-
-fn refuse<T>(why: impl Into<String>) -> Result<T, AddressError> {
-    Err(AddressError(why.into()))
+    pub emulator: bool,
 }
 
 const SHAPE: &str = "an address is cosmos://ACCOUNT/DATABASE/CONTAINER";
