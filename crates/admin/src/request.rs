@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use http::{Method, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
@@ -103,6 +104,7 @@ impl Request {
 
     /// Sends it on a connection of its own, with `authority` as its `Host`. The caller limits the
     /// time.
+    #[boxed]
     pub async fn exchange(
         &self,
         stream: Box<dyn ByteStream>,

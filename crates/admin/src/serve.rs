@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use boxed::boxed;
 use config::{Config, HostSettings, Listen, ListenAddress, Tls};
 use diagnosis::Cached;
 use futures::future::join_all;
@@ -75,12 +76,14 @@ impl Admin {
 
     /// Serves the listeners. Call it before the host starts, which may wait long for its database,
     /// so that probes get an answer. Dropping the future closes the connections.
+    #[boxed]
     pub async fn listen(&self) -> Infallible {
         join_all(self.ports.iter().map(|port| port.serve(self))).await;
         std::future::pending().await
     }
 
     /// Gives the listeners their host, serves the other hosts, and erases what is due.
+    #[boxed]
     pub async fn run(&self, running: &Running) -> Infallible {
         let (sender, own_connections) = mpsc::channel(MAX_CONNECTIONS);
         let api = Arc::new(Api {

@@ -6,6 +6,7 @@
 //! archive copies it to the new journal. Members of a cluster also note it in their data
 //! directories, from which a repair gives it back to a database that has lost it.
 
+use boxed::boxed;
 use bytes::Bytes;
 use journal::{INLINE_PREFIX, Object, Objects};
 
@@ -89,6 +90,7 @@ impl Owner {
     ///
     /// # Errors
     /// It has, or it cannot be read.
+    #[boxed]
     pub async fn catalog(&self, store: &Store) -> Result<Catalog, Error> {
         let catalog = store.catalog().await?;
         self.is_in(store).await?;
@@ -136,6 +138,7 @@ impl Owner {
 ///
 /// # Errors
 /// The archive is unusable or belongs to another cluster.
+#[boxed]
 pub async fn bind(store: &Store, local: &dyn Objects, url: &str) -> Result<Owner, Error> {
     // Members that start together all offer an id. The first one stored counts for all of them.
     let random = format!("{:032x}\n", rand::random::<u128>()).into();

@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use encryption::{Encryption, WriteKey};
 use futures::stream::FuturesOrdered;
@@ -78,6 +79,7 @@ impl Store {
     ///
     /// # Errors
     /// The archive does not respond or denies the request.
+    #[boxed]
     pub async fn catalog(&self) -> Result<Catalog, Error> {
         Ok(Catalog::new(&self.list().await?))
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use address::cosmos::Address;
+use boxed::boxed;
 use journal::remote;
 
 use crate::container::Container;
@@ -33,6 +34,7 @@ impl CosmosClient {
     ///
     /// # Errors
     /// As [`CosmosJournal::open`].
+    #[boxed]
     pub async fn open(address: &Address, options: &Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
         let wire = Arc::new(connect(address, options.deadline, &stats).await?);
@@ -45,6 +47,7 @@ impl CosmosClient {
     ///
     /// # Errors
     /// On a timeout, or if an operator must act first; the text says how.
+    #[boxed]
     pub async fn journal(
         &self,
         options: Options,
@@ -62,6 +65,7 @@ impl CosmosClient {
     ///
     /// # Errors
     /// If the service does not answer.
+    #[boxed]
     pub async fn erase(&self, log: &str) -> Result<(), Failure> {
         Ok(remote::items::erase(&*self.container, log).await?)
     }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use address::cosmos::Address;
+use boxed::boxed;
 
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;
@@ -26,6 +27,7 @@ impl Plan {
     ///
     /// # Errors
     /// If the account is unsafe or an existing container cannot hold a journal.
+    #[boxed]
     pub async fn make(address: Address, throughput: Throughput) -> Result<Self, Failure> {
         let control = Control::open(&address, DEADLINE).await?;
         let found = control.find().await?;
@@ -48,6 +50,7 @@ impl Plan {
     ///
     /// # Errors
     /// If the service refuses. Resources created before that remain.
+    #[boxed]
     pub async fn apply(&self) -> Result<(), Failure> {
         if self.found == Found::Nothing {
             self.control.create_database().await?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use address::cosmos::{Address, Credential};
-use futures::future::BoxFuture;
+use boxed::boxed;
 
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;
@@ -29,15 +29,8 @@ pub struct Inspection {
 ///
 /// # Errors
 /// If the account is unreachable, or members would refuse it or the container.
-pub fn inspect(
-    address: &Address,
-    deadline: Duration,
-) -> BoxFuture<'_, Result<Inspection, Failure>> {
-    // The SDK's futures are nested too deeply for the compiler's default limit in a caller.
-    Box::pin(read(address, deadline))
-}
-
-async fn read(address: &Address, deadline: Duration) -> Result<Inspection, Failure> {
+#[boxed]
+pub async fn inspect(address: &Address, deadline: Duration) -> Result<Inspection, Failure> {
     let control = Control::open(address, deadline).await?;
     let container = match control.find().await? {
         Found::Container(throughput, indexing) => Some((throughput, indexing)),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use address::cosmos::Address;
+use boxed::boxed;
 use journal::FailureSignal;
 use journal::remote::items::{ItemBackend, ItemOptions, ItemSizes, Items};
 use journal::remote::{Client, Remote};
@@ -89,6 +90,7 @@ impl CosmosJournal {
     /// # Errors
     /// On a timeout, if the account or container is unsafe, or if an operator must act first; the
     /// text says how.
+    #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
         let wire = Arc::new(connect(&address, options.deadline, &stats).await?);

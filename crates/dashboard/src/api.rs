@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use boxed::boxed;
 use config::Config;
 use encryption::Encryption;
 use futures::future::BoxFuture;
@@ -46,6 +47,7 @@ impl Dashboard {
     }
 
     /// Extends the charts and follows the engine's jobs. Never completes.
+    #[boxed]
     pub async fn sample(self: Arc<Self>) {
         self.overview.sample(&self.services, &self.encryption).await;
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
+use boxed::boxed;
 use config::{Listen, ListenAddress};
 use futures::future::BoxFuture;
 use grpc::{Peer, Status};
@@ -87,6 +88,7 @@ impl Drop for CommandPage {
 
 /// Serves the page of a subcommand without TLS. Never completes; dropping it closes the
 /// connections.
+#[boxed]
 pub async fn serve_listener(listener: TcpListener, api: Arc<dyn Api>) {
     let mut connections = JoinSet::new();
     loop {
@@ -100,7 +102,8 @@ pub async fn serve_listener(listener: TcpListener, api: Arc<dyn Api>) {
         let api = Arc::clone(&api);
         let never = std::future::pending();
         connections.spawn(async move {
-            serve_connection(&*api, stream, Peer::default(), false, never).await;
+            serve_connection(&*api, Box::new(stream), Peer::default(), false, Box::pin(never))
+                .await;
         });
     }
 }

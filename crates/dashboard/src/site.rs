@@ -4,9 +4,10 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use grpc::{Code, Context, Peer, Status};
+use grpc::{ByteStream, Code, Context, Peer, Status};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -14,7 +15,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::Value;
-use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::call::{Arguments, invalid_request};
 use super::{assets, guard};
@@ -69,12 +69,13 @@ pub trait Api: Send + Sync {
 
 /// Serves a connection until it closes, or until `shutdown` has completed and it is idle. `secure`
 /// is true for TLS, where the certificate rules out DNS rebinding.
+#[boxed]
 pub async fn serve_connection(
     api: &dyn Api,
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    stream: Box<dyn ByteStream>,
     peer: Peer,
     secure: bool,
-    shutdown: impl Future<Output = ()>,
+    shutdown: BoxFuture<'_, ()>,
 ) {
     let peer = &peer;
     let service = service_fn(move |request: Request<Incoming>| async move {

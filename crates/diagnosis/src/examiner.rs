@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use boxed::boxed;
 use config::Config;
 use journal::remote::Outage;
 use observe::journal::SharedJournal;
@@ -131,6 +132,7 @@ impl Examiner {
 
     /// Returns the findings, the members and the summary. Takes 2.5 s at most, and 0.1 s for a
     /// scrape.
+    #[boxed]
     pub async fn examine(&self, member: &Running<'_>, asker: Asker) -> Diagnosis {
         let started_ms = now_ms();
         let settings = self.settings();

@@ -24,6 +24,7 @@ mod summary;
 mod verdict;
 
 pub use archive_metrics::expose_archive;
+use boxed::boxed;
 pub use cached::{Cached, Reading};
 pub use check::Check;
 pub use clock::now_ms;
@@ -43,6 +44,7 @@ use wire::doctor::Finding;
 
 /// Examines the files and the database that `config` names, without a running member. Takes ten
 /// seconds at most.
+#[boxed]
 pub async fn examine_settings(config: &Config, inspect: Inspect) -> Vec<Finding> {
     rules::evaluate(&gather::without_member(config, inspect).await)
 }

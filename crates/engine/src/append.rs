@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::Backoff;
+use boxed::boxed;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -116,6 +117,7 @@ async fn read_winner(journal: &dyn Journal, slot: Slot, own_level: Level) -> App
 
 /// Appends to the next slot and applies its entry, for a member whose commit loop does not run yet.
 /// Returns the outcomes of the commands, or `None` if another member took the slot.
+#[boxed]
 pub async fn append_and_apply(
     state: &mut State,
     journal: &Arc<dyn Journal>,

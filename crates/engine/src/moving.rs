@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use boxed::boxed;
 use journal::{Objects, Slot};
 use state::{Command, State};
 use tokio::sync::oneshot;
@@ -38,6 +39,7 @@ impl Engine {
     ///
     /// # Errors
     /// If the engine stops, a value is damaged, or the object cannot be written.
+    #[boxed]
     pub async fn upload_checkpoint(
         &self,
         objects: Arc<dyn Objects>,
@@ -77,6 +79,7 @@ impl Engine {
     ///
     /// # Errors
     /// If the engine stops, or the journal refuses the entry.
+    #[boxed]
     pub async fn found_cluster(&self, options: ClusterOptions) -> Result<(), EngineError> {
         self.change_regime(Some(Box::new(options))).await
     }

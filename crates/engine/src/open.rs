@@ -11,6 +11,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use boxed::boxed;
 use futures::FutureExt;
 use futures::future::{BoxFuture, select};
 use journal::Journal;
@@ -80,6 +81,7 @@ impl Engine {
     ///
     /// # Errors
     /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
+    #[boxed]
     pub async fn open(mut parts: Parts) -> Result<(Self, Tasks), OpenError> {
         let failure = parts.options.failure.clone();
         parts.spawner = Arc::new(Guarded { spawner: parts.spawner, failure: failure.clone() });

@@ -21,6 +21,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use boxed::boxed;
 use encryption::Encryption;
 use futures::future::{OptionFuture, join};
 use journal::file::{Disk, RealDisk, Reserve};
@@ -325,6 +326,7 @@ async fn discard(
 }
 
 /// Rebuilds the state up to the end of the journal. `no_values` says where its value files go.
+#[boxed]
 pub async fn recover(
     journal: &dyn Journal,
     folder: Option<&Path>,

@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use futures::stream;
 use grpc::{
@@ -88,6 +89,7 @@ struct Call {
 
 impl Gateway {
     /// Answers a request whose path is under `/v3/`.
+    #[boxed]
     pub async fn handle(&self, path: &str, request: Request<RequestBody>) -> Response<ReplyBody> {
         if websocket::is_upgrade(request.headers()) {
             return websocket::accept(self, path, request);

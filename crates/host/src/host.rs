@@ -10,7 +10,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::{Account, AccountId, Presence};
+use boxed::boxed;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use grpc::{ByteStream, Peer};
 use server::hosted::Door;
@@ -71,7 +73,15 @@ impl Host {
     /// this host could no longer learn that one is deleted or a certificate withdrawn.
     pub async fn run(
         &self,
-        stop: impl Future<Output = &'static str>,
+        stop: impl Future<Output = &'static str> + Send,
+    ) -> Result<&'static str, MemberError> {
+        self.run_until(Box::pin(stop)).await
+    }
+
+    #[boxed]
+    async fn run_until(
+        &self,
+        stop: BoxFuture<'_, &'static str>,
     ) -> Result<&'static str, MemberError> {
         let _closing = CloseOnDrop(&self.context);
         let mut stop = pin!(stop.fuse());
@@ -296,11 +306,13 @@ impl Host {
 
     /// Serves the connection of a client that the account trusts, here or through the host that
     /// has the account. Dropping the future closes the connection.
+    #[boxed]
     pub async fn serve_client(&self, id: AccountId, stream: Box<dyn ByteStream>, peer: Peer) {
         route::serve_client(&self.context, id, stream, peer).await;
     }
 
     /// Serves a connection that has been authenticated as coming from a host of this service.
+    #[boxed]
     pub async fn serve_link(&self, stream: Box<dyn ByteStream>) {
         if let Err(error) = incoming::serve(&self.context, &self.to_admin, stream).await {
             tracing::debug!(%error, "a link has ended");
@@ -312,6 +324,7 @@ impl Host {
     ///
     /// # Errors
     /// If the account is not active or has failed, or the host is closing.
+    #[boxed]
     pub async fn open(&self, id: AccountId) -> Result<Visit, Unavailable> {
         residence::open(&self.context, id).await
     }
@@ -341,6 +354,7 @@ impl Host {
     ///
     /// # Errors
     /// If that host is down or does not answer.
+    #[boxed]
     pub async fn connect_admin(&self, host: &str) -> io::Result<Box<dyn ByteStream>> {
         let down = || io::Error::new(io::ErrorKind::NotConnected, "the host is down");
         let host = self.listed(host).ok_or_else(down)?;

@@ -11,9 +11,6 @@
 //! TLS, so that the simulation can run them. [`Running`] adds those for a real process, and `door`
 //! has its TLS.
 
-// To prove that a connection's task is `Send`, the compiler descends through a whole member.
-#![recursion_limit = "256"]
-
 mod catalogue;
 mod context;
 mod copies;

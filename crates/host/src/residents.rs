@@ -176,7 +176,7 @@ impl Visit {
         shutdown: impl Future<Output = ()> + Send,
     ) {
         let _counted = CountedClient::new(&self.visitor.0);
-        Box::pin(self.door.serve_client(stream, peer, shutdown)).await;
+        self.door.serve_client(stream, peer, shutdown).await;
     }
 }
 

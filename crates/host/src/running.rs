@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use account::Presence;
+use boxed::boxed;
 use config::{HostSettings, Listen, Url};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use server::announce::{Origin, VERSION};
 use server::descriptors::connection_limit;
@@ -52,6 +54,7 @@ impl Running {
     ///
     /// # Errors
     /// If an address, a file or a setting cannot be used.
+    #[boxed]
     pub async fn start(settings: HostSettings) -> Result<Self, MemberError> {
         let config = &settings.member;
         let is_shared = config.journal.is_shared();
@@ -105,7 +108,15 @@ impl Running {
     /// Those of [`Host::run`], or the catalogue is of a newer release.
     pub async fn run(
         &self,
-        stop: impl Future<Output = &'static str>,
+        stop: impl Future<Output = &'static str> + Send,
+    ) -> Result<&'static str, MemberError> {
+        self.run_until(Box::pin(stop)).await
+    }
+
+    #[boxed]
+    async fn run_until(
+        &self,
+        stop: BoxFuture<'_, &'static str>,
     ) -> Result<&'static str, MemberError> {
         let gates = std::mem::take(&mut *self.gates.lock());
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use address::bucket::Address;
+use boxed::boxed;
 use futures::future::{join, try_join};
 use journal::remote::items::{
     Beginning, ItemBackend, ItemOptions, ItemSizes, Items, Layout, Purpose,
@@ -69,6 +70,7 @@ impl BucketJournal {
     ///
     /// # Errors
     /// As [`open`](Self::open).
+    #[boxed]
     pub async fn open_for(
         address: &Address,
         cluster: &str,
@@ -83,6 +85,7 @@ impl BucketJournal {
     ///
     /// # Errors
     /// As [`BucketJournal::open_for`].
+    #[boxed]
     pub async fn exists(address: &Address) -> Result<bool, JournalError> {
         let bucket = Bucket::open(address).map_err(Error::at_open)?;
         let beginning = Layout::new(LOG).map_err(Failure::into_journal)?.beginning();

@@ -1,6 +1,7 @@
 //! One client for the journals or archives of many stores, each below a prefix of its own.
 
 use address::bucket::Address;
+use boxed::boxed;
 use journal::remote::items::ItemOptions;
 use journal::{FailureSignal, JournalError};
 
@@ -34,6 +35,7 @@ impl Prefix {
     ///
     /// # Errors
     /// If the bucket is unreachable, missing, full or not permitted, or ignores conditions.
+    #[boxed]
     pub async fn probe(&self) -> Result<(), JournalError> {
         wait_for_store(&self.0, "~probe").await.map_err(Error::at_open)?;
         probe::check(&self.0).await.map_err(Error::at_open)
@@ -44,6 +46,7 @@ impl Prefix {
     ///
     /// # Errors
     /// If the bucket is unreachable, or holds a damaged journal or that of another cluster.
+    #[boxed]
     pub async fn journal(
         &self,
         cluster: &str,
@@ -57,6 +60,7 @@ impl Prefix {
     ///
     /// # Errors
     /// As [`Prefix::erase`].
+    #[boxed]
     pub async fn erase_journal(&self) -> Result<(), JournalError> {
         self.join(LOG).erase().await
     }
@@ -71,6 +75,7 @@ impl Prefix {
     ///
     /// # Errors
     /// If the bucket is unreachable, or refuses to delete an object.
+    #[boxed]
     pub async fn erase(&self) -> Result<(), JournalError> {
         Ok(self.0.with_retries().clear().await?)
     }

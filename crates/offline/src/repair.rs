@@ -9,6 +9,7 @@
 
 use std::path::Path;
 
+use boxed::boxed;
 use encryption::Encryption;
 use engine::checkpoint::{self, PRESERVED, repaired};
 use engine::timeline::Difference;
@@ -110,6 +111,7 @@ impl Repair {
     ///
     /// # Errors
     /// [`StoreError`] if one of the two cannot be read.
+    #[boxed]
     pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
         let last = checkpoint::read_applied(folder);
         let member = applied_state(folder, last, &store.encryption.for_other_store())?;
@@ -175,6 +177,7 @@ impl Repair {
     ///
     /// # Errors
     /// As [`Repair::check`], and if the database does not answer.
+    #[boxed]
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StoreError> {
         self.check(keep)?;
 

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use boxed::boxed;
 use bytes::Bytes;
 use encryption::Encryption;
 use engine::SystemClock;
@@ -76,6 +77,7 @@ impl Salvage {
     ///
     /// # Errors
     /// The directory is in use, or has damage to something other than values.
+    #[boxed]
     pub async fn open(
         dir: &Path,
         encryption: &Encryption,
@@ -196,6 +198,7 @@ impl Salvage {
     /// # Errors
     /// If the directory cannot be written, an alarm forbids the changes, or an assumption is
     /// needed.
+    #[boxed]
     pub async fn give_up(mut self) -> Result<(), StoreError> {
         if let Some(undecided) = self.state.undecided() {
             return Err(StoreError(undecided.to_string()));

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
 use encryption::Encryption;
 use engine::Clock;
 use engine::append::append_and_apply;
@@ -68,6 +69,7 @@ impl OpenStore {
     ///
     /// # Errors
     /// If the journal or its checkpoints cannot be read.
+    #[boxed]
     pub async fn open(store: SharedStore, scratch: &Path) -> Result<Self, StoreError> {
         clear(scratch)?;
         let found = recover::recover(
@@ -95,6 +97,7 @@ impl OpenStore {
     ///
     /// # Errors
     /// If the database does not answer, or running members leave no slot.
+    #[boxed]
     pub async fn begin_timeline(
         mut self,
         content: Option<State>,

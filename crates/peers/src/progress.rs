@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
+use boxed::boxed;
 use config::Url;
 use diagnosis::{Answer, ArchiveProgress, Peers, Position};
 use engine::replication::Place;
@@ -142,6 +143,7 @@ pub async fn fetch(dialer: &Dialer, caller: Caller, urls: &[String]) -> Result<V
 }
 
 /// As [`fetch`], for any route and time limit.
+#[boxed]
 pub async fn fetch_page(
     dialer: &Dialer,
     caller: Caller,

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use address::postgres::{Address, Durability, SslMode};
+use boxed::boxed;
 use journal::remote::EntryId;
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;
@@ -116,6 +117,7 @@ const CATALOG: &str = "SELECT quote_ident(current_user), \
 ///
 /// # Errors
 /// If no primary accepts a connection, or its catalog cannot be read.
+#[boxed]
 pub async fn inspect(
     address: &Address,
     options: &Options,

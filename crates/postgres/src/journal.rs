@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use address::postgres::Address;
+use boxed::boxed;
 use journal::remote::{Backend, Client, Remote};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -48,6 +49,7 @@ impl PostgresJournal {
     ///
     /// # Errors
     /// On a timeout, or if an operator must act first; the text says how.
+    #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options));
         let options = &database.options;

@@ -1,6 +1,7 @@
 //! Looks into a log without opening it as a journal, which would create its tables and its row.
 
 use address::postgres::Address;
+use boxed::boxed;
 use tokio_postgres::types::Type;
 
 use crate::failure::{Failure, FailureKind};
@@ -23,6 +24,7 @@ impl Reader {
     ///
     /// # Errors
     /// If no primary accepts a connection.
+    #[boxed]
     pub async fn connect(address: &Address, log: &str) -> Result<Self, Failure> {
         Ok(Self { link: Link::open(address, Purpose::Inspection).await?, log: log.to_owned() })
     }

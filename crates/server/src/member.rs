@@ -12,6 +12,7 @@ mod thread;
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
 use engine::{Engine, StopReason, Tasks};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -106,6 +107,7 @@ impl Member {
     ///
     /// # Errors
     /// If the stored data is damaged, too new or inconsistent, or the cluster refuses this member.
+    #[boxed]
     pub async fn open(setup: Setup) -> Result<Self, MemberError> {
         let may_have_peers =
             setup.engine.cluster.is_some() || setup.engine.options.later_objects.is_some();
@@ -201,8 +203,13 @@ impl Member {
     /// If the member's disk or journal fails, or a part of it panics.
     pub async fn run(
         self,
-        stop: impl Future<Output = &'static str>,
+        stop: impl Future<Output = &'static str> + Send,
     ) -> Result<Stopped, MemberError> {
+        self.run_until(Box::pin(stop)).await
+    }
+
+    #[boxed]
+    async fn run_until(self, stop: BoxFuture<'_, &'static str>) -> Result<Stopped, MemberError> {
         let failure = self.engine.failure().clone();
         let overdue = async {
             let failure = failure.wait().await;

@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use ::journal::file::{Disk, RealDisk, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
+use boxed::boxed;
 use config::{Config, Url};
 use encryption::{Encryption, unblock};
 use futures::FutureExt;
@@ -123,9 +124,9 @@ pub async fn start(config: &Config, keys: &Encryption) -> Result<Member, MemberE
 pub async fn start_with_keys(
     config: &Config,
     keys: &mut Option<Encryption>,
-    on_recovery: impl FnOnce(),
+    on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
-    start_behind_lobby(disk(config), config, keys, on_recovery).await
+    start_behind_lobby(disk(config), config, keys, Box::new(on_recovery)).await
 }
 
 /// The file system of a file journal.
@@ -142,14 +143,15 @@ pub async fn start_on(
     config: &Config,
     keys: &Encryption,
 ) -> Result<Member, MemberError> {
-    start_behind_lobby(disk, config, &mut Some(keys.clone()), || {}).await
+    start_behind_lobby(disk, config, &mut Some(keys.clone()), Box::new(|| {})).await
 }
 
+#[boxed]
 async fn start_behind_lobby(
     disk: Arc<dyn Disk>,
     config: &Config,
     keys: &mut Option<Encryption>,
-    on_recovery: impl FnOnce(),
+    on_recovery: Box<dyn FnOnce() + Send + '_>,
 ) -> Result<Member, MemberError> {
     let mut on_recovery = Some(on_recovery);
     let mut settings = after_moves(config)?;
@@ -175,7 +177,7 @@ async fn start_once(
     disk: Arc<dyn Disk>,
     config: &Config,
     keys: &mut Option<Encryption>,
-    on_recovery: impl FnOnce(),
+    on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
     let mut lobby = Lobby::new(access(config));
     let assembly = Box::pin(assemble(disk, config, keys, &mut lobby, on_recovery));
@@ -218,7 +220,7 @@ async fn assemble(
     config: &Config,
     keys: &mut Option<Encryption>,
     lobby: &mut Lobby,
-    on_recovery: impl FnOnce(),
+    on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
     check_request_limit(config)?;
     let authentication = authentication(config)?;
@@ -259,7 +261,7 @@ async fn assemble(
         committer: Committer::Own(commit_thread),
         hosting: None,
     };
-    let mut member = assembly.finish(&|what| lobby.waits_for(what), on_recovery).await?;
+    let mut member = assembly.finish(&|what| lobby.waits_for(what), Box::new(on_recovery)).await?;
     let taken_over = listen::taken_over(config, client_credentials.as_ref(), member.engine())?;
     member.extras.further.late = taken_over;
     Ok(member)
@@ -277,6 +279,7 @@ pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {
 }
 
 /// Opens the shared journal that `meridian restore` is to fill, and checks that it is empty.
+#[boxed]
 pub async fn restore_target(
     config: &Config,
     keys: &Encryption,

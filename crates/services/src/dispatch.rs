@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use audit::AuditLog;
+use boxed::boxed;
 use bytes::Bytes;
 use diagnosis::{Asker, Examiner, Surroundings};
 use engine::Engine;
@@ -164,6 +165,7 @@ impl Services {
     ///
     /// # Errors
     /// If the rollback is refused before its state is read.
+    #[boxed]
     pub async fn begin_rollback(
         &self,
         request: wire::timeline::RollbackRequest,
@@ -395,11 +397,12 @@ impl Services {
             Method::Put => kv::put(self, context, message).await,
             Method::DeleteRange => kv::delete_range(self, context, message).await,
             Method::Txn => kv::txn(self, context, message).await,
-            other => Box::pin(self.dispatch_infrequent(other, context, message)).await,
+            other => self.dispatch_infrequent(other, context, message).await,
         }
     }
 
     /// Infrequent methods. Their future is boxed to keep that of the KV methods small.
+    #[boxed]
     async fn dispatch_infrequent(
         &self,
         method: Method,

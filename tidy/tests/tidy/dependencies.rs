@@ -4,39 +4,42 @@ use std::fs;
 
 use crate::{is_test, production, root, sources};
 
-/// The floors of ARCHITECTURE.md, from the bottom. A crate may use those of lower floors, and those
-/// before it on its own.
-pub(crate) const FLOORS: [&[&str]; 9] = [
-    &["basics", "text", "bolt", "http2", "tls", "state", "journal", "etcd-db"],
-    &["postgres", "cosmos", "object", "encryption"],
-    &["engine", "backup"],
-    &["offline"],
-    &["wire", "config", "observe", "security"],
-    &["grpc", "audit", "diagnosis", "services", "peers", "gateway", "dashboard"],
+/// The floors of ARCHITECTURE.md, from the bottom. A crate may use only those of lower floors, so
+/// the crates of one floor are compiled side by side.
+const FLOORS: [&[&str]; 12] = [
+    &["basics", "boxed", "text", "bolt", "http2", "tls"],
+    &["state", "journal", "address", "account"],
+    &["postgres", "cosmos", "object", "encryption", "etcd-db", "wire", "config", "fairness"],
+    &["engine", "security"],
+    &["backup", "offline", "observe"],
+    &["grpc", "audit", "diagnosis"],
+    &["services", "peers"],
+    &["gateway", "dashboard"],
     &["server"],
-    &["account", "fairness", "host", "admin"],
+    &["host"],
+    &["admin"],
     &["meridian"],
 ];
+
+const BACKENDS: [&str; 3] = ["postgres", "cosmos", "object"];
 
 /// The crates whose independence is part of the design, with all of ours that they may use. For
 /// example, the engine knows no backend and no network, and a backend does not know what an entry
 /// holds.
-const NARROW: [(&str, &[&str]); 15] = [
-    ("basics", &[]),
-    ("text", &[]),
-    ("bolt", &[]),
-    ("http2", &[]),
-    ("tls", &[]),
+const NARROW: [(&str, &[&str]); 10] = [
     ("state", &["basics"]),
     ("journal", &["basics"]),
     ("etcd-db", &["basics", "bolt", "state"]),
-    ("postgres", &["basics", "journal", "text", "tls"]),
-    ("cosmos", &["basics", "journal", "text"]),
-    ("object", &["basics", "journal", "text"]),
-    ("encryption", &["basics", "journal"]),
-    ("engine", &["basics", "state", "journal", "encryption"]),
-    ("backup", &["basics", "state", "journal", "encryption", "engine"]),
-    ("offline", &["basics", "state", "journal", "encryption", "engine", "bolt", "etcd-db"]),
+    ("postgres", &["basics", "boxed", "address", "journal", "text", "tls"]),
+    ("cosmos", &["basics", "boxed", "address", "journal", "text"]),
+    ("object", &["basics", "boxed", "address", "journal", "text"]),
+    ("encryption", &["basics", "boxed", "journal"]),
+    ("engine", &["basics", "boxed", "state", "journal", "encryption"]),
+    ("backup", &["basics", "boxed", "state", "journal", "encryption", "engine"]),
+    (
+        "offline",
+        &["basics", "boxed", "state", "journal", "encryption", "engine", "bolt", "etcd-db"],
+    ),
 ];
 
 /// Crates that the state machine must not use, because their results differ between members.
@@ -57,14 +60,13 @@ fn uses(folder: &str) -> Vec<&'static str> {
 
 #[test]
 fn crates_use_only_those_below_them() {
-    let order = FLOORS.concat();
     for entry in fs::read_dir(root().join("crates")).expect("the crates") {
         let name = entry.expect("a crate").file_name().to_string_lossy().into_owned();
-        let Some(place) = order.iter().position(|known| *known == name) else {
+        let Some(floor) = FLOORS.iter().position(|floor| floor.contains(&name.as_str())) else {
             panic!("give {name} its floor");
         };
         for other in uses(&name) {
-            assert!(order[..place].contains(&other), "{name} must not import {other}");
+            assert!(FLOORS[..floor].concat().contains(&other), "{name} must not import {other}");
         }
     }
 }
@@ -77,6 +79,14 @@ fn crates_use_only_the_allowed_crates() {
             assert!(allowed.contains(&other), "{name} must not import {other}");
         }
     }
+}
+
+/// Whatever uses a backend is compiled again after each change in it, with all crates above.
+#[test]
+fn only_what_opens_a_backend_uses_it() {
+    let mut users = FLOORS.concat();
+    users.retain(|name| uses(name).iter().any(|used| BACKENDS.contains(used)));
+    assert_eq!(users, ["server", "meridian"]);
 }
 
 /// Files whose hash tables are sorted before their order matters, or are never listed.

@@ -1,5 +1,6 @@
 //! Rebuilds the state at a point in time.
 
+use boxed::boxed;
 use engine::ValueFolder;
 use state::{Revision, State, Timestamp};
 
@@ -56,6 +57,7 @@ impl Restored {
 /// # Errors
 /// The archive is unavailable, does not have the state, or an object that is needed for it is
 /// damaged.
+#[boxed(local)]
 pub async fn restore(
     store: &Store,
     selection: Selection,
@@ -68,6 +70,7 @@ pub async fn restore(
 ///
 /// # Errors
 /// As [`restore`].
+#[boxed(local)]
 pub async fn restore_into(
     store: &Store,
     selection: Selection,

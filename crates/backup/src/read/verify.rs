@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use boxed::boxed;
 use engine::ValueFolder;
 use futures::{StreamExt, stream};
 
@@ -56,6 +57,7 @@ impl Findings {
 /// # Errors
 /// The archive is empty or unavailable, or a key is missing. Damage is not an error but part of the
 /// report.
+#[boxed(local)]
 pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Error> {
     let catalog = store.catalog().await?;
     catalog.require_backup()?;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
 use engine::{Engine, StopReason};
 use parking_lot::Mutex;
 use state::{Epoch, Revision};
@@ -113,6 +114,7 @@ impl Archiver {
 
     /// Archives until the future is dropped. It blocks its thread to read files and to encode
     /// checkpoints.
+    #[boxed(local)]
     pub async fn run(&self) {
         let context = &*self.context;
         // A follower with a wrong mount or wrong credentials should say so before it becomes the
@@ -176,6 +178,7 @@ impl Archiver {
     ///
     /// # Errors
     /// The entries stay in the journal then, for the next leader to copy.
+    #[boxed(local)]
     pub async fn flush(&self) -> Result<(), Error> {
         let context = &*self.context;
         let last_state = self.last_state.lock().take();

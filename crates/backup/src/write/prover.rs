@@ -11,6 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use basics::Backoff;
+use boxed::boxed;
 use engine::{ValueFolder, ValueOptions};
 use journal::file::{Disk, RealDisk};
 use state::{Digest, Revision};
@@ -114,6 +115,7 @@ impl Prover {
     }
 
     /// Makes a proof whenever one is due, until the future or the archiver is dropped.
+    #[boxed(local)]
     pub async fn run(self) {
         let first_retry = self.interval.min(self.options.interval * RETRY_INTERVALS);
         let mut retry = Backoff::new(first_retry, self.interval);

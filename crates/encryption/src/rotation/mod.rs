@@ -36,6 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use boxed::boxed;
 use journal::{Journal, Objects};
 
 use self::exchange::Exchange;
@@ -122,6 +123,7 @@ impl Rotation {
     }
 
     /// Exchanges data keys with the other members. Call it once before the member serves.
+    #[boxed]
     pub async fn announce(&mut self) -> Status {
         if let Err(problem) = self.agree(&self.storage.store.membership()).await {
             self.status.problems.push(problem.to_string());
@@ -130,6 +132,7 @@ impl Rotation {
     }
 
     /// Advances the rotation. A failure is listed in the status and retried by the next step.
+    #[boxed]
     pub async fn step(&mut self) -> Status {
         self.status.problems.clear();
 

@@ -20,6 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use boxed::boxed;
 use bytes::Bytes;
 use encryption::{CheckpointSealer, Encryption};
 use futures::channel::mpsc;
@@ -231,6 +232,7 @@ pub async fn remove_beyond_end(
 
 /// Makes `checkpoint` the oldest shared one and trims the journal up to it, so that no member
 /// replays an earlier entry. `folder` holds the temporary file.
+#[boxed]
 pub async fn replace(
     folder: &Path,
     checkpoint: &Checkpoint,
@@ -333,6 +335,7 @@ fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
 
 /// Removes a member's checkpoints and value files, so that it recovers from the shared ones.
 /// Returns false and keeps them if the journal and the shared checkpoints cannot rebuild the state.
+#[boxed]
 pub async fn discard_local(
     folder: &Path,
     journal: &dyn Journal,

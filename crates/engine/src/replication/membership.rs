@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use boxed::boxed;
 use state::{Level, MemberId};
 use tokio::sync::{mpsc, oneshot};
 
@@ -103,6 +104,7 @@ impl Membership<'_> {
     /// # Errors
     /// [`EngineError::Unavailable`] at the first poll if this member does not lead, or is asked as
     /// a relay and is none.
+    #[boxed]
     pub async fn serve_follower(
         self,
         hello: Hello,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use config::Tracing;
 use http_body_util::Full;
@@ -59,6 +60,7 @@ impl Exporter {
     }
 
     /// Exports spans until the tracer is dropped and the queue is empty.
+    #[boxed]
     pub async fn run(mut self) {
         let mut batch = Vec::with_capacity(MAX_BATCH_CALLS);
         while let Some(first) = self.queue.recv().await {

@@ -13,6 +13,7 @@ mod values;
 
 use std::path::{Path, PathBuf};
 
+use boxed::boxed;
 use encryption::Encryption;
 pub use finding::{Finding, Severity};
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
@@ -111,6 +112,7 @@ impl Report {
 ///
 /// # Errors
 /// [`StoreError`] if it is in use, is no data directory with a journal, or cannot be read.
+#[boxed(local)]
 pub async fn check(
     dir: &Path,
     encryption: &Encryption,

@@ -9,6 +9,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+use boxed::boxed;
 use encryption::Encryption;
 use etcd_db::Export;
 use state::{Revision, State};
@@ -47,6 +48,7 @@ pub struct Reverted {
 ///
 /// # Errors
 /// If the directory is in use or damaged, or was not converted from that of a sole etcd.
+#[boxed(local)]
 pub async fn revert(
     dir: &Path,
     wal_dir: Option<&Path>,

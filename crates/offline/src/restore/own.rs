@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use boxed::boxed;
 use encryption::Encryption;
 use engine::checkpoint::{self, Written};
 use engine::level::check_stored;
@@ -89,6 +90,7 @@ impl Directory {
     ///
     /// # Errors
     /// The journal is damaged.
+    #[boxed(local)]
     pub async fn replay(self, progress: Progress<'_>) -> Result<State, StoreError> {
         let Self { journal, state, values, checkpoint } = self;
         let end = entries::tail(&*journal).await?;

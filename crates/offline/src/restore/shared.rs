@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
 use bytes::Bytes;
 use encryption::Encryption;
 use engine::StoreId;
@@ -104,6 +105,7 @@ impl ReservedJournal {
     ///
     /// # Errors
     /// The file or the journal cannot be written.
+    #[boxed(local)]
     pub async fn fill(
         self,
         state: &mut State,

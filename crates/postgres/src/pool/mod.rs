@@ -36,6 +36,7 @@ use std::time::Duration;
 
 use address::postgres::Address;
 use basics::Backoff;
+use boxed::boxed;
 use futures::future::ready;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
@@ -79,6 +80,7 @@ impl Pool {
     ///
     /// # Errors
     /// On a timeout, or if an operator must act first; the text says how.
+    #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options));
         let Connected { link, second, .. } = database.connect_with_retry(|_| ready(())).await?;
@@ -101,6 +103,7 @@ impl Pool {
     ///
     /// # Errors
     /// On a timeout, or if the log is another cluster's, of a newer version, or being erased.
+    #[boxed]
     pub async fn journal(&self, options: Options) -> Result<PostgresJournal, Failure> {
         let log = Arc::new(self.log(&options.log)?);
         let open_timeout = self.lanes.database.options.open_timeout;
@@ -121,6 +124,7 @@ impl Pool {
     ///
     /// # Errors
     /// If a statement fails. Calling this again then finishes the work.
+    #[boxed]
     pub async fn erase(&self, log: &str) -> Result<(), Failure> {
         let log = self.log(log)?;
         erasure::erase(&self.lanes.queues.jobs, &log).await
@@ -130,6 +134,7 @@ impl Pool {
     ///
     /// # Errors
     /// If the query fails, or has no answer within [`Options::deadline`].
+    #[boxed]
     pub async fn empty_logs(&self, logs: Vec<String>) -> Result<Vec<String>, Failure> {
         let found = jobs::submit(&self.lanes.queues.jobs, |connection| async move {
             let client = connection.link.client();

@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use boxed::boxed;
 use config::ArchiveUrl;
 use journal::FolderObjects;
 use tokio::task::spawn_blocking;
@@ -22,6 +23,7 @@ impl Site {
     ///
     /// # Errors
     /// If the journal, the archive or the disk refuses. A part of the store may be gone then.
+    #[boxed]
     pub async fn erase(&self, store: StoreName) -> Result<(), MemberError> {
         self.erase_journal(store).await?;
         self.remove_folder(store).await?;

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use backup::owner::Owner;
 use backup::{Restored, Selection, Store};
+use boxed::boxed;
 use config::Config;
 use encryption::Encryption;
 use journal::FolderObjects;
@@ -109,6 +110,7 @@ impl StoppedStore {
     ///
     /// # Errors
     /// If the archive does not have that state, cannot be read, or is another store's.
+    #[boxed(local)]
     pub async fn rebuild(
         &self,
         selection: Selection,
@@ -130,6 +132,7 @@ impl StoppedStore {
     ///
     /// # Errors
     /// If the journal or the disk fails. No member can start on what is left then.
+    #[boxed(local)]
     pub async fn fill_as_branch(
         &self,
         mut state: State,

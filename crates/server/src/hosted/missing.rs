@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use boxed::boxed;
 use tokio::task::spawn_blocking;
 
 use super::site::Site;
@@ -14,6 +15,7 @@ impl Site {
     ///
     /// # Errors
     /// If the database does not answer.
+    #[boxed]
     pub async fn missing(&self, mut stores: Vec<StoreName>) -> Result<Vec<StoreName>, String> {
         if let Some(pool) = self.pool() {
             let logs = stores.iter().map(|store| store.token(self.service())).collect();

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use backup::Selection;
 use backup::owner::Owner;
+use boxed::boxed;
 use config::{ArchiveUrl, Config};
 use engine::{Clock, SystemClock};
 use journal::{FolderObjects, Objects};
@@ -263,6 +264,7 @@ impl Restoration<'_> {
     ///
     /// # Errors
     /// If the journal or the disk fails. The store may be unusable until a restore has succeeded.
+    #[boxed(local)]
     pub async fn carry_out(self, progress: Progress<'_>) -> Result<Recovered, HistoryError> {
         let Self { store, journal, origin, state, kept, highest, owner, warnings } = self;
         let mut recovered =

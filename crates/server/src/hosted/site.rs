@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use boxed::boxed;
 use config::{AuthToken, Config, InitialClusterState, JournalPlace};
 use encryption::{Encryption, unblock};
 use engine::JournalContents;
@@ -67,6 +68,7 @@ impl Site {
     /// # Errors
     /// If a setting is wrong, or the directory belongs to a single server or another service. In
     /// these cases nothing is created.
+    #[boxed]
     pub async fn open(config: &Config, service: &str) -> Result<Self, MemberError> {
         start::check_request_limit(config)?;
         check_tokens(config)?;
@@ -105,6 +107,7 @@ impl Site {
     ///
     /// # Errors
     /// The first failure, with its remedy. Other members are not affected.
+    #[boxed]
     pub async fn start(&self, tenant: &Tenant) -> Result<Member, MemberError> {
         let site = self.clone();
         let tenant = tenant.clone();
@@ -247,7 +250,7 @@ impl Site {
             committer,
             hosting: Some(hosting),
         };
-        assembly.finish(&|_| {}, || {}).await
+        assembly.finish(&|_| {}, Box::new(|| {})).await
     }
 
     fn may_found(&self, tenant: &Tenant) -> bool {

@@ -87,7 +87,8 @@ impl Acceptor {
         let address = peer.address;
         let transport = if stream.is_secure() { Transport::Tls } else { Transport::Plaintext };
         let traffic = self.entrance.traffic;
-        let ended = self.handlers.serve(traffic, transport, stream, peer, self.stopping()).await;
+        let stopping = Box::pin(self.stopping());
+        let ended = self.handlers.serve(traffic, transport, Box::new(stream), peer, stopping).await;
         ended.or_else(|error| self.connection_failed(address, &error))
     }
 

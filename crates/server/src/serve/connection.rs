@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dashboard::Dashboard;
+use futures::future::BoxFuture;
 use grpc::{ByteStream, ConnectionError, Peer, serve_connection};
 use observe::connections::Presented;
 use peers::PeerService;
@@ -42,13 +43,16 @@ impl Handlers {
     }
 
     /// Serves a connection until it ends. `shutdown` sends GOAWAY.
+    ///
+    /// No parameter is generic, because each further type would have both HTTP servers compiled
+    /// once more.
     pub(super) async fn serve(
         &self,
         traffic: Traffic,
         transport: Transport,
-        stream: impl ByteStream + 'static,
+        stream: Box<dyn ByteStream>,
         peer: Peer,
-        shutdown: impl Future<Output = ()>,
+        shutdown: BoxFuture<'_, ()>,
     ) -> Result<(), ConnectionError> {
         let _counted = self.services.metrics.connections.add(presented(traffic, &peer));
         if traffic == Traffic::Peers {
@@ -57,7 +61,7 @@ impl Handlers {
         }
         let secure = transport == Transport::Tls;
         if let (Traffic::Dashboard, Some(api)) = (traffic, &self.dashboard) {
-            Box::pin(dashboard::serve_connection(&**api, stream, peer, secure, shutdown)).await;
+            dashboard::serve_connection(&**api, stream, peer, secure, shutdown).await;
             return Ok(());
         }
 
@@ -80,9 +84,9 @@ impl Handlers {
 
     async fn serve_peer(
         &self,
-        stream: impl ByteStream + 'static,
+        stream: Box<dyn ByteStream>,
         peer: Peer,
-        shutdown: impl Future<Output = ()>,
+        shutdown: BoxFuture<'_, ()>,
     ) -> Result<(), ConnectionError> {
         let Some(service) = self.peers.clone() else { return Ok(()) };
         let pages = Pages::new(self.services.clone()).of_peer(peer.clone(), false);

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use boxed::boxed;
+use futures::future::BoxFuture;
 use grpc::{ByteStream, Peer};
 use services::{Audience, Services};
 use tokio::sync::watch;
@@ -102,12 +104,12 @@ impl Door {
         peer: Peer,
         shutdown: impl Future<Output = ()> + Send,
     ) {
-        Box::pin(self.serve(Traffic::All, stream, peer, shutdown)).await;
+        self.serve(Traffic::All, stream, peer, Box::pin(shutdown)).await;
     }
 
     /// Serves a connection from another member of the same store, until it ends.
     pub async fn serve_peer(&self, stream: Box<dyn ByteStream>) {
-        Box::pin(self.serve(Traffic::Peers, stream, Peer::default(), std::future::pending())).await;
+        self.serve(Traffic::Peers, stream, Peer::default(), Box::pin(std::future::pending())).await;
     }
 
     /// The member's services, with its engine and its metrics. They answer the member's owner, so
@@ -117,15 +119,15 @@ impl Door {
         &self.0.services
     }
 
+    #[boxed]
     async fn serve(
         &self,
         traffic: Traffic,
         stream: Box<dyn ByteStream>,
         peer: Peer,
-        shutdown: impl Future<Output = ()>,
+        mut shutdown: BoxFuture<'_, ()>,
     ) {
         let phase = self.0.phase.subscribe();
-        let mut shutdown = std::pin::pin!(shutdown);
         tokio::select! {
             biased;
             () = reached(phase.clone(), Phase::Serving) => {}
@@ -151,7 +153,8 @@ impl Door {
 
         let address = peer.address;
         let connection = async {
-            let served = self.0.handlers.serve(traffic, Transport::Tls, stream, peer, go_away);
+            let served =
+                self.0.handlers.serve(traffic, Transport::Tls, stream, peer, Box::pin(go_away));
             if let Err(error) = served.await {
                 tracing::debug!(?address, %error, "connection failed");
             }

@@ -9,7 +9,6 @@ use backup::owner::{self, Owner};
 use backup::{Archiver, Catalog, Error, HeldJournal, KeyInventory, Options, Store};
 use config::{ArchiveSettings, ArchiveUrl, Config};
 use encryption::{ArchiveKeys, Encryption};
-use engine::Engine;
 use journal::FolderObjects;
 use offline::restore::ARCHIVE;
 use services::ServerState;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use audit::AuditLog;
 use backup::Catalog;
+use boxed::boxed;
 use config::{AutoCompaction, Config, Identity as Ids};
 use dashboard::Dashboard;
 use diagnosis::Examiner;
@@ -56,10 +57,11 @@ pub(crate) struct Assembly<'a> {
 impl Assembly<'_> {
     /// Opens the journal and the engine. `on_recovery` is called before the checkpoint is loaded,
     /// which blocks the calling thread.
+    #[boxed]
     pub(crate) async fn finish(
         self,
         waits_for: Progress<'_>,
-        on_recovery: impl FnOnce(),
+        on_recovery: Box<dyn FnOnce() + Send + '_>,
     ) -> Result<Member, MemberError> {
         let Self { config, keys, dialer, hosting, .. } = self;
         let ids = self.directory.ids;

@@ -1,5 +1,6 @@
 //! Opens the journal backend that `--journal` selects.
 
+use boxed::boxed;
 use config::{Config, JournalPlace};
 
 use super::journal::{Context, Opened, Supplier, check_checkpoints, file, known_by};
@@ -22,6 +23,7 @@ pub(crate) async fn open(config: &Config, context: Context) -> Result<Opened, St
 }
 
 /// Leaves [`check_checkpoints`] to the caller, which has other requests to make meanwhile.
+#[boxed]
 pub(super) async fn open_unchecked(
     config: &Config,
     context: Context,

@@ -9,6 +9,7 @@ use std::time::Duration;
 use ::audit::AuditLog;
 use ::journal::FolderObjects;
 use backup::owner::bound_name;
+use boxed::boxed;
 use config::{ArchiveUrl, Config, JournalPlace, Tls};
 use engine::{JournalContents, StoreId};
 use postgres_journal::Reader;
@@ -41,6 +42,7 @@ struct Stored {
 ///
 /// # Errors
 /// The first reason for which a member would not start with `config`.
+#[boxed]
 pub async fn preflight(config: &Config) -> Result<(), StartError> {
     let config = &super::moves::after_moves(config)?;
     let stored = timeout(DATABASE_TIMEOUT, read_journal(config)).await.ok().flatten();

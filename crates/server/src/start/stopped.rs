@@ -4,6 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use backup::owner::Owner;
+use boxed::boxed;
 use config::{Config, JournalPlace};
 use encryption::Encryption;
 use engine::SystemClock;
@@ -47,6 +48,7 @@ impl StoppedMember {
     ///
     /// # Errors
     /// As [`Repair::keep`].
+    #[boxed]
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StartError> {
         let Self { repair, objects, archive_owner, unfinished_move, lock: _held } = self;
         let failed = |error: StoreError| StartError(error.to_string());
@@ -79,6 +81,7 @@ impl StoppedMember {
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
+#[boxed]
 pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
     let config = &moves::after_moves(config)?;
     if !config.journal.is_shared() {
@@ -105,6 +108,7 @@ pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
 ///
 /// # Errors
 /// If it cannot be opened, or the store has left it or has not yet arrived in it.
+#[boxed]
 pub async fn shared_store(config: &Config, keys: &Encryption) -> Result<SharedStore, StartError> {
     let store = open_unsealed(config, keys).await?;
     match moves::unfinished_move(&*store.objects).await? {

@@ -5,21 +5,20 @@ mod postgres;
 #[cfg(test)]
 mod tests;
 
+use boxed::boxed;
 use config::{Config, JournalPlace};
 use diagnosis::{Database, Findings, INSPECTION_TIMEOUT};
-use futures::future::BoxFuture;
 use journal::remote::EntryId;
 
 /// The [`diagnosis::Inspect`] of the real backends. Returns `None` for a file, and for a bucket,
 /// which can be tested only by writing to it.
-pub fn inspect(config: &Config, applied: Option<EntryId>) -> BoxFuture<'_, Option<Database>> {
-    Box::pin(async move {
-        match &config.journal {
-            JournalPlace::File | JournalPlace::Bucket(_) => None,
-            JournalPlace::Cosmos(address) => Some(of_cosmos(address).await),
-            JournalPlace::Postgres(address) => Some(of_postgres(address, config, applied).await),
-        }
-    })
+#[boxed]
+pub async fn inspect(config: &Config, applied: Option<EntryId>) -> Option<Database> {
+    match &config.journal {
+        JournalPlace::File | JournalPlace::Bucket(_) => None,
+        JournalPlace::Cosmos(address) => Some(of_cosmos(address).await),
+        JournalPlace::Postgres(address) => Some(of_postgres(address, config, applied).await),
+    }
 }
 
 async fn of_cosmos(address: &cosmos_journal::Address) -> Database {
