@@ -4,4 +4,5 @@
 #![recursion_limit = "256"]
 
 pub mod oracle;
+pub mod planted;
 pub mod world;

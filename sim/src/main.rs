@@ -1,5 +1,6 @@
 //! The command line of the simulator. Runs seeds on all cores and prints a summary; `--first` stops
 //! at the first failure. Each failing seed is printed with the command that reproduces it.
+//! `--planted` looks for the planted faults instead, and `--plant` turns one of them on.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -8,6 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use sim::planted::{self, Fault};
 use sim::world::{Counts, Deployment, Plan, Report, run};
 
 fn main() -> ExitCode {
@@ -18,11 +20,20 @@ fn main() -> ExitCode {
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
                  [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
                  [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
-                 [--no-regions] [--moves] [--no-moves]"
+                 [--no-regions] [--moves] [--no-moves] [--plant NAME]\n       \
+                 sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]"
             ));
             return ExitCode::FAILURE;
         }
     };
+    if let Some(faults) = &args.planted {
+        return run_planted(&args, faults);
+    }
+
+    #[cfg(feature = "planted")]
+    if let Some(fault) = args.plant {
+        basics::plant(fault.name);
+    }
     match args.only {
         Some(seed) => run_one(&args, seed),
         None => run_many(&args),
@@ -46,6 +57,10 @@ struct Args {
     kind: Option<Deployment>,
     regions: Option<bool>,
     moves: Option<bool>,
+    /// The fault that is on in this process.
+    plant: Option<Fault>,
+    /// The faults to look for; all if it is empty.
+    planted: Option<Vec<Fault>>,
 }
 
 impl Args {
@@ -63,7 +78,10 @@ impl Args {
             kind: None,
             regions: None,
             moves: None,
+            plant: None,
+            planted: None,
         };
+        let mut seeds = None;
         let mut arguments = arguments;
         while let Some(argument) = arguments.next() {
             let mut number = || {
@@ -96,9 +114,25 @@ impl Args {
                     args.kind = Some(Deployment::Cluster);
                 }
                 "--no-moves" => args.moves = Some(false),
-                seeds => args.seeds = seeds.parse().map_err(|_| format!("{seeds}?"))?,
+                "--plant" | "--planted" if !cfg!(feature = "planted") => {
+                    return Err(format!("{argument} needs a build with --features planted"));
+                }
+                "--plant" => {
+                    let name = arguments.next().ok_or("--plant needs a name")?;
+                    args.plant = Some(Fault::named(&name)?);
+                }
+                "--planted" => {
+                    args.planted = Some(Vec::new());
+                    args.seeds = planted::SEEDS;
+                }
+                word => match (word.parse(), &mut args.planted) {
+                    (Ok(number), _) => seeds = Some(number),
+                    (Err(_), Some(faults)) => faults.push(Fault::named(word)?),
+                    (Err(_), None) => return Err(format!("{word}?")),
+                },
             }
         }
+        args.seeds = seeds.unwrap_or(args.seeds);
         Ok(args)
     }
 
@@ -132,8 +166,21 @@ impl Args {
             Some(false) => " --no-moves",
         };
         let seconds = self.seconds;
-        format!("just sim --only {seed} --seconds {seconds}{calm}{kind}{regions}{moves} --trace")
+        let program = match self.plant {
+            None => "just sim".to_owned(),
+            Some(Fault { name, .. }) => {
+                format!("cargo run --profile sim -p sim --features planted -- --plant {name}")
+            }
+        };
+        format!("{program} --only {seed} --seconds {seconds}{calm}{kind}{regions}{moves} --trace")
     }
+}
+
+/// Looks for the `chosen` faults, or for all.
+fn run_planted(args: &Args, chosen: &[Fault]) -> ExitCode {
+    let faults = if chosen.is_empty() { &Fault::all() } else { chosen };
+    let seeds = args.from..args.from + args.seeds;
+    planted::find_all(faults, &seeds, args.jobs, planted::in_child, print_line)
 }
 
 /// Runs one seed and writes its trace if requested.

@@ -5,6 +5,7 @@ mod backoff;
 mod engine_error;
 pub mod histogram;
 pub mod pacing;
+mod planted;
 mod retention;
 pub mod settings;
 mod size;
@@ -13,6 +14,9 @@ pub mod varint;
 
 pub use backoff::Backoff;
 pub use engine_error::EngineError;
+#[cfg(feature = "planted")]
+pub use planted::plant;
+pub use planted::planted;
 pub use retention::Retention;
 pub use size::human_size;
 pub use slot::Slot;

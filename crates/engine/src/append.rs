@@ -60,8 +60,13 @@ pub fn append_until_known(
         let mut backoff = BACKOFF;
         let mut unknown = false;
         loop {
+            let nonce =
+                if unknown && basics::planted("nonce-anew") { random_nonce() } else { nonce };
             match journal.append(slot, nonce, body.clone()).await {
                 Append::Committed => return AppendOutcome::Committed,
+                Append::Lost if unknown && basics::planted("nonce-unchecked") => {
+                    return AppendOutcome::Committed;
+                }
                 Append::Lost => return read_winner(&*journal, slot, own_level).await,
                 Append::Unknown(JournalError::Diverged(why))
                 | Append::Refused(JournalError::Diverged(why)) => {
@@ -79,6 +84,9 @@ pub fn append_until_known(
                 Append::Unknown(why @ JournalError::Failed(_)) => {
                     return AppendOutcome::Failed(why.to_string());
                 }
+                Append::Unknown(_) if basics::planted("reply-before-durable") => {
+                    return AppendOutcome::Committed;
+                }
                 Append::Unknown(error) | Append::Refused(error) => {
                     if unknown {
                         tracing::debug!(%slot, %error, "the outcome of an append is still unknown");
@@ -86,6 +94,12 @@ pub fn append_until_known(
                         tracing::warn!(%slot, %error, "append of unknown outcome, retrying");
                     }
                     unknown = true;
+                    if basics::planted("batch-twice") && backoff.peek() == BACKOFF.peek() {
+                        let (journal, body) = (Arc::clone(&journal), body.clone());
+                        tokio::spawn(async move {
+                            journal.append(slot.next(), random_nonce(), body).await
+                        });
+                    }
                     tokio::time::sleep(backoff.next_pause()).await;
                 }
             }

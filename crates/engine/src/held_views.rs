@@ -127,6 +127,10 @@ impl HeldViews {
         let total = sum(&retained(&readers, newest));
         self.0.lock().keeps_files = total.disk > 0;
 
+        if basics::planted("slow-readers-keep-views") {
+            return;
+        }
+
         // A new view costs a reader some repeated work, so none gets one without need.
         if total.memory <= tolerance.memory / 2 && total.disk == 0 {
             return;

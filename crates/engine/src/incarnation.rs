@@ -108,7 +108,7 @@ impl Incarnation {
         } else {
             return None;
         };
-        (witness < needed).then_some(event)
+        (witness < needed && !basics::planted("incarnation-ignored")).then_some(event)
     }
 
     fn name(self) -> String {

@@ -35,7 +35,7 @@ pub(crate) fn check_command(
     let required = command.level();
     let standalone = cluster.members().is_empty();
     let current = if standalone { own_level } else { cluster.level() };
-    if required <= current {
+    if required <= current || basics::planted("command-before-level") {
         return Ok(());
     }
 
@@ -71,10 +71,15 @@ pub fn check_stored(
 pub(crate) fn is_supported_by_all(entry: &Entry, cluster: &Cluster, own_level: Level) -> bool {
     let common = cluster.lowest().map_or(own_level, |(_, lowest)| lowest.level);
     entry.level() <= cluster.level().max(common)
+        || basics::planted("command-before-level")
+        || basics::planted("level-ignored")
 }
 
 /// The level to which the cluster can be raised now, if all members support a higher one.
 pub(crate) fn next_level(cluster: &Cluster, own_level: Level) -> Option<Level> {
-    let common = cluster.lowest().map(|(_, lowest)| lowest.level.min(own_level));
+    let mut common = cluster.lowest().map(|(_, lowest)| lowest.level.min(own_level));
+    if basics::planted("level-ignored") {
+        common = cluster.members().values().map(|member| member.level).max();
+    }
     common.filter(|common| *common > cluster.level())
 }

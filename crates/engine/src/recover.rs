@@ -242,6 +242,11 @@ fn prepare_to_serve(
         base::clear(folder);
         last_repair.inspect(|first| repaired::enter(folder, *first));
     }
+    if basics::planted("damage-refuses-start")
+        && state::StoredValues::of(&recovered.state.view()).damaged().next().is_some()
+    {
+        return Err(OpenError::Checkpoint("a value is damaged".to_owned()));
+    }
 
     // Only now is it known which checkpoint counts, and so which value files are not needed.
     recovered.values.remove_orphans()?;

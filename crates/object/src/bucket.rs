@@ -169,6 +169,11 @@ impl Bucket {
                 );
                 Error::new(ErrorKind::Unknown, why)
             }
+            Err(error)
+                if basics::planted("refused-put-counts") && error.message.contains("404") =>
+            {
+                return Ok(false);
+            }
             // A store may check the lock of an existing object before the condition.
             Err(error) if error.kind == ErrorKind::Locked => error,
             Err(error) => return Err(error),

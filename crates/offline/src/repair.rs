@@ -222,6 +222,7 @@ fn applied_state(
     }
 
     let applied = last.map(|last| last.slot);
+    let applied = if basics::planted("repair-takes-old-checkpoint") { None } else { applied };
     files.retain(|path| checkpoint::slot_of(path) >= applied);
     files.sort_by_key(|path| checkpoint::slot_of(path));
 

@@ -189,6 +189,10 @@ impl Member {
         part: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
+        if basics::planted("panic-swallowed") {
+            let unheard = journal::FailureSignal::default();
+            return self.extras.background.push(unheard.guard_task(part, task).boxed());
+        }
         self.extras.background.push(self.engine.failure().guard_task(part, task).boxed());
     }
 

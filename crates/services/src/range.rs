@@ -25,7 +25,11 @@ pub(super) async fn range(
     let (query, serializable) = translate::range(decode(message)?)?;
     let started = Instant::now();
     let view = view_for(server, context, &query, serializable).await?;
-    let header = server.header(view.revision());
+    let mut header = server.header(view.revision());
+    if basics::planted("serializable-claims-newer") && serializable {
+        tokio::task::yield_now().await;
+        header = server.header(server.engine.view().revision());
+    }
 
     if is_plain_get(&query) {
         let kv = view.get(&query.range.key);

@@ -62,6 +62,9 @@ impl Keyspace {
         }
 
         let old = self.mvcc.get(&put.key);
+        if put.prev_kv && basics::planted("apply-copies-value") {
+            drop(old.map(|old| old.value.try_read()));
+        }
         let returns_old = put.prev_kv && old.is_some();
         let old_lease = old.map_or(LeaseId::NONE, |old| old.lease);
         let lease = if put.ignore_lease { old_lease } else { put.lease };
@@ -73,6 +76,10 @@ impl Keyspace {
 
         let first = self.mvcc.put(&put.key, kept.as_deref().unwrap_or(&put.value), lease);
         self.leases.attach(&put.key, old_lease, lease);
+        if put.prev_kv && basics::planted("prev-kv-after") {
+            let range = crate::range::KeyRange::point(put.key.clone());
+            return Some(self.range(&RangeQuery { range, ..RangeQuery::default() }));
+        }
         returns_old.then_some(Selection::Replaced { first, count: 1 })
     }
 
@@ -83,6 +90,8 @@ impl Keyspace {
             self.mvcc.delete_range(&delete.range, |old| self.leases.detach(old.key, old.lease));
         let returns_old = delete.prev_kv && count > 0;
         let prev_kvs = returns_old.then_some(Selection::Replaced { first, count });
+        let count =
+            if basics::planted("delete-counts-wrong") && count > 1 { count - 1 } else { count };
         Deleted { count: count.into(), prev_kvs }
     }
 
@@ -98,6 +107,9 @@ impl Keyspace {
     /// Revokes a lease and deletes its keys in their order.
     pub(crate) fn revoke(&mut self, id: LeaseId) -> Result<(), Refusal> {
         for key in self.leases.revoke(id)? {
+            if basics::planted("lease-keys-stay") {
+                break;
+            }
             let deleted = self.mvcc.delete(&key);
             assert!(deleted, "a key attached to a lease exists");
         }

@@ -84,7 +84,9 @@ impl Leases {
 
         // The key leaves the old lease also if it gets no new one. Otherwise the end of the old
         // lease would delete it.
-        self.detach(key, old);
+        if new != LeaseId::NONE || !basics::planted("lease-not-detached") {
+            self.detach(key, old);
+        }
         if new != LeaseId::NONE {
             assert!(self.exists(new), "a key is attached to an existing lease");
             self.insert(key, new);

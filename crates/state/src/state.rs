@@ -72,7 +72,9 @@ impl State {
         // A former leader's entry can still land in a free slot after another member's claim. It
         // must have no effect: followers send their commands again once the epoch is over, so these
         // would otherwise be applied twice.
-        if entry.epoch != self.epoch {
+        if entry.epoch != self.epoch
+            && !(basics::planted("void-applied") && entry.epoch.0 + 1 == self.epoch.0)
+        {
             let stale = Outcome { revision: self.revision(), result: Ok(Reply::Void) };
             return vec![stale; entry.commands.len()];
         }

@@ -58,6 +58,11 @@ pub struct FirstRevision {
 /// start of the next. The number is below [`REVISION_LIMIT`] until 2255.
 #[must_use]
 pub fn first_revision(now: Timestamp, highest_known: Revision) -> FirstRevision {
+    if basics::planted("timeline-ignores-clock") {
+        let revision = Revision(highest_known.0 + BLIND_GAP);
+        return FirstRevision { revision, is_clock_wrong: false };
+    }
+
     let by_clock = i64::try_from(now.0.saturating_mul(REVISIONS_PER_MILLISECOND));
     let by_clock = Revision(by_clock.unwrap_or(i64::MAX));
     if highest_known < by_clock && by_clock.0 < REVISION_LIMIT.0 - BLIND_GAP {

@@ -8,6 +8,7 @@ mod headers;
 mod limits;
 mod logs;
 mod pages;
+mod planted;
 mod width;
 
 use std::fs;

@@ -69,25 +69,6 @@ fn every_invariant_has_its_test() {
     assert!(rows >= 8, "the table names {rows} tests; DESIGN lists eight invariants");
 }
 
-/// Each fault of `sim/planted` names an invariant of `docs/invariants.md` that it breaks.
-#[test]
-fn every_planted_fault_breaks_an_invariant() {
-    let table = fs::read_to_string(root().join("docs/invariants.md")).expect("the table");
-    let numbers: Vec<&str> =
-        table.lines().filter_map(|row| row.strip_prefix("| ")?.split(" |").next()).collect();
-    for entry in fs::read_dir(root().join("sim/planted")).expect("the planted faults") {
-        let path = entry.expect("an entry").path();
-        let is_fault = path.extension().is_some_and(|extension| extension == "patch");
-        if !is_fault || path.ends_with("switch.patch") {
-            continue;
-        }
-        let patch = fs::read_to_string(&path).expect("a patch");
-        let broken = patch.lines().find_map(|line| line.strip_prefix("Invariant: "));
-        let known = broken.is_some_and(|number| numbers.contains(&number));
-        assert!(known, "{} must name the invariant that it breaks", path.display());
-    }
-}
-
 /// `deploy/postgres/tables.sql`, for roles that may not create tables, matches the server's own
 /// DDL.
 #[test]

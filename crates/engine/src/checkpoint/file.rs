@@ -172,7 +172,9 @@ impl Unfinished {
         // The content is synced before the rename. A file system may store the two in either order,
         // and a power loss could then leave the name on a file with holes.
         let begun = Instant::now();
-        self.file.sync_all()?;
+        if !basics::planted("checkpoint-not-synced") {
+            self.file.sync_all()?;
+        }
         let sync = begun.elapsed();
         let bytes = self.file.metadata()?.len();
 

@@ -168,6 +168,9 @@ pub(super) async fn share(
 
     // The trim comes first. If it fails, the older checkpoints stay, and still fit the journal.
     journal.trim(oldest.next()).await?;
+    if basics::planted("trim-past-checkpoint") {
+        journal.trim(Slot(slot.0 + 9)).await?;
+    }
 
     // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
     // go now, as when the folder of a kept checkpoint was lost, they go with the next.

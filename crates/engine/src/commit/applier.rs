@@ -99,6 +99,11 @@ impl Applier {
         }
 
         let started = self.shared.clock.monotonic();
+        let entry = if basics::planted("running-member-ignores-repair") {
+            &without_repair(entry)
+        } else {
+            entry
+        };
         let outcomes = self.shared.provenance.apply(&mut self.state, slot, entry);
         if self.state.undecided().is_some() {
             // A command needs a value that is damaged, so the entry was applied only in part. None
@@ -337,4 +342,13 @@ impl Applier {
             self.checkpointer.preserve(&self.state);
         }
     }
+}
+
+/// For a planted fault: a copy of `entry` that does nothing if it is a repair.
+fn without_repair(entry: &Entry) -> Entry {
+    let mut entry = entry.clone();
+    if entry.timeline().is_some_and(|timeline| timeline.base == Some(state::Base::Everything)) {
+        entry.commands = vec![Command::LeaseRenew { ids: Vec::new() }];
+    }
+    entry
 }

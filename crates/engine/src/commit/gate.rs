@@ -116,7 +116,7 @@ impl Node {
             || continuity.has_settled(present)
             || (self.role == Role::Leader
                 && continuity.doubt(epoch, revision, is_followed_by_all).is_none());
-        if is_harmless {
+        if is_harmless || basics::planted("append-outlives-failover") {
             continuity.admitted = Some(present);
             return database.append_only_to(present);
         }

@@ -162,7 +162,7 @@ impl Node {
         if !self.leases_due {
             return true;
         }
-        if !self.is_at_tail() {
+        if !self.is_at_tail() && !basics::planted("revoke-before-tail") {
             return false;
         }
 
@@ -261,6 +261,9 @@ impl Node {
     pub(crate) fn retry(&mut self, epoch: Epoch, batch: Batch) {
         let still_leading = self.role == Role::Leader && epoch == self.state().epoch();
         let internal = self.backlog.retry(batch, still_leading);
+        if basics::planted("revoke-retried") {
+            return internal.into_iter().for_each(|command| self.backlog.push(command, None));
+        }
         self.cancel_proposals(&internal);
     }
 
@@ -317,7 +320,8 @@ impl Node {
 
         let is_leader = self.role == Role::Leader;
         // Only the leader's deadlines know of renewals. By a follower's, every lease would expire.
-        self.leases_due = is_leader && self.shared.leases.is_due(self.expired_by);
+        self.leases_due = (is_leader || basics::planted("follower-expires"))
+            && self.shared.leases.is_due(self.expired_by);
 
         self.pipeline.expire(self.shared.options.request_timeout, now);
         self.backlog.expire(self.shared.options.request_timeout, now);

@@ -93,6 +93,11 @@ impl Pipeline {
         self.appends.iter().map(|append| append.record.body.len()).sum()
     }
 
+    /// The append in flight that was sent last.
+    pub(crate) fn newest(&self) -> Option<&InFlight> {
+        self.appends.back()
+    }
+
     /// When the oldest append in flight was sent.
     pub(super) fn oldest_sent_at(&self) -> Option<Duration> {
         self.appends.front().map(|oldest| oldest.sent_at)

@@ -47,6 +47,7 @@ pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, Eng
 pub(super) fn check_shortage(shared: &Shared) -> Result<(), EngineError> {
     match shared.options.reserve.shortage() {
         None => Ok(()),
+        Some(Shortage::Space) if basics::planted("puts-take-reserve") => Ok(()),
         Some(Shortage::Space) => Err(EngineError::NoSpace),
         Some(Shortage::Descriptors) => Err(EngineError::Unavailable(
             "no file descriptor is left for its next file; raise the limit of open files"
@@ -85,6 +86,7 @@ async fn wait_for_memory(shared: &Shared) -> Result<(), EngineError> {
         let pressure = shared.status.lock().values.pressure;
         match pressure {
             Pressure::None => return Ok(()),
+            Pressure::SlowDisk if basics::planted("writes-outrun-disk") => return Ok(()),
             Pressure::SlowDisk => tokio::time::sleep(MEMORY_POLL).await,
             Pressure::FailingDisk | Pressure::TooManyKeys => return Err(EngineError::NoSpace),
         }

@@ -248,5 +248,8 @@ fn repair(own: &KvRef<'_>, good: &KvRef<'_>) -> Result<(), OpenError> {
     }
 
     let value = good.read_value().map_err(|error| OpenError::Io(error.to_string()))?;
+    if basics::planted("value-not-healed") {
+        return Ok(());
+    }
     file.repair(offset, &value).map_err(|error| OpenError::Io(error.to_string()))
 }

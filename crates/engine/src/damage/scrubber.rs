@@ -274,6 +274,9 @@ impl Scrubber {
             self.pass.reverse();
         }
         let file = self.pass.pop()?;
+        if basics::planted("values-not-checked") {
+            return None;
+        }
         if self.pass.is_empty() {
             // The count is published with the result of this last file.
             self.report.passes += 1;

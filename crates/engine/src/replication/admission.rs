@@ -30,12 +30,16 @@ pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
 
     // The caller is not listed, so only a proof can admit it. This member has caught up, so a
     // caller that is still ahead names an entry that does not exist.
+    if basics::planted("stranger-admitted") && hello.proof.is_none() {
+        return true;
+    }
     let Some(proof) = hello.proof else { return false };
     if is_ahead() || is_removed(driver, hello.member) {
         return false;
     }
     let _alone = driver.checking_proof.lock().await;
-    nonce_at(&*driver.journal, hello.applied).await == Some(proof)
+    basics::planted("proof-unchecked")
+        || nonce_at(&*driver.journal, hello.applied).await == Some(proof)
 }
 
 fn is_listed(driver: &DriverHandle, member: MemberId) -> bool {

@@ -94,7 +94,13 @@ impl Round {
             // would include reads that arrived after the database had looked.
             let reads = joined.lock().take().unwrap_or_default();
             let sent = Instant::now();
+            if basics::planted("barrier-shared-late") {
+                *joined.lock() = Some(reads);
+            }
             let tail = request.await;
+            if basics::planted("barrier-shared-late") {
+                *joined.lock() = None;
+            }
             Answer { tail, gather_until: Instant::now() + gathering(reads, sent.elapsed()) }
         };
         Self { reads, answer: answer.boxed().shared() }

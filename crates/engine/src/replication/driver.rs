@@ -253,7 +253,9 @@ impl Driver {
         if leads {
             // Renewals are not in the journal, so this member's deadlines know nothing of those
             // that the previous leader has granted. Only the full time is sure to be long enough.
-            node.shared.leases.restart(node.shared.clock.monotonic());
+            if !basics::planted("keepalive-lost") {
+                node.shared.leases.restart(node.shared.clock.monotonic());
+            }
         } else {
             node.step_down();
         }
@@ -277,6 +279,11 @@ impl Driver {
                 return node.retry(node.state().epoch(), batch);
             }
             node.append(batch);
+            if basics::planted("event-before-durable")
+                && let Some(append) = node.pipeline.newest()
+            {
+                self.announcement(Stored::from(&append.record))();
+            }
         }
     }
 
@@ -622,6 +629,9 @@ impl Coordinator for Driver {
     }
 
     fn dispatch(&mut self, node: &mut Node) {
+        if node.role == Role::Follower && basics::planted("follower-expires") {
+            node.revoke_expired_leases();
+        }
         self.step(node, Event::Ready);
     }
 

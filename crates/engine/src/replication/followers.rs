@@ -190,7 +190,9 @@ async fn renew(driver: &DriverHandle, request: LeaseRequest) -> Result<LeaseResp
 
 /// Passes the read barrier for a far follower, and returns this member's last entry after it.
 async fn confirm(driver: &DriverHandle) -> Option<Position> {
-    driver.catch_up().await.ok()?;
+    if !basics::planted("confirmed-without-barrier") {
+        driver.catch_up().await.ok()?;
+    }
     let slot = driver.applied();
     Some(Position { slot, nonce: driver.nonce_of(slot).await? })
 }

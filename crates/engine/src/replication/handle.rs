@@ -232,6 +232,10 @@ impl DriverHandle {
     /// The leader is no exception. It may have been suspended and replaced without knowing it, and
     /// only the journal can tell.
     pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+        if basics::planted("read-without-barrier") {
+            return Ok(());
+        }
+
         // Two things can prove where the journal ended when this call began, and whichever comes
         // first is used. On a busy leader that is often one of its own appends.
         let next_append = Slot(self.shared.next_append.load(Ordering::Acquire));
@@ -298,6 +302,9 @@ impl DriverHandle {
     async fn reach_end_by_leader(&self) -> Option<Slot> {
         let applied_before = self.applied();
         let end = self.confirmations.ask().await?;
+        if basics::planted("far-read-does-not-wait") {
+            return Some(applied_before);
+        }
         wait_for(&self.applied, end.slot).await.ok()?;
 
         // If the database has lost entries, this member may have some that the leader lacks: beyond
@@ -309,6 +316,9 @@ impl DriverHandle {
 
     /// Passes the read barrier. Repeats until it succeeds; the caller sets the time-out.
     async fn end_of_journal(&self) -> Result<Slot, EngineError> {
+        if basics::planted("leader-skips-barrier") && self.followers.lock().is_some() {
+            return Ok(*self.applied.borrow());
+        }
         let mut backoff = BACKOFF;
         loop {
             match self.barrier.pass(&self.journal).await {

@@ -56,6 +56,9 @@ impl Trade {
     /// True if the checkpoint is worth its piece of the reserve: it lets value files go, gives the
     /// journal its next piece, or frees clearly more than it takes.
     pub(crate) fn pays(self) -> bool {
+        if basics::planted("full-disk-no-checkpoint") {
+            return false;
+        }
         let freed = self.last_checkpoint + self.journal.unwrap_or(0);
         self.replaced > 0
             || (self.journal.is_some() && self.journal_is_small)

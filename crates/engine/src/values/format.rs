@@ -110,7 +110,7 @@ impl BlockCodec {
             None => block[length..] == self.checksum(offset, &block[..length]),
         };
         block.truncate(length);
-        is_intact.then_some(block)
+        (is_intact || basics::planted("value-checksum-ignored")).then_some(block)
     }
 
     fn checksum(&self, offset: u32, content: &[u8]) -> [u8; 4] {

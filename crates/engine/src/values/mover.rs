@@ -217,7 +217,11 @@ impl Mover {
         match result.0 {
             Ok(Moved { pinned, file }) => {
                 self.retry_at = None;
-                return self.folder.install(&mut layout, &pinned, file);
+                self.folder.install(&mut layout, &pinned, file);
+                if basics::planted("values-removed-early") {
+                    self.replaced().iter().for_each(|path| drop(std::fs::remove_file(path)));
+                }
+                return;
             }
             Err(WriteError::Source(error)) => {
                 tracing::warn!(error, "cannot rewrite a value file until its damage is gone");

@@ -115,7 +115,9 @@ impl Destination {
         // itself. So both the content and the name have to be durable before the state gets the
         // file.
         blocks.file.end()?;
-        blocks.file.sync_all()?;
+        if !basics::planted("values-not-synced") {
+            blocks.file.sync_all()?;
+        }
         RealDisk.sync_dir(&self.folder)?;
 
         if key.is_some() {

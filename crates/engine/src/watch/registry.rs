@@ -197,7 +197,7 @@ impl Registry {
     /// Keeps a view to dispatch events that a compaction is about to remove. At the limit the
     /// oldest view is dropped, and watchers that needed it are cancelled as compacted.
     pub(super) fn pin(&mut self, view: Arc<View>) {
-        if view.revision() > self.dispatched {
+        if view.revision() > self.dispatched && !basics::planted("watch-compaction-unpinned") {
             if self.pinned.len() == MAX_PINNED {
                 self.pinned.pop_front();
             }
@@ -344,7 +344,7 @@ impl Registry {
                     }
                     if delivery.fits(&response.batch) {
                         delivery.push(response.spec, response.batch);
-                    } else {
+                    } else if !basics::planted("watch-drops-when-full") {
                         delivery
                             .push_unsynced(self.unsync(response.handle, response.batch.revision));
                     }

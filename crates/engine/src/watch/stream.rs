@@ -253,6 +253,8 @@ impl Stream {
         let start = create.start_revision;
         let is_new = start == Revision(0) || start > current;
         let from = if is_new { start.max(current.next()) } else { start };
+        let from =
+            if basics::planted("watch-resumes-late") && !is_new { from.next() } else { from };
 
         let watcher = registry.add_watcher(self.key, spec, range.clone(), from);
         if is_new {
@@ -355,8 +357,12 @@ impl Stream {
         for watchers in self.unsynced.caught_up(revision).chunks(WATCHERS_AT_ONCE) {
             let mut registry = shared.registry.lock();
             for watcher in watchers {
+                let from = watcher.from;
+                let from =
+                    if basics::planted("watch-skips-at-handover") { from.next() } else { from };
+
                 // The hub has moved on. The remaining watchers try again after the next round.
-                if !registry.try_sync(watcher.handle, watcher.from) {
+                if !registry.try_sync(watcher.handle, from) {
                     return;
                 }
                 self.unsynced.remove(watcher.handle).expect("a caught-up watcher was unsynced");

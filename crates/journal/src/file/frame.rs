@@ -197,7 +197,8 @@ impl<'a> FrameReader<'a> {
 
         // A header can reach the disk without its body. Only the checksum shows a whole frame.
         let frame = self.get(offset, parsed.frame_bytes() as usize)?;
-        let is_valid = u32_at(frame, 0) == crc32c::crc32c_append(seed, &frame[4..]);
+        let is_valid = basics::planted("torn-tail-accepted")
+            || u32_at(frame, 0) == crc32c::crc32c_append(seed, &frame[4..]);
         Ok(if is_valid { Found::Frame(parsed) } else { Found::Invalid })
     }
 

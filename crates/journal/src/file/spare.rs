@@ -253,6 +253,9 @@ impl Place {
 
     /// Turns a piece of the reserve into a spare of at most `limit` bytes; `None` if there is none.
     fn borrow(&self, limit: u64) -> Result<Option<Spare>, JournalError> {
+        if basics::planted("reserve-not-lent") {
+            return Ok(None);
+        }
         let path = self.dir.join(SPARE);
         // Of the checkpoint's piece, the journal takes no more than it would have had of its own.
         let limit =
@@ -359,6 +362,10 @@ pub(crate) fn activate(
     // them.
     let sync_dir = disk.prepare_sync_dir(dir).map_err(refused)?;
     disk.rename(&spare.path, &path).map_err(refused)?;
+
+    if basics::planted("segment-name-unsynced") {
+        return Ok(Segment::new(header.first, path, spare.file, header.size));
+    }
 
     // Syncing a file does not sync its name. Without this, a crash could take the whole segment
     // away, with entries that were acknowledged.

@@ -497,9 +497,17 @@ impl Writer {
         self.file.write_at(block, &self.buffer)?;
         self.buffer.truncate(used);
 
+        if basics::planted("reply-before-sync") {
+            self.replies.send(&self.parts.queue, None);
+        }
+
         // A failed sync is final; see rule 4 at the top of this file.
         let written = Instant::now();
-        self.file.sync()?;
+        if basics::planted("failed-sync-tried-again") {
+            self.file.sync().or_else(|_| self.file.sync())?;
+        } else if !basics::planted("sync-skipped") {
+            self.file.sync()?;
+        }
         Ok(Flush {
             durable: Slot(self.next.0 - 1),
             records: self

@@ -179,6 +179,9 @@ impl Known {
     /// [`JournalError::Diverged`] if the database contradicts it. Nothing is concluded yet, because
     /// the response may come from a server that is not the current one.
     pub fn compare(&self, known: EntryId, observed: Observed) -> Result<(), JournalError> {
+        if basics::planted("lost-entries-unnoticed") {
+            return Ok(());
+        }
         let slot = known.slot;
 
         // A member that relies on nothing can have lost nothing.

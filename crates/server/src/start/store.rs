@@ -255,7 +255,9 @@ fn check_contents(
         if member.is_some() || remembered.is_some() {
             return Err(MemberError::Diverged(emptied(config)));
         }
-        if config.initial_cluster_state == InitialClusterState::Existing {
+        if config.initial_cluster_state == InitialClusterState::Existing
+            && !basics::planted("existing-founds-store")
+        {
             return Err(nothing_to_join(config).into());
         }
     }

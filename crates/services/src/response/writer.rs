@@ -127,6 +127,9 @@ impl Writer {
                 self.size = SMALL_PIECE;
             }
         }
+        if basics::planted("response-made-whole") {
+            self.size = self.left;
+        }
         self.out = BytesMut::with_capacity(self.left.min(self.size + OVERHANG));
     }
 

@@ -146,7 +146,9 @@ impl Compaction {
 
             // A tombstone exactly at the compacted revision stays. A watch may start at that
             // revision and would otherwise miss the deletion without being told.
-            if record.tombstone && record.mod_revision < end {
+            if record.tombstone
+                && (record.mod_revision < end || basics::planted("tombstone-dropped"))
+            {
                 remove_tombstone(history, index, record.key, record.at());
             }
             if record.tombstone && record.mod_revision == end {

@@ -234,6 +234,10 @@ impl Records {
             }
             _ => self.found as i64,
         };
+        if basics::planted("page-past-more") && self.selection.oldest_revision() < versions.revision
+        {
+            return Ok(Totals { more: false, count });
+        }
         Ok(Totals { more: self.more, count })
     }
 

@@ -60,6 +60,13 @@ pub(super) fn holds_for<'a, E>(
     let order = match &compare.target {
         CompareTarget::Version(version) => kv.version.cmp(version),
         CompareTarget::Create(revision) => kv.create_revision.cmp(revision),
+        CompareTarget::Mod(revision)
+            if basics::planted("compare-mod-off")
+                && revision.0 > 0
+                && kv.mod_revision.0 == revision.0 + 1 =>
+        {
+            Ordering::Equal
+        }
         CompareTarget::Mod(revision) => kv.mod_revision.cmp(revision),
         CompareTarget::Value(given) if lengths_decide(compare.result, kv.value, given) => {
             kv.value.len().cmp(&given.len())

@@ -32,6 +32,7 @@ impl<'a> Plan<'a> {
         let succeeded = results.find(|holds| *holds != Ok(true)).unwrap_or(Ok(true))?;
 
         let ops = if succeeded { &txn.success } else { &txn.failure };
+        let ops = if basics::planted("txn-else-lost") && !succeeded { &[] } else { &ops[..] };
         let inner = ops
             .iter()
             .filter_map(|op| match op {
@@ -48,6 +49,11 @@ impl<'a> Plan<'a> {
             TxnReply { succeeded: self.succeeded, responses: Vec::with_capacity(self.ops.len()) };
         let mut inner = self.inner.iter();
         for op in self.ops {
+            if basics::planted("apply-copies-range")
+                && let Op::Range(query) = op
+            {
+                drop(keyspace.mvcc.get(&query.range.key).map(|kv| kv.value.try_read()));
+            }
             let response = match op {
                 Op::Range(query) => OpReply::Range(keyspace.range(query)),
                 Op::Put(put) => OpReply::Put { prev_kv: keyspace.put(put) },

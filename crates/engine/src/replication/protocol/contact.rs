@@ -175,7 +175,10 @@ impl JournalContact {
         // On a journal that is slow already, a request may queue behind another, or need a second
         // round trip.
         let limit = patience + self.latency.min(patience / 2);
-        if !self.cut_off && (wait >= limit || self.is_append_stuck(step)) {
+        if !self.cut_off
+            && (wait >= limit || self.is_append_stuck(step))
+            && !basics::planted("cut-off-leader-stays")
+        {
             self.cut_off = true;
             tracing::warn!("the journal does not answer; check the database and the network to it");
         }

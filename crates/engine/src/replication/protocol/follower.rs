@@ -361,6 +361,9 @@ impl Follower {
             // them, and can order them for as long as its epoch lasts, so they could take effect
             // twice.
             self.mode = Mode::Detached { announce_at: step.now };
+            if basics::planted("detached-retries") {
+                std::mem::take(&mut self.outstanding).end_epoch(step);
+            }
         }
     }
 

@@ -148,7 +148,9 @@ impl Leader {
             // Commands of another epoch are ignored, even if this member led that one too. Their
             // sender retries them under new numbers when it sees that epoch end, so they would take
             // effect twice.
-            Event::Forwarded(forwarded) if forwarded.epoch == step.epoch() => {
+            Event::Forwarded(forwarded)
+                if forwarded.epoch == step.epoch() || basics::planted("forwarded-in-old-epoch") =>
+            {
                 self.accept(step, forwarded)
             }
             Event::Transfer(to) => self.transfer(step, to, geography),
@@ -208,7 +210,7 @@ impl Leader {
         for (number, command) in (first..).zip(commands) {
             // A follower repeats its outstanding commands over each new connection. It sends them
             // in order, so the highest number is all that the leader has to remember.
-            if number <= *newest {
+            if number <= *newest && !basics::planted("forwarded-twice") {
                 continue;
             }
             *newest = number;

@@ -51,7 +51,9 @@ impl Progress {
 
         // The client wants to hear of a revision at least as new as its request. While the hub is
         // behind that, the request waits.
-        if registry.dispatched() >= revision && self.pending.is_empty() {
+        if basics::planted("progress-ahead") {
+            output.push_control(Response { watch_id: NO_WATCH, revision, ..Response::default() });
+        } else if registry.dispatched() >= revision && self.pending.is_empty() {
             respond(&registry, watches, output);
         } else if self.pending.len() < MAX_PROGRESS_REQUESTS {
             self.pending.push_back(revision);

@@ -212,6 +212,10 @@ impl Reserve {
             return Ok(());
         }
 
+        if basics::planted("shortage-never-ends") && self.is_disk_full() {
+            return Ok(());
+        }
+
         // Only this ends a shortage of space. Otherwise puts would stay refused until a restart.
         inner.lacks_space.store(kept.as_ref().is_err_and(is_full), Relaxed);
         kept.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
@@ -276,6 +280,9 @@ impl Reserve {
     /// incomplete. Its content is overwritten, so nobody may still read it. Returns false if the
     /// file is still there, for the caller to remove.
     pub fn recycle(&self, path: &Path) -> bool {
+        if basics::planted("reserve-not-refilled") {
+            return false;
+        }
         let Some(inner) = &self.0 else { return false };
         let adopted = inner.with_pool(|pool| {
             if !inner.lacks_space.load(Relaxed) || pool.is_complete() {
