@@ -29,8 +29,9 @@ fn item(partition: &str, slot: u64, body: &'static [u8]) -> Item {
 }
 
 #[tokio::test]
+#[ignore = "needs Cosmos DB"]
 async fn items_are_created_once_read_replaced_and_deleted() {
-    let Some(address) = address() else { return };
+    let address = address();
     let (wire, stats) = wire(address).await;
     let partition = format!("test-{:x}", rand::rng().random::<u64>());
     let first = item(&partition, 1, b"one");
@@ -52,8 +53,9 @@ async fn items_are_created_once_read_replaced_and_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs Cosmos DB"]
 async fn ranges_are_in_order_and_stop_where_they_should() {
-    let Some(address) = address() else { return };
+    let address = address();
     let (wire, _) = wire(address).await;
     let partition = format!("test-{:x}", rand::rng().random::<u64>());
     for slot in [3, 1, 2, 10, 9, 4] {
@@ -75,8 +77,9 @@ async fn ranges_are_in_order_and_stop_where_they_should() {
 }
 
 #[tokio::test]
+#[ignore = "needs Cosmos DB"]
 async fn missing_container_is_reported_with_the_remedy() {
-    let Some(address) = address() else { return };
+    let address = address();
     let nowhere = Address { container: "nowhere".into(), ..address };
     let Err(refused) = ServiceContainer::open(nowhere, DEADLINE, Arc::default()).await else {
         panic!("there is no such container");

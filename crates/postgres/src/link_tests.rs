@@ -4,19 +4,16 @@ use std::process::Command;
 
 use super::*;
 
-/// The throwaway server that `MERIDIAN_TEST_POSTGRES` names, if there is one.
-#[allow(clippy::print_stderr)]
-fn server() -> Option<Address> {
-    let Ok(url) = std::env::var("MERIDIAN_TEST_POSTGRES") else {
-        eprintln!("skipped: no MERIDIAN_TEST_POSTGRES (conformance/postgres/server.sh start PORT)");
-        return None;
-    };
-    Some(Address::parse(&url).expect("MERIDIAN_TEST_POSTGRES"))
+fn server() -> Address {
+    let url = std::env::var("MERIDIAN_TEST_POSTGRES")
+        .expect("MERIDIAN_TEST_POSTGRES must name a throwaway server; .ci/postgres starts one");
+    Address::parse(&url).expect("MERIDIAN_TEST_POSTGRES")
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn all_addresses_of_a_name_are_tried_until_one_takes_writes() {
-    let Some(address) = server() else { return };
+    let address = server();
     let host = address.hosts.first().expect("one").clone();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/postgres/server.sh");
     let port = host.port.to_string();

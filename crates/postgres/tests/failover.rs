@@ -51,8 +51,9 @@ async fn tail(journal: &PostgresJournal) -> Result<Slot, JournalError> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn clients_detect_entries_lost_in_a_failover() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let [writer, reader, behind] = [open(&pair).await, open(&pair).await, open(&pair).await];
     for slot in 1..=6 {
         assert!(matches!(append(&writer, slot, slot.into()).await, Append::Committed));
@@ -87,8 +88,9 @@ async fn clients_detect_entries_lost_in_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn appends_reach_a_promoted_server_only_once_it_is_admitted() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let journal = open(&pair).await;
     let before = journal.lifetime().expect("PostgreSQL tells its lifetime");
     journal.append_only_to(before);
@@ -110,8 +112,9 @@ async fn appends_reach_a_promoted_server_only_once_it_is_admitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn each_log_of_a_pool_judges_a_restart_and_a_promotion_for_itself() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let address = Address::parse(&pair.url()).expect("an address");
     let options = Options { deadline: Duration::from_secs(2), ..Options::default() };
     let pool = Pool::open(address, options).await.expect("a pool");
@@ -147,8 +150,9 @@ async fn each_log_of_a_pool_judges_a_restart_and_a_promotion_for_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_silent_primary_is_left_over_waiting_connections_and_not_used_when_it_returns() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let [primary, standby] = pair.ports;
     let proxy = Proxy::start(([127, 0, 0, 1], primary).into()).await;
     let address = |name: &str| {
@@ -201,8 +205,9 @@ async fn a_silent_primary_is_left_over_waiting_connections_and_not_used_when_it_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_primary_that_works_is_not_left_for_a_standby_that_was_promoted_beside_it() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let address = Address::parse(&pair.url()).expect("an address");
     let journal = PostgresJournal::open(address, Options::default()).await.expect("open");
     let journal = Arc::new(journal);

@@ -17,41 +17,18 @@ use postgres_journal::{Options, Pool};
 use crate::server::{address, name, open, run, runtime};
 use crate::suite::{Log, contract};
 
-/// Creates a fresh log, or returns from the test if there is no server.
-macro_rules! database {
-    ($seed:expr, $pipeline:expr) => {
-        match address() {
-            Some(_) => Database::new($seed, $pipeline),
-            None => return,
-        }
-    };
-}
-
-/// The same, with the log's two journals in this many pools.
-macro_rules! pooled {
-    ($pools:expr) => {
-        match address() {
-            Some(address) => Database {
-                pools: (0..$pools).map(|_| pool::open(&address)).collect(),
-                ..Database::new(None, 1)
-            },
-            None => return,
-        }
-    };
-}
-
-contract!(pooled_postgres, pooled!(1));
-contract!(postgres, database!(None, 4));
-contract!(one_at_a_time, database!(None, 1));
-contract!(faulty_postgres, database!(Some(11), 4));
-contract!(@ database!(None, 4), a_log_can_begin_at_a_later_slot);
+contract!(pooled_postgres, Database::pooled(1), ignore = "needs PostgreSQL");
+contract!(postgres, Database::new(None, 4), ignore = "needs PostgreSQL");
+contract!(one_at_a_time, Database::new(None, 1), ignore = "needs PostgreSQL");
+contract!(faulty_postgres, Database::new(Some(11), 4), ignore = "needs PostgreSQL");
+contract!(@ Database::new(None, 4), ignore = "needs PostgreSQL", a_log_can_begin_at_a_later_slot);
 
 /// The tests in which two members meet, as they do on two hosts.
 mod two_pools {
     use super::*;
 
-    contract!(@ pooled!(2), racing_writers_have_one_winner, the_tail_is_linearizable,
-        seal_ends_the_log);
+    contract!(@ Database::pooled(2), ignore = "needs PostgreSQL", racing_writers_have_one_winner,
+        the_tail_is_linearizable, seal_ends_the_log);
 }
 
 struct Database {
@@ -65,6 +42,12 @@ struct Database {
 impl Database {
     fn new(seed: Option<u64>, pipeline: usize) -> Self {
         Self { name: name(), seed, pipeline, pools: Vec::new() }
+    }
+
+    /// A log whose two journals are in this many pools.
+    fn pooled(pools: usize) -> Self {
+        let pools = (0..pools).map(|_| pool::open(&address())).collect();
+        Self { pools, ..Self::new(None, 1) }
     }
 
     fn journal(&self, opener: u64) -> Arc<dyn Journal> {

@@ -13,30 +13,30 @@ use journal::{Archive, FolderObjects, JournalError, Objects};
 use postgres_journal::Options;
 
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
-use crate::server::{address, name, open, run, runtime};
+use crate::server::{name, open, run, runtime};
 
-/// Returns two clients of one log, or `None` without a server.
-fn openers() -> Option<[Arc<dyn Objects>; 2]> {
-    address()?;
+/// Returns two clients of one log.
+fn openers() -> [Arc<dyn Objects>; 2] {
     let options = Options { log: name(), ..Options::default() };
-    Some([options.clone(), options].map(|options| {
+    [options.clone(), options].map(|options| {
         let opened: Arc<dyn Objects> = Arc::new(open(options).expect("open"));
         opened
-    }))
+    })
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn in_a_database() {
-    let Some([one, other]) = openers() else { return };
+    let [one, other] = openers();
     an_object_is_whole_or_not_there(&*one, &*other);
     one_of_two_that_put_the_same_name_wins(&*one, &*other);
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn listed_in_a_database_and_kept_in_a_folder() {
-    let Some(openers) = openers() else { return };
     let folder = tempfile::tempdir().expect("a folder");
-    let [one, other] = openers.map(|list| {
+    let [one, other] = openers().map(|list| {
         let place = FolderObjects::open(folder.path(), "cluster").expect("open");
         Archive::elsewhere(list, Arc::new(place), "file:///shared".to_owned())
     });
@@ -45,8 +45,8 @@ fn listed_in_a_database_and_kept_in_a_folder() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_object_that_lacks_a_chunk_is_damaged() {
-    let Some(_) = address() else { return };
     let log = name();
     let objects = open(Options { log: log.clone(), ..Options::default() }).expect("open");
     let content = stream::iter([Ok(Bytes::from(vec![7; 1 << 20]))]).boxed();

@@ -14,16 +14,15 @@ use parking_lot::{Mutex, MutexGuard};
 use postgres_journal::{Failure, FailureKind, Level, Options, PostgresJournal};
 
 use crate::server::{
-    Reset, address, count, free_port, logged as messages, name, open, open_at, port, run, runtime,
-    script, set, until, url,
+    Reset, count, free_port, logged as messages, name, open, open_at, port, run, runtime, script,
+    set, until, url,
 };
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Takes exclusive use of the server, if there is one.
-fn alone() -> Option<MutexGuard<'static, ()>> {
-    address()?;
-    Some(ONE_AT_A_TIME.lock())
+/// Takes exclusive use of the server.
+fn alone() -> MutexGuard<'static, ()> {
+    ONE_AT_A_TIME.lock()
 }
 
 fn options() -> Options {
@@ -34,7 +33,7 @@ fn options() -> Options {
 
 /// The server's address with more parameters.
 fn with(parameters: &str) -> String {
-    format!("{}&{parameters}", url().expect("looked at before"))
+    format!("{}&{parameters}", url())
 }
 
 fn append(journal: &PostgresJournal, slot: u64, body: &[u8]) -> Append {
@@ -52,8 +51,9 @@ fn refusal(url: &str) -> Failure {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn without_its_unique_index_a_table_is_not_written_to() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     run("DROP SCHEMA IF EXISTS restored CASCADE; CREATE SCHEMA restored");
     let url = with("options=-c%20search_path%3Drestored");
     let journal = open_at(&url, options()).expect("open");
@@ -78,8 +78,9 @@ fn without_its_unique_index_a_table_is_not_written_to() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let pooler = |mode: &str| script("pooler", &port(), &[&free_port().to_string(), mode]);
     for mode in ["transaction", "statement"] {
         let refused = refusal(&pooler(mode));
@@ -94,8 +95,9 @@ fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
 /// `CREATE TABLE IF NOT EXISTS` fails with one of these states if another session commits the table
 /// meanwhile.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn losing_the_race_to_create_the_tables_does_not_fail_the_start() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     run(
         "DROP SCHEMA IF EXISTS raced CASCADE; CREATE SCHEMA raced; CREATE SEQUENCE raced.attempt; \
          CREATE FUNCTION raced.lose() RETURNS event_trigger LANGUAGE plpgsql AS $$ \
@@ -115,12 +117,13 @@ fn losing_the_race_to_create_the_tables_does_not_fail_the_start() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_language_of_the_server_makes_no_difference() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     set("SET lc_messages = 'de_DE.UTF-8'");
     let _reset = Reset("lc_messages");
     let german = runtime().block_on(async {
-        let url = url().expect("there");
+        let url = url();
         let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
         let (client, connection) = connected.expect("connect");
         tokio::spawn(connection);
@@ -137,8 +140,9 @@ fn the_language_of_the_server_makes_no_difference() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let port = free_port().to_string();
     let url = script("start", &port, &[]);
     script("age", &port, &[]);
@@ -160,8 +164,9 @@ fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn statements_use_no_sequential_scans() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     run("DROP SCHEMA IF EXISTS young CASCADE; CREATE SCHEMA young");
     let journal = open_at(&with("options=-c%20search_path%3Dyoung"), options()).expect("open");
     settle(&journal, 1);
@@ -183,8 +188,9 @@ fn statements_use_no_sequential_scans() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_vacuum_that_failed_is_tried_again() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     run("DROP SCHEMA IF EXISTS dusty CASCADE; CREATE SCHEMA dusty");
     let options = options();
     let log = options.log.clone();
@@ -198,7 +204,7 @@ fn a_vacuum_that_failed_is_tried_again() {
                    WHERE schemaname = 'dusty' AND relname = 'meridian_journal'";
     // Holds the first vacuum up until its session is ended.
     let lock = runtime().block_on(async {
-        let url = url().expect("there");
+        let url = url();
         let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
         let (client, connection) = connected.expect("connect");
         tokio::spawn(connection);
@@ -273,9 +279,10 @@ fn reads_alone_are_free_from_17_on(url: &str) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn linearizable_reads_beside_writes_take_no_transaction_ids() {
-    let Some(_alone) = alone() else { return };
-    let url = url().expect("there");
+    let _alone = alone();
+    let url = url();
     reads_beside_a_writer_are_free(&url);
     reads_alone_are_free_from_17_on(&url);
     let _standby = Standby::start();
@@ -286,8 +293,9 @@ fn linearizable_reads_beside_writes_take_no_transaction_ids() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn idle_members_take_next_to_no_transaction_ids() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let members: Vec<_> = (0..3).map(|_| open(options.clone()).expect("open")).collect();
     settle(&members[0], 1);
@@ -309,8 +317,9 @@ fn idle_members_take_next_to_no_transaction_ids() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_idle_member_notices_lost_entries_with_its_next_read() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     for replaced in [false, true] {
         let options = options();
         let log = options.log.clone();
@@ -351,7 +360,7 @@ impl Standby {
         let program =
             programs.find(|program| program.exists()).expect("pg_receivewal, of PostgreSQL");
         let folder = tempfile::tempdir().expect("a folder");
-        let url = url().expect("looked at before").replace("/meridian", "/");
+        let url = url().replace("/meridian", "/");
         let started = Command::new(program)
             .args(["--synchronous", "--no-loop", "-d", &format!("{url}&application_name=s2"), "-D"])
             .arg(folder.path())
@@ -373,8 +382,9 @@ impl Drop for Standby {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn removed_standby_is_detected_and_stops_writes_if_required() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     assert_eq!(refusal(&with("durability=standby")).kind, FailureKind::Unsafe);
     let standby = Standby::start();
     set("SET synchronous_standby_names = 's2'");
@@ -408,8 +418,9 @@ fn removed_standby_is_detected_and_stops_writes_if_required() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_missing_standby_does_not_take_all_connections() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let journals: Vec<_> = (0..4).map(|_| open(options()).expect("open")).collect();
     set("SET synchronous_standby_names = 'nobody'");
     let reset = Reset("synchronous_standby_names");
@@ -441,8 +452,9 @@ fn a_missing_standby_does_not_take_all_connections() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn values_do_not_appear_in_the_log_of_the_server() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     set("SET log_min_duration_statement = 0");
     let _reset = Reset("log_min_duration_statement");
     let journal = open(options()).expect("open");
@@ -460,7 +472,7 @@ fn values_do_not_appear_in_the_log_of_the_server() {
     // Control: a session without the setting does log its values.
     let other = name();
     runtime().block_on(async {
-        let url = url().expect("there");
+        let url = url();
         let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
         let (client, connection) = connected.expect("connect");
         tokio::spawn(connection);
@@ -490,11 +502,12 @@ fn values_do_not_appear_in_the_log_of_the_server() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_service_with_storage_of_its_own_needs_no_fsync() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     set("SET fsync = off");
     let _reset = Reset("fsync");
-    assert!(refusal(&url().expect("there")).text.contains("durability=storage"));
+    assert!(refusal(&url()).text.contains("durability=storage"));
     let neon = open_at(&with("options=-c%20neon.safekeepers%3Da,b,c"), options()).expect("Neon");
     assert!(neon.guarantee().description.starts_with("Neon, "), "{}", neon.guarantee());
     let stated = open_at(&with("durability=storage"), options()).expect("stated");
@@ -502,9 +515,10 @@ fn a_service_with_storage_of_its_own_needs_no_fsync() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn common_mistakes_get_the_right_advice() {
-    let Some(_alone) = alone() else { return };
-    let url = url().expect("there");
+    let _alone = alone();
+    let url = url();
     let advice = |url: String, words: &str| {
         let refused = refusal(&url);
         assert!(refused.text.contains(words), "{url}: {refused}");
@@ -529,8 +543,9 @@ fn common_mistakes_get_the_right_advice() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_standby_is_blamed_only_if_one_is_missing() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     run(
         "DO $$ BEGIN CREATE ROLE meridian_blind LOGIN; EXCEPTION WHEN duplicate_object THEN NULL; \
          END $$; DROP SCHEMA IF EXISTS blind CASCADE; CREATE SCHEMA blind",

@@ -14,7 +14,7 @@ use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Slot};
 use postgres_journal::{FailureKind, Options};
 
-use crate::server::{address, logged, name, open_at as open, run, run_at, url};
+use crate::server::{logged, name, open_at as open, run, run_at, url};
 
 fn options() -> Options {
     Options { log: name(), open_timeout: Duration::ZERO, ..Options::default() }
@@ -22,7 +22,7 @@ fn options() -> Options {
 
 /// The address with one thing changed.
 fn other(from: &str, to: &str) -> String {
-    let url = url().expect("looked at before");
+    let url = url();
     let changed = url.replacen(from, to, 1);
     assert_ne!(url, changed, "the address has no {from}");
     changed
@@ -69,10 +69,8 @@ fn non_postgres_server_is_reported() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn no_such_database_and_no_such_role() {
-    if address().is_none() {
-        return;
-    }
     let (unknown, text) = kind(&other("/meridian", "/nowhere"), options());
     assert_eq!(unknown, FailureKind::Database);
     assert!(text.contains("3D000") && text.contains("create the database"), "{text}");
@@ -81,11 +79,9 @@ fn no_such_database_and_no_such_role() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn missing_privileges_are_named_and_the_minimum_suffices() {
-    if address().is_none() {
-        return;
-    }
-    open(&url().expect("there"), options()).expect("the tables are made");
+    open(&url(), options()).expect("the tables are made");
     run("DO $$ BEGIN CREATE ROLE meridian_least LOGIN; EXCEPTION WHEN duplicate_object THEN \
          NULL; END $$; REVOKE ALL ON meridian_log, meridian_journal, meridian_part, \
          meridian_object, meridian_chunk FROM meridian_least");
@@ -106,25 +102,18 @@ fn missing_privileges_are_named_and_the_minimum_suffices() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn read_only_server_is_reported() {
-    if address().is_none() {
-        return;
-    }
-    let url = format!(
-        "{}&options=-c%20default_transaction_read_only%3Don",
-        url().expect("looked at before")
-    );
+    let url = format!("{}&options=-c%20default_transaction_read_only%3Don", url());
     let (read_only, text) = kind(&url, options());
     assert_eq!(read_only, FailureKind::ReadOnly);
     assert!(text.contains("takes no writes"), "{text}");
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_of_another_cluster_or_a_newer_version_is_refused() {
-    if address().is_none() {
-        return;
-    }
-    let url = url().expect("looked at before");
+    let url = url();
     let ours = Options { cluster: "a1".into(), ..options() };
     drop(open(&url, ours.clone()).expect("made"));
     drop(open(&url, ours.clone()).expect("opened again"));
@@ -139,24 +128,20 @@ fn a_log_of_another_cluster_or_a_newer_version_is_refused() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn foreign_tables_are_refused() {
-    if address().is_none() {
-        return;
-    }
     run("DROP SCHEMA IF EXISTS somebody CASCADE; CREATE SCHEMA somebody; CREATE TABLE IF NOT \
          EXISTS somebody.meridian_log (log TEXT PRIMARY KEY, version TEXT)");
-    let url = format!("{}&options=-c%20search_path%3Dsomebody", url().expect("looked at before"));
+    let url = format!("{}&options=-c%20search_path%3Dsomebody", url());
     let (schema, text) = kind(&url, options());
     assert_eq!(schema, FailureKind::Schema, "{text}");
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn dropped_table_is_not_recreated() {
-    if address().is_none() {
-        return;
-    }
     run("DROP SCHEMA IF EXISTS bereft CASCADE; CREATE SCHEMA bereft");
-    let url = format!("{}&options=-c%20search_path%3Dbereft", url().expect("looked at before"));
+    let url = format!("{}&options=-c%20search_path%3Dbereft", url());
     let ours = options();
     drop(open(&url, ours.clone()).expect("made"));
     for table in ["log", "journal"] {
@@ -170,11 +155,9 @@ fn dropped_table_is_not_recreated() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_body_that_is_too_long_is_refused() {
-    if address().is_none() {
-        return;
-    }
-    let journal = open(&url().expect("there"), options()).expect("open");
+    let journal = open(&url(), options()).expect("open");
     let long = vec![0; postgres_journal::MAX_BODY + 1];
     let refused = block_on(journal.append(Slot(1), Nonce(1), long.into()));
     assert!(matches!(refused, Append::Refused(_)), "{refused:?}");
@@ -193,10 +176,8 @@ fn secret(word: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_wrong_password_is_named_and_a_file_may_be_renewed() {
-    if address().is_none() {
-        return;
-    }
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("password");
     let url = secret(&format!("&password_file={}", file.display()));
@@ -216,10 +197,8 @@ fn a_wrong_password_is_named_and_a_file_may_be_renewed() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn channel_binding_is_used_when_required() {
-    if address().is_none() {
-        return;
-    }
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("password");
     std::fs::write(&file, "first-word\n").expect("written");
@@ -232,26 +211,21 @@ fn channel_binding_is_used_when_required() {
 }
 
 /// The folder that `server.sh certs` names, for the server of the tests.
-#[allow(clippy::print_stderr)]
-fn certificates() -> Option<std::path::PathBuf> {
-    address()?;
-    let found = std::env::var_os("MERIDIAN_TEST_POSTGRES_CERTS").map(Into::into);
-    if found.is_none() {
-        eprintln!(
-            "skipped: no MERIDIAN_TEST_POSTGRES_CERTS (conformance/postgres/server.sh certs PORT)"
-        );
-    }
-    found
+fn certificates() -> std::path::PathBuf {
+    std::env::var_os("MERIDIAN_TEST_POSTGRES_CERTS")
+        .expect("MERIDIAN_TEST_POSTGRES_CERTS must name the certificates; .ci/postgres sets it")
+        .into()
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn certificate_is_verified_according_to_sslmode() {
-    let Some(certs) = certificates() else { return };
+    let certs = certificates();
     let ca = certs.join("ca.pem").display().to_string();
     let foreign = certs.join("meridian_cert.pem").display().to_string();
     let with = |mode: &str, root: &str, host: &str| {
         let root = if root.is_empty() { String::new() } else { format!("&sslrootcert={root}") };
-        let url = url().expect("there").replacen("127.0.0.1", host, 1);
+        let url = url().replacen("127.0.0.1", host, 1);
         url.replacen("sslmode=disable", &format!("sslmode={mode}{root}"), 1)
     };
     for url in [
@@ -274,8 +248,9 @@ fn certificate_is_verified_according_to_sslmode() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn client_certificate_authenticates() {
-    let Some(certs) = certificates() else { return };
+    let certs = certificates();
     run("DO $$ BEGIN CREATE ROLE meridian_cert LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
          THEN NULL; END $$");
     let url = other("postgres@127.0.0.1", "meridian_cert@localhost");
@@ -295,8 +270,9 @@ fn client_certificate_authenticates() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn sslmode_prefer_tries_again_without_tls() {
-    let Some(certs) = certificates() else { return };
+    let certs = certificates();
     run("DO $$ BEGIN CREATE ROLE meridian_notls LOGIN SUPERUSER; EXCEPTION WHEN duplicate_object \
          THEN NULL; END $$");
     let with = |role: &str, mode: &str| {
@@ -320,10 +296,8 @@ fn sslmode_prefer_tries_again_without_tls() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_passfile_that_others_can_read_is_ignored_with_a_warning() {
-    if address().is_none() {
-        return;
-    }
     logged();
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("pgpass");
@@ -333,7 +307,7 @@ fn a_passfile_that_others_can_read_is_ignored_with_a_warning() {
     chmod(0o644);
     let parameter = format!("&passfile={}", file.display());
 
-    let trusted = format!("{}{parameter}", url().expect("looked at before"));
+    let trusted = format!("{}{parameter}", url());
     drop(open(&trusted, options()).expect("no password is needed"));
     let warning = format!("{} has group or world access", file.display());
     assert_eq!(logged().matches(&warning).count(), 1);
@@ -346,10 +320,8 @@ fn a_passfile_that_others_can_read_is_ignored_with_a_warning() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_role_without_the_right_to_the_barrier_is_told_the_grant() {
-    if address().is_none() {
-        return;
-    }
     // Rights to functions belong to a database, so other tests keep theirs.
     run("DROP DATABASE IF EXISTS hardened");
     run("DO $$ BEGIN CREATE ROLE meridian_hardened LOGIN; EXCEPTION WHEN duplicate_object THEN \

@@ -10,13 +10,11 @@ use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Objects, Slot, Successor};
 use postgres_journal::Options;
 
-use crate::server::{address, count, name, open, run};
+use crate::server::{count, name, open, run};
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_of_version_1_opens_whole() {
-    if address().is_none() {
-        return;
-    }
     drop(open(Options { log: name(), ..Options::default() }).expect("the tables are made"));
     let log = name();
     run(&include_str!("fixtures/stored.sql").replace(":log", &format!("'{log}'")));

@@ -17,14 +17,13 @@ use parking_lot::{Mutex, MutexGuard};
 use postgres_journal::{Address, FailureKind, Level, Options, PostgresJournal, Reader};
 
 use crate::proxy::{Mode, Proxy};
-use crate::server::{Reset, address, count, name, open, open_at, run, runtime, set, until, url};
+use crate::server::{Reset, count, name, open, open_at, run, runtime, set, until, url};
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Takes exclusive use of the server, if there is one.
-fn alone() -> Option<MutexGuard<'static, ()>> {
-    address()?;
-    Some(ONE_AT_A_TIME.lock())
+/// Takes exclusive use of the server.
+fn alone() -> MutexGuard<'static, ()> {
+    ONE_AT_A_TIME.lock()
 }
 
 fn options() -> Options {
@@ -54,8 +53,9 @@ fn settle(journal: &PostgresJournal, slot: u64, nonce: u128) -> bool {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let journal = open(options.clone()).expect("open");
     let reader = open(options.clone());
@@ -89,8 +89,9 @@ fn a_wait_for_the_standbys_that_is_cut_short_is_unknown_and_not_shown() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_ping_waits_for_no_standby_and_counts_as_no_read() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let journal = open(options()).expect("open");
     set("SET synchronous_standby_names = 'nobody'");
     let _reset = Reset("synchronous_standby_names");
@@ -105,17 +106,16 @@ fn a_ping_waits_for_no_standby_and_counts_as_no_read() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn hung_connection_is_dropped_and_the_append_resolved() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let to = runtime().block_on(async {
-        let hosts = url().expect("looked at before");
+        let hosts = url();
         let host = hosts.split('@').nth(1).and_then(|rest| rest.split('/').next()).expect("a host");
         host.parse().expect("an address")
     });
     let proxy = runtime().block_on(Proxy::start(to));
-    let through = url()
-        .expect("looked at before")
-        .replace(&to.to_string(), &format!("127.0.0.1:{}", proxy.port));
+    let through = url().replace(&to.to_string(), &format!("127.0.0.1:{}", proxy.port));
     // The connection is dropped after seconds, however long the deadline is.
     let options = Options { log: name(), deadline: Duration::from_secs(60), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
@@ -136,8 +136,9 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_server_that_takes_no_writes_any_more_decides_nothing() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = Options { deadline: Duration::from_secs(1), ..options() };
     let journal = open(options.clone()).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
@@ -153,8 +154,9 @@ fn a_server_that_takes_no_writes_any_more_decides_nothing() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn settings_that_change_are_seen_without_a_new_connection() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = Options { recheck_interval: Duration::from_millis(200), ..options() };
     let journal = open(options).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
@@ -177,8 +179,9 @@ fn settings_that_change_are_seen_without_a_new_connection() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_slow_standby_holds_up_tails_and_they_share_what_they_wait_for() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let journal = open(options()).expect("open");
     set("SET synchronous_standby_names = 'nobody'");
     let reset = Reset("synchronous_standby_names");
@@ -211,8 +214,9 @@ fn a_slow_standby_holds_up_tails_and_they_share_what_they_wait_for() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn connections_that_are_killed_lose_nothing_and_double_nothing() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let journal = Arc::new(open(options.clone()).expect("open"));
     let done = std::sync::atomic::AtomicBool::new(false);
@@ -250,7 +254,7 @@ fn behind_proxy(options: Options) -> (Proxy, PostgresJournal) {
 
 /// Returns a proxy for the server, and the URL that leads through it.
 fn start_proxy() -> (Proxy, String) {
-    let url = url().expect("looked at before");
+    let url = url();
     let to = url.split(['@', '/']).find(|part| part.starts_with("127.0.0.1:"));
     let to = to.expect("MERIDIAN_TEST_POSTGRES names 127.0.0.1:PORT");
     let proxy = runtime().block_on(Proxy::start(to.parse().expect("an address")));
@@ -259,8 +263,9 @@ fn start_proxy() -> (Proxy, String) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_connection_with_the_answers_of_an_earlier_client_is_not_used() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let (proxy, url) = start_proxy();
     let address = Address::parse(&url).expect("an address");
     let impatient = Options { open_timeout: Duration::ZERO, ..options() };
@@ -285,8 +290,9 @@ fn a_connection_with_the_answers_of_an_earlier_client_is_not_used() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_answer_that_is_lost_after_the_commit_is_found_by_its_nonce() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let (proxy, journal) = behind_proxy(options.clone());
     assert!(settle(&journal, 1, 1));
@@ -301,8 +307,9 @@ fn an_answer_that_is_lost_after_the_commit_is_found_by_its_nonce() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn connections_that_answer_after_two_seconds_are_kept() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let (proxy, journal) = behind_proxy(options());
     assert!(settle(&journal, 1, 1));
 
@@ -322,8 +329,9 @@ fn connections_that_answer_after_two_seconds_are_kept() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn delayed_append_competes_by_arrival_order() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let (proxy, journal) = behind_proxy(options.clone());
     let rival = open(options.clone()).expect("open");
@@ -347,8 +355,9 @@ fn delayed_append_competes_by_arrival_order() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_guarantee_is_what_the_settings_say() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let alone = open(options.clone()).expect("open").guarantee();
     assert_eq!(alone.level, Level::OneMachine, "{alone}");
@@ -359,14 +368,15 @@ fn the_guarantee_is_what_the_settings_say() {
     let anyway = Options { unsafe_no_fsync: true, ..options.clone() };
     assert_eq!(open(anyway).expect("asked for").guarantee().level, Level::Nothing);
     drop(reset);
-    let weak = format!("{}&options=-c%20synchronous_commit%3Doff", url().expect("there"));
+    let weak = format!("{}&options=-c%20synchronous_commit%3Doff", url());
     let journal = open_at(&weak, options).expect("open");
     assert!(settle(&journal, 1, 1));
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_row_that_was_changed_or_taken_away_is_damage() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let journal = open(options.clone()).expect("open");
     let long = Bytes::from(vec![9; 3 << 20]);
@@ -401,8 +411,9 @@ fn raise(log: &str, state: &str) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn only_a_full_disk_is_refused_and_only_what_cannot_land() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = options();
     let journal = open(options.clone()).expect("open");
     assert!(settle(&journal, 1, 1));
@@ -426,8 +437,9 @@ fn only_a_full_disk_is_refused_and_only_what_cannot_land() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_trim_deletes_few_bytes_in_each_transaction() {
-    let Some(_alone) = alone() else { return };
+    let _alone = alone();
     let options = Options { log: name(), ..Options::default() };
     let log = options.log.clone();
     let journal = open(options).expect("open");

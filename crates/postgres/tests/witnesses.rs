@@ -15,8 +15,8 @@ use crate::standby::Pair;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A primary that waits for its standby, which has `application_name` if that is not empty.
-fn synchronous_pair(application_name: &str) -> Option<Pair> {
-    let pair = Pair::start()?;
+fn synchronous_pair(application_name: &str) -> Pair {
+    let pair = Pair::start();
     let upstream = format!("host=127.0.0.1 port={} user=postgres", pair.ports[0]);
     let name = match application_name {
         "" => String::new(),
@@ -32,7 +32,7 @@ fn synchronous_pair(application_name: &str) -> Option<Pair> {
     pair.ask(0, "ALTER SYSTEM SET synchronous_standby_names = '*'");
     pair.ask(0, "SELECT pg_reload_conf()");
     pair.until(0, "SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'");
-    Some(pair)
+    pair
 }
 
 async fn open(url: &str) -> PostgresJournal {
@@ -56,8 +56,9 @@ async fn until_witnessed(journal: &PostgresJournal, tail: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_read_without_a_write_sees_the_appends_of_others() {
-    let Some(pair) = synchronous_pair("second") else { return };
+    let pair = synchronous_pair("second");
     let [writer, reader] = [open(&pair.url()).await, open(&pair.url()).await];
     for slot in 1..=20 {
         append(&writer, slot).await;
@@ -68,8 +69,9 @@ async fn a_read_without_a_write_sees_the_appends_of_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_former_primary_answers_no_read_once_its_standby_is_promoted() {
-    let Some(pair) = synchronous_pair("second") else { return };
+    let pair = synchronous_pair("second");
     let reader = open(&pair.url()).await;
     append(&reader, 1).await;
     until_witnessed(&reader, 2).await;
@@ -87,9 +89,10 @@ async fn a_former_primary_answers_no_read_once_its_standby_is_promoted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn reads_write_if_the_standby_cannot_be_told_from_others_or_is_not_in_the_address() {
     for (name, hosts) in [("", 2), ("second", 1)] {
-        let Some(pair) = synchronous_pair(name) else { return };
+        let pair = synchronous_pair(name);
         let hosts: Vec<_> =
             pair.ports[..hosts].iter().map(|it| format!("127.0.0.1:{it}")).collect();
         let url = format!("postgres://postgres@{}/postgres?sslmode=disable", hosts.join(","));
@@ -104,8 +107,9 @@ async fn reads_write_if_the_standby_cannot_be_told_from_others_or_is_not_in_the_
 
 /// Such a standby can be promoted while the receiver of the other has not yet noticed a cut.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn reads_write_while_a_standby_of_the_setting_or_the_address_is_away() {
-    let Some(pair) = synchronous_pair("second") else { return };
+    let pair = synchronous_pair("second");
     let with_third_host = pair.url().replace("/postgres?", ",127.0.0.1:1/postgres?");
     for (names, url) in [("second", with_third_host), ("ANY 1 (second, third)", pair.url())] {
         pair.ask(0, &format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'"));

@@ -1,5 +1,5 @@
 //! The contract's suite, and objects, in the account that `MERIDIAN_TEST_COSMOS` names: an emulated
-//! one, or a real one. Without it these tests say that they did not run.
+//! one, or a real one.
 
 use std::sync::Arc;
 
@@ -13,30 +13,13 @@ use super::objects_suite::{
 use crate::suite::{Log, contract};
 use crate::{Address, CosmosJournal, Options, Plan, Purpose, Throughput};
 
-/// Returns the address, or prints that the test is skipped.
-#[allow(clippy::print_stderr)]
-pub(crate) fn address() -> Option<Address> {
-    let Ok(url) = std::env::var("MERIDIAN_TEST_COSMOS") else {
-        eprintln!(
-            "skipped: no MERIDIAN_TEST_COSMOS=cosmos://… (conformance/cosmos/run.sh BINARY \
-             contract)"
-        );
-        return None;
-    };
-    Some(Address::parse(&url).expect("MERIDIAN_TEST_COSMOS"))
+pub(crate) fn address() -> Address {
+    let url = std::env::var("MERIDIAN_TEST_COSMOS")
+        .expect("MERIDIAN_TEST_COSMOS must name an account; `judge contract` emulates one");
+    Address::parse(&url).expect("MERIDIAN_TEST_COSMOS")
 }
 
-/// Creates a fresh log in the account, or returns from the test if there is no account.
-macro_rules! account {
-    () => {
-        match address() {
-            Some(address) => Account::new(address),
-            None => return,
-        }
-    };
-}
-
-contract!(in_an_account, account!());
+contract!(in_an_account, Account::new(address()), ignore = "needs Cosmos DB");
 
 struct Account {
     runtime: Runtime,
@@ -87,8 +70,9 @@ impl Log for Account {
 }
 
 #[test]
+#[ignore = "needs Cosmos DB"]
 fn objects_in_an_account_are_whole_or_not_there() {
-    let account = account!();
+    let account = Account::new(address());
     let [one, other] = [account.open(), account.open()];
     an_object_is_whole_or_not_there(&one, &other);
     one_of_two_that_put_the_same_name_wins(&one, &other);

@@ -151,40 +151,38 @@ async fn a_restart_has_the_same_digest() {
 
 const CHILD: &str = "MERIDIAN_CRASH_DIR";
 
-/// Not a test: the process that [`a_killed_process_loses_nothing`] kills.
-#[test]
-fn the_process_that_is_killed() {
-    let Ok(dir) = std::env::var(CHILD) else { return };
-    let dir = Path::new(&dir);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        let options = Options { checkpoint_after: 16 << 10, ..Options::default() };
-        let folder = Some(dir.join("checkpoints"));
-        let node = Node::try_start(reopen(&dir.join("log")), folder, options).await.unwrap();
-        let clients = (0..CLIENTS).map(|client| {
-            let engine = node.engine.clone();
-            tokio::spawn(async move {
-                let key = format!("client{client}");
-                let start = crate::support::get(&engine, &key).map_or(0, |kv| kv.version);
-                for number in start + 1.. {
-                    let outcome = engine.commit(put(&key, &number.to_string())).await.unwrap();
-                    let mut out = std::io::stdout().lock();
-                    writeln!(out, "\nacked {client} {number} {}", outcome.revision).unwrap();
-                    out.flush().unwrap();
-                }
-            })
-        });
-        futures::future::join_all(clients).await;
+/// The work of the process that [`a_killed_process_loses_nothing`] kills.
+async fn write_until_killed(dir: &Path) {
+    let options = Options { checkpoint_after: 16 << 10, ..Options::default() };
+    let folder = Some(dir.join("checkpoints"));
+    let node = Node::try_start(reopen(&dir.join("log")), folder, options).await.unwrap();
+    let clients = (0..CLIENTS).map(|client| {
+        let engine = node.engine.clone();
+        tokio::spawn(async move {
+            let key = format!("client{client}");
+            let start = crate::support::get(&engine, &key).map_or(0, |kv| kv.version);
+            for number in start + 1.. {
+                let outcome = engine.commit(put(&key, &number.to_string())).await.unwrap();
+                let mut out = std::io::stdout().lock();
+                writeln!(out, "\nacked {client} {number} {}", outcome.revision).unwrap();
+                out.flush().unwrap();
+            }
+        })
     });
+    futures::future::join_all(clients).await;
 }
 
 #[tokio::test]
 async fn a_killed_process_loses_nothing() {
+    if let Some(dir) = std::env::var_os(CHILD) {
+        return write_until_killed(Path::new(&dir)).await;
+    }
+
     let dir = tempfile::tempdir().unwrap();
     let mut acked: HashMap<usize, (i64, i64)> = HashMap::new();
     for round in 0..8_u64 {
         let mut child = Process::new(std::env::current_exe().unwrap())
-            .args(["--exact", "crash::the_process_that_is_killed", "--nocapture"])
+            .args(["--exact", "crash::a_killed_process_loses_nothing", "--nocapture"])
             .env(CHILD, dir.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

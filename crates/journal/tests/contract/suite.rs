@@ -10,12 +10,13 @@ use futures::executor::block_on;
 use futures::future::{BoxFuture, join_all};
 use journal::{Append, Journal, JournalError, Nonce, Slot, Successor};
 
-/// Instantiates the suite for one backend; `$make` creates a fresh log.
+/// Instantiates the suite for one backend; `$make` creates a fresh log. With `ignore = "why"`
+/// the tests are ignored.
 macro_rules! contract {
-    ($name:ident, $make:expr) => {
+    ($name:ident, $make:expr $(, ignore = $why:literal)?) => {
         mod $name {
             use super::*;
-            contract!(@ $make, first_slot_is_one, a_slot_is_written_once,
+            contract!(@ $make, $(ignore = $why,)? first_slot_is_one, a_slot_is_written_once,
                 retry_with_the_same_nonce_is_committed, racing_writers_have_one_winner,
                 readers_see_no_gap, the_tail_is_linearizable, overlapping_appends_land_in_order,
                 dropped_append_can_be_retried, trim_removes_a_prefix,
@@ -23,6 +24,13 @@ macro_rules! contract {
                 lost_entries_are_noticed, another_history_is_noticed,
                 lost_entries_are_noticed_after_a_restart);
         }
+    };
+    (@ $make:expr, ignore = $why:literal, $($test:ident),*) => {
+        $(#[test]
+        #[ignore = $why]
+        fn $test() {
+            $crate::suite::$test(&mut $make);
+        })*
     };
     (@ $make:expr, $($test:ident),*) => {
         $(#[test]

@@ -304,8 +304,9 @@ async fn the_leader_proves_its_backup_at_the_interval() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn members_that_stop_together_leave_a_complete_archive_and_start_without_it() {
-    let Some(database) = Pair::start() else { return };
+    let database = Pair::start();
     let site = Site::new();
     let first = site.member(&database, "m1");
     first.says(&["started a new timeline"]);

@@ -56,8 +56,9 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn members_stop_after_data_loss_until_repaired() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let specs = [MemberSpec::new(1), MemberSpec::new(2)];
     let start = |spec: &MemberSpec| Process::run(spec.command(&pair, dir.path()), spec.clients);
@@ -104,8 +105,9 @@ async fn members_stop_after_data_loss_until_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let spec = MemberSpec::new(1);
     let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);
@@ -126,8 +128,9 @@ async fn a_member_without_a_disk_gives_no_revision_twice_after_a_promotion() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_restore_replaces_the_keys_of_a_running_cluster() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let spec = MemberSpec::new(1);
     let source = Process::start(&dir.path().join("source"));
@@ -155,8 +158,9 @@ async fn a_restore_replaces_the_keys_of_a_running_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let spec = MemberSpec::new(1);
     let start = || Process::run(spec.command(&pair, dir.path()), spec.clients);

@@ -47,8 +47,9 @@ async fn recovers(member: &Process, check: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn each_fault_of_postgres_is_named_once() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let address = free_address();
     let mut server = meridian(dir.path(), address);

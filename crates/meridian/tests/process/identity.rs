@@ -52,8 +52,9 @@ async fn existing_founds_no_cluster_and_the_corrected_start_succeeds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs PostgreSQL"]
 async fn existing_founds_no_cluster_in_a_database() {
-    let Some(pair) = super::standby::Pair::start() else { return };
+    let pair = super::standby::Pair::start();
     let site = Site::new().await;
     let journal = format!("--journal={}", pair.url());
     let _first = site.found(&[&journal, "--initial-cluster-token=prod"]).await;

@@ -138,8 +138,9 @@ fn refusals_with_a_file_journal_are_foreseen() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn refusals_with_postgres_are_foreseen_and_not_taken_for_lost_entries() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let machine = Machine::new();
     let backups = machine.dir.path().join("backups");
     fs::create_dir(&backups).unwrap();

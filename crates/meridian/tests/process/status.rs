@@ -202,8 +202,9 @@ async fn relay(listen: SocketAddr, target: String, mut state: watch::Receiver<Da
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_that_hangs_or_is_down_is_named() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let database = free_address();
     let (state, watched) = watch::channel(Database::Up);
@@ -227,8 +228,9 @@ async fn a_database_that_hangs_or_is_down_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_login_that_fails_with_the_database_is_no_second_problem() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let database = free_address();
     let (state, watched) = watch::channel(Database::Up);
@@ -250,8 +252,9 @@ async fn a_login_that_fails_with_the_database_is_no_second_problem() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_dead_member_is_named_once() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let alpha = start_in_cluster(dir.path(), "alpha", &pair.url());
     let bravo = start_in_cluster(dir.path(), "bravo", &pair.url());
@@ -453,8 +456,9 @@ fn serve(respond: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_wrong_port_is_recognised() {
-    let Some(pair) = Pair::start() else { return };
+    let pair = Pair::start();
     let dir = tempfile::tempdir().unwrap();
     let peers = free_address();
     let metrics = free_address();

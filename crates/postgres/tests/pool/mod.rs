@@ -60,14 +60,14 @@ async fn append_to_all(journals: &[PostgresJournal], slot: u64) {
 fn behind_proxy() -> (Pool, Proxy) {
     let server = format!("127.0.0.1:{}", port());
     let proxy = runtime().block_on(Proxy::start(server.parse().expect("an address")));
-    let url = url().expect("a server").replace(&server, &format!("127.0.0.1:{}", proxy.port));
+    let url = url().replace(&server, &format!("127.0.0.1:{}", proxy.port));
     (open(&Address::parse(&url).expect("an address")), proxy)
 }
 
 /// Leaves a transaction open until the result is dropped.
 fn leave_open(statement: &str) -> tokio_postgres::Client {
     runtime().block_on(async {
-        let connected = tokio_postgres::connect(&url().expect("a server"), NoTls).await;
+        let connected = tokio_postgres::connect(&url(), NoTls).await;
         let (client, connection) = connected.expect("connect");
         tokio::spawn(connection);
         client.batch_execute(&format!("BEGIN; {statement}")).await.expect(statement);
@@ -82,8 +82,9 @@ fn rows_of(log: &str) -> i64 {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn logs_share_connections_commits_and_barriers() {
-    let Some(url) = url() else { return };
+    let url = url();
     let application = name();
     let address = Address::parse(&format!("{url}&application_name={application}")).expect("valid");
 
@@ -119,8 +120,9 @@ fn logs_share_connections_commits_and_barriers() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_that_loses_or_fails_does_so_alone() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let logs = names(24);
     let journals = runtime().block_on(journals(&pool, &logs));
@@ -155,8 +157,9 @@ fn a_log_that_loses_or_fails_does_so_alone() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_that_has_lost_entries_or_is_damaged_fails_its_own_reads_only() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let logs = names(10);
     let journals = runtime().block_on(journals(&pool, &logs));
@@ -175,8 +178,9 @@ fn a_log_that_has_lost_entries_or_is_damaged_fails_its_own_reads_only() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn two_pools_that_race_for_many_logs_give_each_slot_one_winner() {
-    let Some(address) = address() else { return };
+    let address = address();
     let logs = names(20);
     let pools = [open(&address), open(&address)];
     let first = runtime().block_on(journals(&pools[0], &logs));
@@ -202,8 +206,9 @@ fn two_pools_that_race_for_many_logs_give_each_slot_one_winner() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_host_that_freezes_before_its_commit_loses_its_logs() {
-    let Some(address) = address() else { return };
+    let address = address();
     let (frozen_pool, proxy) = behind_proxy();
     let logs = names(8);
     let frozen = runtime().block_on(journals(&frozen_pool, &logs[..1])).remove(0);
@@ -234,8 +239,8 @@ fn a_host_that_freezes_before_its_commit_loses_its_logs() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn hung_connections_are_replaced() {
-    let Some(_) = address() else { return };
     let (pool, proxy) = behind_proxy();
     let journals = runtime().block_on(journals(&pool, &names(3)));
     runtime().block_on(append_to_all(&journals, 1));
@@ -252,8 +257,9 @@ fn hung_connections_are_replaced() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_erased_log_stays_away_until_it_is_opened_again() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let logs = names(2);
     let journals = runtime().block_on(journals(&open(&address), &logs));
@@ -302,8 +308,9 @@ fn an_erased_log_stays_away_until_it_is_opened_again() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_is_empty_until_it_has_an_entry() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let logs = names(3);
     runtime().block_on(async {
@@ -315,8 +322,9 @@ fn a_log_is_empty_until_it_has_an_entry() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_interrupted_erasure_keeps_its_log_closed() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let log = name();
     let journal = runtime().block_on(pool.journal(of_log(&log))).expect("a journal");
@@ -332,8 +340,9 @@ fn an_interrupted_erasure_keeps_its_log_closed() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_is_the_same_with_and_without_a_pool() {
-    let Some(address) = address() else { return };
+    let address = address();
     let pool = open(&address);
     let log = name();
     let pooled = runtime().block_on(pool.journal(of_log(&log))).expect("a journal");

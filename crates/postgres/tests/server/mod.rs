@@ -1,5 +1,5 @@
-//! The server that `MERIDIAN_TEST_POSTGRES` names; without it these tests say that they did not
-//! run.
+//! The server that `MERIDIAN_TEST_POSTGRES` names. The tests that need it are ignored, and
+//! `.ci/postgres` runs them.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,21 +19,14 @@ pub(crate) fn runtime() -> &'static Runtime {
 }
 
 /// The server's URL, which a driver takes too.
-pub(crate) fn url() -> Option<String> {
-    std::env::var("MERIDIAN_TEST_POSTGRES").ok()
+pub(crate) fn url() -> String {
+    std::env::var("MERIDIAN_TEST_POSTGRES")
+        .expect("MERIDIAN_TEST_POSTGRES must name a throwaway server; .ci/postgres starts one")
 }
 
-/// Returns the server's address, or prints that the test is skipped.
-#[allow(clippy::print_stderr)]
-pub(crate) fn address() -> Option<Address> {
-    let Some(url) = url() else {
-        eprintln!(
-            "skipped: no MERIDIAN_TEST_POSTGRES=postgres://… (conformance/postgres/server.sh start \
-             PORT)"
-        );
-        return None;
-    };
-    Some(Address::parse(&url).expect("MERIDIAN_TEST_POSTGRES"))
+/// The server's address.
+pub(crate) fn address() -> Address {
+    Address::parse(&url()).expect("MERIDIAN_TEST_POSTGRES")
 }
 
 /// A name that no other log has.
@@ -46,7 +39,7 @@ pub(crate) fn name() -> String {
 
 /// Opens a log there.
 pub(crate) fn open(options: Options) -> Result<PostgresJournal, Failure> {
-    open_at(&url().expect("looked at before"), options)
+    open_at(&url(), options)
 }
 
 /// Opens a log at another address.
@@ -57,7 +50,7 @@ pub(crate) fn open_at(url: &str, options: Options) -> Result<PostgresJournal, Fa
 
 /// Runs statements there, one after the other, as the role of the tests.
 pub(crate) fn run(statements: &str) {
-    run_at(&url().expect("looked at before"), statements);
+    run_at(&url(), statements);
 }
 
 /// Runs statements at another address.
@@ -79,7 +72,7 @@ pub(crate) fn ask<T>(question: &str) -> T
 where
     T: for<'a> tokio_postgres::types::FromSql<'a>,
 {
-    let url = url().expect("looked at before");
+    let url = url();
     runtime().block_on(async {
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("connect");
         tokio::spawn(connection);
@@ -89,7 +82,7 @@ where
 
 /// The server's port.
 pub(crate) fn port() -> String {
-    let url = url().expect("looked at before");
+    let url = url();
     url.split(':').nth(2).and_then(|rest| rest.split('/').next()).expect("a port").to_owned()
 }
 

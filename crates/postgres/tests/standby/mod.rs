@@ -1,5 +1,5 @@
 //! A primary and an asynchronous standby of it, made for one test from the PostgreSQL that is
-//! installed here. Without one these tests say that they did not run.
+//! installed here. The tests that need them are ignored, and `.ci/postgres` runs them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use tokio::net::TcpSocket;
 /// How long a server may take for anything.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A primary and its standby. Dropping the pair stops both.
+/// A primary and its standby. Dropping the pair stops both. A failed test leaves their files.
 pub(crate) struct Pair {
     programs: PathBuf,
     dir: tempfile::TempDir,
@@ -42,13 +42,9 @@ fn reserve_port() -> TcpSocket {
 }
 
 impl Pair {
-    /// Starts both; `None` where PostgreSQL is not installed.
-    #[allow(clippy::print_stderr)]
-    pub(crate) fn start() -> Option<Self> {
-        let Some(programs) = programs() else {
-            eprintln!("skipped: PostgreSQL is not installed (conformance/postgres/install.sh)");
-            return None;
-        };
+    /// Starts both.
+    pub(crate) fn start() -> Self {
+        let programs = programs().expect("PostgreSQL must be installed; .ci/postgres does that");
         let dir = tempfile::tempdir().expect("a directory");
         if is_root() {
             let owned = Command::new("chown").arg("postgres").arg(dir.path()).status();
@@ -67,7 +63,7 @@ impl Pair {
         let source = ["-h", "127.0.0.1", "-p", &port, "-U", "postgres", "-c", "fast"];
         pair.run("pg_basebackup", &[&source[..], &["-D", &standby, "-R"]].concat());
         pair.launch(1);
-        Some(pair)
+        pair
     }
 
     fn data(&self, server: usize) -> String {
@@ -100,7 +96,7 @@ impl Pair {
         text
     }
 
-    /// The logs of both servers, which are removed with the pair.
+    /// The logs of both servers.
     fn logs(&self) -> String {
         let log = |server| fs::read_to_string(format!("{}.log", self.data(server)));
         [0, 1].map(|server| log(server).unwrap_or_default()).join("\n")
@@ -185,5 +181,6 @@ impl Drop for Pair {
             // The server may already have stopped.
             drop(stop.stdout(Stdio::null()).stderr(Stdio::null()).status());
         }
+        self.dir.disable_cleanup(std::thread::panicking());
     }
 }
