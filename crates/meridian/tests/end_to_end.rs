@@ -7,6 +7,8 @@ mod gateway;
 mod hosts;
 mod migration;
 mod neighbours;
+#[path = "../../basics/tests/ports/mod.rs"]
+mod ports;
 mod process;
 #[path = "rpc/support.rs"]
 #[allow(dead_code, reason = "shared with the tests of the services")]

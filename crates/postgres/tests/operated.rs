@@ -1,6 +1,8 @@
 //! Operational situations: a restore under running members, poolers, a missing standby, statement
 //! logging. The tests run serially, because most change the server's settings.
 
+#[path = "../../basics/tests/ports/mod.rs"]
+mod ports;
 #[allow(dead_code)]
 mod server;
 
@@ -13,9 +15,10 @@ use journal::{Append, Journal, JournalError, Nonce, Slot};
 use parking_lot::{Mutex, MutexGuard};
 use postgres_journal::{Failure, FailureKind, Level, Options, PostgresJournal};
 
+use crate::ports::free_address;
 use crate::server::{
-    Reset, count, free_port, logged as messages, name, open, open_at, port, run, runtime, script,
-    set, until, url,
+    Reset, count, logged as messages, name, open, open_at, port, run, runtime, script, set, until,
+    url,
 };
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
@@ -81,7 +84,8 @@ fn without_its_unique_index_a_table_is_not_written_to() {
 #[ignore = "needs PostgreSQL"]
 fn a_pooler_is_refused_unless_it_keeps_a_session_together() {
     let _alone = alone();
-    let pooler = |mode: &str| script("pooler", &port(), &[&free_port().to_string(), mode]);
+    let pooler =
+        |mode: &str| script("pooler", &port(), &[&free_address().port().to_string(), mode]);
     for mode in ["transaction", "statement"] {
         let refused = refusal(&pooler(mode));
         assert_eq!(refused.kind, FailureKind::Pooler, "{mode}: {refused}");
@@ -143,7 +147,7 @@ fn the_language_of_the_server_makes_no_difference() {
 #[ignore = "needs PostgreSQL"]
 fn a_server_whose_transaction_ids_run_out_warns_and_is_used() {
     let _alone = alone();
-    let port = free_port().to_string();
+    let port = free_address().port().to_string();
     let url = script("start", &port, &[]);
     script("age", &port, &[]);
     let journal = open_at(&url, options()).expect("open");

@@ -1,11 +1,12 @@
 //! Starts `meridian` processes and observes their log, exit status and memory.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+pub(crate) use crate::ports::free_address;
 use crate::support::Client;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -154,19 +155,4 @@ pub(crate) fn run(mut command: Command) -> Ended {
     });
     let status = wait(&mut child);
     Ended { status, last: reader.join().expect("a reader") }
-}
-
-/// Returns a free address. A connection in TIME_WAIT keeps the kernel from choosing its port for
-/// another test, while a server can still bind it with `SO_REUSEADDR`.
-pub(crate) fn free_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address");
-    let _client = TcpStream::connect(address).expect("a connection");
-    listener
-        .accept()
-        .and_then(|(server, _)| server.shutdown(Shutdown::Both))
-        .expect("the server closes first");
-    // A child that another thread is starting holds a copy of the listener until it calls exec.
-    drop(socket2::SockRef::from(&listener).shutdown(Shutdown::Both));
-    address
 }

@@ -22,6 +22,8 @@ mod pausable_journal;
 mod peer_port;
 mod pings;
 mod pitfalls;
+#[path = "../../../basics/tests/ports/mod.rs"]
+mod ports;
 mod profiles;
 mod raw_client;
 mod regions;

@@ -21,6 +21,7 @@ use wire::otlp::{ExportTraceServiceRequest, Span, any_value::Value};
 
 use super::collector::collector;
 use super::support::{Client, Server, everything, refused};
+use crate::ports::free_address;
 
 const TRACE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 const UNSAMPLED: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00";
@@ -150,7 +151,7 @@ async fn calls_without_a_trace_context_are_sampled() {
 async fn no_call_waits_for_a_collector() {
     // One collector refuses connections; the other accepts them and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let gone = free_address();
     for address in [gone, silent.local_addr().unwrap()] {
         let (server, spans) = serve(&settings(address, 1_000_000)).await;
         let mut client = server.client().await;

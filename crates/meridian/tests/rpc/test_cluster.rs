@@ -26,6 +26,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::support::{CLUSTER, Client, soon};
+use crate::ports::free_address;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 
@@ -46,7 +47,7 @@ impl Drop for TestMember {
 
 /// Binds a port for a member that starts later, and returns it with its URL.
 pub(crate) async fn port() -> (TcpListener, String) {
-    let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let socket = TcpListener::bind(free_address()).await.unwrap();
     let url = format!("http://{}", socket.local_addr().unwrap());
     (socket, url)
 }

@@ -27,6 +27,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::ports::free_address;
 use crate::support::{Client, services};
 
 /// Long enough for anything on a busy machine.
@@ -45,7 +46,7 @@ impl Served {
         let mut listeners = Vec::new();
         let mut addresses = Vec::new();
         for (traffic, encryption) in endpoints {
-            let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let socket = TcpListener::bind(free_address()).await.expect("a port");
             addresses.push(socket.local_addr().expect("an address"));
             listeners.push(Listener { socket: Socket::Tcp(socket), traffic, encryption });
         }
@@ -63,7 +64,7 @@ impl Served {
 
     /// A server with only a peer listener.
     pub(crate) async fn peers(service: PeerService, encryption: Encryption) -> Self {
-        let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let socket = TcpListener::bind(free_address()).await.expect("a port");
         let addresses = vec![socket.local_addr().expect("an address")];
         let listener =
             Listener { socket: Socket::Tcp(socket), traffic: Traffic::Peers, encryption };

@@ -96,12 +96,6 @@ pub(crate) fn script(command: &str, port: &str, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// Returns an unused port.
-pub(crate) fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("bound").port()
-}
-
 /// Waits for a condition, for as long as a very busy machine may take.
 pub(crate) fn until(what: &str, condition: impl Fn() -> bool) {
     let began = Instant::now();

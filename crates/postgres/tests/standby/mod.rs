@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpSocket;
+use crate::ports::free_address;
 
 /// How long a server may take for anything.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -16,7 +16,6 @@ pub(crate) struct Pair {
     programs: PathBuf,
     dir: tempfile::TempDir,
     pub(crate) ports: [u16; 2],
-    _reservations: [TcpSocket; 2],
 }
 
 /// The folder with the newest server's programs.
@@ -32,15 +31,6 @@ fn is_root() -> bool {
     id.stdout == b"0\n"
 }
 
-/// Keeps a port for a server, also while that is stopped. Linux gives the port of a bound socket to
-/// no outgoing connection, and lets PostgreSQL bind it too as long as this socket does not listen.
-fn reserve_port() -> TcpSocket {
-    let socket = TcpSocket::new_v4().expect("a socket");
-    socket.set_reuseaddr(true).expect("SO_REUSEADDR");
-    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    socket
-}
-
 impl Pair {
     /// Starts both.
     pub(crate) fn start() -> Self {
@@ -50,9 +40,8 @@ impl Pair {
             let owned = Command::new("chown").arg("postgres").arg(dir.path()).status();
             assert!(owned.expect("chown").success());
         }
-        let reservations = [reserve_port(), reserve_port()];
-        let ports = reservations.each_ref().map(|it| it.local_addr().expect("an address").port());
-        let pair = Self { programs, dir, ports, _reservations: reservations };
+        let ports = [free_address().port(), free_address().port()];
+        let pair = Self { programs, dir, ports };
         let [primary, standby] = [pair.data(0), pair.data(1)];
         pair.run(
             "initdb",
