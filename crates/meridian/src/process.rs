@@ -2,12 +2,13 @@
 //! limits, and the last line and exit code that say why it stopped.
 
 use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use config::{Config, Notice};
 use journal::StoreFailure;
-use observe::logs::Terminals;
+use observe::logs::{LAST, Terminals};
 use server::member::{MemberError, PANICKED};
 use server::start::StartError;
 use tokio::runtime::Builder;
@@ -69,7 +70,8 @@ pub(crate) fn supervise(program: impl Program, notices: Vec<Notice>) -> ExitCode
         tokio::select! {
             exit_code = exit_code => exit_code.unwrap_or(PANICKED.into()),
             reason = signals.overdue() => {
-                let line = tokio::task::spawn_blocking(move || tracing::warn!(reason, "stopped"));
+                let log = move || tracing::warn!(target: LAST, reason, "stopped");
+                let line = tokio::task::spawn_blocking(log);
                 drop(tokio::time::timeout(LOG_TIMEOUT, line).await);
                 ExitCode::SUCCESS
             }
@@ -94,6 +96,7 @@ fn run(
         && let Err(error) = observe::process::lock_memory()
     {
         tracing::error!(
+            target: LAST,
             severity = "fatal",
             %error,
             "cannot lock memory; raise RLIMIT_MEMLOCK (LimitMEMLOCK= in a systemd unit), or \
@@ -110,13 +113,20 @@ fn run(
         Ok(runtime) => runtime,
         Err(error) => return failed(&format!("cannot start threads: {error}")),
     };
-    let ended = runtime.block_on(program.run(terminals, shutdown));
+    let serve = AssertUnwindSafe(|| runtime.block_on(program.run(terminals, shutdown)));
+    let ended = catch_unwind(serve).unwrap_or_else(|panic| {
+        Err(MemberError::Failed(StoreFailure::of_panic("the main task", &*panic)))
+    });
     // Do not wait for blocked threads, such as a DNS lookup.
     runtime.shutdown_background();
+    conclude(ended)
+}
 
+/// Writes the last line of the log, and returns the exit code.
+fn conclude(ended: Result<&str, MemberError>) -> ExitCode {
     match ended {
         Ok(why) => {
-            tracing::info!(reason = why, "stopped");
+            tracing::info!(target: LAST, reason = why, "stopped");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -129,16 +139,58 @@ fn run(
 fn log_failure(error: &MemberError) {
     match error {
         MemberError::Failed(StoreFailure::Disk(reason)) => {
-            tracing::error!(severity = "fatal", reason, "stopping after a journal disk failure");
+            tracing::error!(
+                target: LAST,
+                severity = "fatal",
+                reason,
+                "stopping after a journal disk failure"
+            );
         }
         MemberError::Failed(reason @ StoreFailure::Panic { .. }) => {
-            tracing::error!(severity = "panic", %reason, "stopping after a panic");
+            tracing::error!(target: LAST, severity = "panic", %reason, "stopping after a panic");
         }
-        error => tracing::error!(severity = "fatal", %error, "stopped"),
+        error => tracing::error!(target: LAST, severity = "fatal", %error, "stopped"),
     }
 }
 
 fn failed(error: &str) -> ExitCode {
-    tracing::error!(severity = "fatal", error, "stopped");
+    tracing::error!(target: LAST, severity = "fatal", error, "stopped");
     ExitCode::FAILURE
+}
+
+#[cfg(test)]
+mod tests {
+    use config::LogSettings;
+    use observe::logs::LogLines;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    /// Asserts that the log ends with "the cause", although a task logs after `end`.
+    fn assert_has_last_word(end: impl FnOnce() -> ExitCode) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines = LogLines::to(&LogSettings::default(), vec![Box::new(file.reopen().unwrap())]);
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
+            tracing::error!(severity = "panic", "a connection has ended");
+            end();
+            tracing::warn!("a task still runs");
+        });
+
+        let log = std::fs::read_to_string(file).unwrap();
+        assert!(log.lines().next_back().unwrap().contains("the cause"), "{log}");
+    }
+
+    #[test]
+    fn nothing_is_logged_after_the_cause_of_the_end() {
+        let cause = "the cause";
+        assert_has_last_word(|| failed(cause));
+        assert_has_last_word(|| conclude(Ok(cause)));
+        for error in [
+            StartError::of_log(&std::io::Error::other(cause)).into(),
+            MemberError::Failed(StoreFailure::Disk(cause.to_owned())),
+            MemberError::Failed(StoreFailure::of_panic("a task", &cause)),
+        ] {
+            assert_has_last_word(|| conclude(Err(error)));
+        }
+    }
 }

@@ -32,6 +32,10 @@ use super::writable::{self, MissingFolders};
 /// The `target` of events that a terminal does not get, because a [`Summary`] tells it the same.
 pub const SUMMARIZED: &str = "observe::summarized";
 
+/// The `target` of the event that says why the process ends. It closes the log: other threads run
+/// until the exit, and people and supervisors look for the cause in the last line.
+pub const LAST: &str = "observe::last";
+
 /// The `target` of the only spans that the log looks at.
 const HOSTED: &str = "observe::hosted";
 /// The name of an account's span, and of the field that names the account.
@@ -96,7 +100,8 @@ const NOISY_CRATES: [&str; 2] = ["azure_", "typespec_"];
 pub struct LogLines {
     level: LogLevel,
     outputs: Arc<Mutex<Vec<Output>>>,
-    journal: Option<(Journald, Format)>,
+    /// Locked after `outputs`.
+    journal: Mutex<Option<(Journald, Format)>>,
 }
 
 /// A stream or a file, and how it is written.
@@ -191,6 +196,7 @@ impl LogLines {
                 outputs.push(Output::open(output, settings)?);
             }
         }
+        let journal = Mutex::new(journal);
         Ok(Self { level: settings.level, outputs: Arc::new(Mutex::new(outputs)), journal })
     }
 
@@ -199,7 +205,11 @@ impl LogLines {
     pub fn to(settings: &LogSettings, writers: Vec<Box<dyn Write + Send>>) -> Self {
         let format = Format::for_programs(settings);
         let outputs = writers.into_iter().map(|writer| Output { writer, format }).collect();
-        Self { level: settings.level, outputs: Arc::new(Mutex::new(outputs)), journal: None }
+        Self {
+            level: settings.level,
+            outputs: Arc::new(Mutex::new(outputs)),
+            journal: Mutex::new(None),
+        }
     }
 
     fn terminals(&self) -> Terminals {
@@ -300,13 +310,21 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogLines {
 
         // Above `info` there are no summaries.
         let is_summarized = metadata.target() == SUMMARIZED && self.level <= LogLevel::Info;
-        for output in self.outputs.lock().iter_mut() {
+        let mut outputs = self.outputs.lock();
+        for output in outputs.iter_mut() {
             if !(is_summarized && matches!(output.format, Format::Readable(_))) {
                 output.write(&output.format.text(&line));
             }
         }
-        if let Some((journal, format)) = &self.journal {
+        let mut journal = self.journal.lock();
+        if let Some((journal, format)) = &*journal {
             journal.line(line.level, &line.caller, &format.text(&line));
+        }
+
+        // The locks are still held, so no line gets in between.
+        if metadata.target() == LAST {
+            outputs.clear();
+            *journal = None;
         }
     }
 }
