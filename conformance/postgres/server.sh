@@ -3,7 +3,6 @@
 #
 #   server.sh start PORT [NAME=VALUE...]   starts one (settings as in postgresql.conf) and prints its address
 #   server.sh stop PORT                    stops it and removes what it left
-#   server.sh keep PORT                    stops it and leaves its files
 #   server.sh psql PORT [ARGUMENTS...]     psql in its database
 #   server.sh pid PORT                     the postmaster's
 #   server.sh pooler PORT LISTEN MODE      starts a PgBouncer before it (session, transaction or statement mode) and prints its address
@@ -17,7 +16,7 @@
 set -euo pipefail
 user=${POSTGRES_USER:-postgres} base=${POSTGRES_BASE:-/var/tmp}
 die() { echo "server.sh: $*" >&2; exit 1; }
-[ $# -ge 2 ] || die "usage: server.sh start|stop|keep|psql|pid|pooler|standby|lagging|promote|age|certs PORT"
+[ $# -ge 2 ] || die "usage: server.sh start|stop|psql|pid|pooler|standby|lagging|promote|age|certs PORT"
 what=$1 port=$2; shift 2
 dir=$base/meridian-postgres-$port
 
@@ -123,11 +122,11 @@ age)
   # Or vacuuming would end it.
   as "$(bin)/pg_ctl" -D "$dir/data" -l "$dir/data/log" -o '-c autovacuum_naptime=1d' -w start >/dev/null
   ;;
-stop | keep)
+stop)
   for standby in "$dir"/standby-*; do [ ! -e "$standby" ] || as "$(bin)/pg_ctl" -D "$standby" -m immediate stop >/dev/null || true; done
   for pid in "$dir"/pooler-*/pid; do [ ! -e "$pid" ] || kill "$(cat "$pid")" || true; done
   as "$(bin)/pg_ctl" -D "$dir/data" -m fast stop >/dev/null || as "$(bin)/pg_ctl" -D "$dir/data" -m immediate stop >/dev/null || true
-  if [ "$what" = stop ]; then rm -rf "$dir"; else echo "server.sh: the database stays in $dir" >&2; fi
+  rm -rf "$dir"
   ;;
 psql) as "$(bin)/psql" -h "$dir" -p "$port" -U postgres -d meridian "$@" ;;
 certs) echo "$dir/certs" ;;

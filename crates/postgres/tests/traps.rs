@@ -120,6 +120,10 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
     let options = Options { log: name(), deadline: Duration::from_secs(60), ..Options::default() };
     let journal = open_at(&through, options.clone()).expect("open");
     assert!(matches!(append(&journal, 1, 1), Append::Committed));
+    let session = count(
+        "SELECT pid::int8 FROM pg_stat_activity WHERE query LIKE 'INSERT INTO meridian_journal%' \
+         ORDER BY query_start DESC LIMIT 1",
+    );
     proxy.set(Mode::RequestsHeld);
     let began = Instant::now();
     assert!(settle(&journal, 2, 2), "it is ours, whichever of the two that were sent landed");
@@ -128,9 +132,12 @@ fn hung_connection_is_dropped_and_the_append_resolved() {
     let tail = std::iter::repeat_with(|| block_on(journal.tail())).take(3).find_map(Result::ok);
     assert_eq!(tail, Some(Slot(3)));
     assert!(began.elapsed() < options.deadline * 2, "{:?}", began.elapsed());
-    // The delayed statement finally arrives and changes nothing.
+    // The delayed statement finally arrives and changes nothing. Its session ends after it.
+    let is_open =
+        || count(&format!("SELECT count(*) FROM pg_stat_activity WHERE pid = {session}")) > 0;
+    assert!(is_open());
     proxy.set(Mode::Open);
-    std::thread::sleep(Duration::from_millis(300));
+    until("the server has run the delayed statement", || !is_open());
     assert_eq!(rows(&options.log), 2);
     assert!(matches!(append(&journal, 3, 3), Append::Committed));
 }

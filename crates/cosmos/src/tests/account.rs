@@ -15,7 +15,7 @@ use crate::{Address, CosmosJournal, Options, Plan, Purpose, Throughput};
 
 pub(crate) fn address() -> Address {
     let url = std::env::var("MERIDIAN_TEST_COSMOS")
-        .expect("MERIDIAN_TEST_COSMOS must name an account; `judge contract` emulates one");
+        .expect("MERIDIAN_TEST_COSMOS must name an account; `judge cosmos-contract` emulates one");
     Address::parse(&url).expect("MERIDIAN_TEST_COSMOS")
 }
 

@@ -4,14 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use engine::{Encryption, OpenError, Options};
 use journal::{Journal, MemoryJournal};
 use offline::restore::Destination;
 use state::{Command, Entry, Epoch, MemberId, Revision, Slot, State};
 
-use crate::support::{Node, TestJournal, memory, put, put_on, reopen, until};
+use crate::support::{Node, TestJournal, eventually, memory, put, put_on, reopen, until};
 
 fn frequent_checkpoints() -> Options {
     Options { checkpoint_after: 4 << 10, ..Options::default() }
@@ -357,11 +356,10 @@ async fn a_checkpoint_that_fails_is_tried_again() {
     for _ in 0..200 {
         node.put("k", &"v".repeat(100)).await.unwrap();
     }
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    until("the checkpoint fails", || node.engine.status().checkpoint_error.is_some()).await;
     assert_eq!(trims.load(Ordering::SeqCst), 0);
     std::fs::remove_file(&folder).unwrap();
-    node.clock.advance(Duration::from_secs(31));
-    until("a checkpoint is written", || node.engine.status().checkpoint.0 > 0).await;
+    eventually(&node, "a checkpoint is written", || node.engine.status().checkpoint.0 > 0).await;
     assert_eq!(trims.load(Ordering::SeqCst), 1);
     node.stop().await;
 }

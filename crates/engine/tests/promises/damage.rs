@@ -9,7 +9,7 @@ use state::{
     Command, Compare, CompareResult, CompareTarget, KeyRange, Op, Put, Refusal, Revision, Txn,
 };
 
-use crate::support::{Node, delete, put, until};
+use crate::support::{Node, delete, eventually, put, run_timers, until};
 use crate::values::{
     Store, assert_filled, checkpoint, compact, damage_first_value, failed_read, small_memory,
     value, value_files,
@@ -29,15 +29,6 @@ pub(crate) fn first_key() -> KeyRange {
 
 fn keep_value() -> Command {
     Command::Put(Put { key: "0".into(), ignore_value: true, ..Put::default() })
-}
-
-/// Lets the node's time pass until the condition holds.
-async fn eventually(node: &Node, what: &str, mut condition: impl FnMut() -> bool) {
-    let advanced = || {
-        node.clock.advance(Duration::from_secs(1));
-        condition()
-    };
-    until(what, advanced).await;
 }
 
 /// A store whose only checkpoint is the one that it has now, so that later commands are replayed at
@@ -87,7 +78,8 @@ async fn the_background_check_waits_between_files() {
 
     // The clock stands still, while ticks of the commit loop pass.
     let first = checked();
-    tokio::time::sleep(Duration::from_millis(800)).await;
+    run_timers(Duration::from_secs(2)).await;
+    assert_eq!(node.threads.started("scrub"), 1);
     assert_eq!(checked(), first);
     eventually(&node, "the next file is read", || checked() > first).await;
     node.stop().await;

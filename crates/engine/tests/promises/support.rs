@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::{Clock, Committed, Engine, EngineError, OpenError, Options, Parts, Threads};
+use engine::{Clock, Committed, Engine, EngineError, OpenError, Options, Parts, Spawner, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
@@ -40,10 +40,28 @@ impl Clock for ManualClock {
     }
 }
 
+/// Starts threads, and remembers their names.
+#[derive(Default)]
+pub(crate) struct CountedThreads(parking_lot::Mutex<Vec<&'static str>>);
+
+impl CountedThreads {
+    pub(crate) fn started(&self, name: &str) -> usize {
+        self.0.lock().iter().filter(|started| **started == name).count()
+    }
+}
+
+impl Spawner for CountedThreads {
+    fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
+        self.0.lock().push(name);
+        Threads.run(name, work)
+    }
+}
+
 /// An engine with its clock and tasks.
 pub(crate) struct Node {
     pub(crate) engine: Engine,
     pub(crate) clock: Arc<ManualClock>,
+    pub(crate) threads: Arc<CountedThreads>,
     tasks: JoinHandle<()>,
 }
 
@@ -54,11 +72,12 @@ impl Node {
         options: Options,
     ) -> Result<Self, OpenError> {
         let clock = Arc::new(ManualClock::default());
+        let threads = Arc::new(CountedThreads::default());
         let parts = Parts {
             journal,
             checkpoints,
             clock: Arc::<ManualClock>::clone(&clock),
-            spawner: Arc::new(Threads),
+            spawner: Arc::<CountedThreads>::clone(&threads),
             member: MemberId(1),
             cluster: None,
             observer: Arc::new(()),
@@ -66,7 +85,7 @@ impl Node {
         };
         let (engine, tasks) = Engine::open(parts).await?;
         let tasks = tokio::spawn(engine::run(tasks));
-        Ok(Self { engine, clock, tasks })
+        Ok(Self { engine, clock, threads, tasks })
     }
 
     pub(crate) async fn start(journal: Arc<dyn Journal>, options: Options) -> Self {
@@ -290,6 +309,23 @@ pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     panic!("did not happen: {what}");
+}
+
+/// Lets the node's time pass until the condition holds.
+pub(crate) async fn eventually(node: &Node, what: &str, mut condition: impl FnMut() -> bool) {
+    let advanced = || {
+        node.clock.advance(Duration::from_secs(1));
+        condition()
+    };
+    until(what, advanced).await;
+}
+
+/// Lets tokio's timers run for `time`, in a test on the real clock. A paused clock moves only when
+/// no task can run, so every task has then done what was due, however slow the machine is.
+pub(crate) async fn run_timers(time: Duration) {
+    tokio::time::pause();
+    tokio::time::sleep(time).await;
+    tokio::time::resume();
 }
 
 pub(crate) fn memory() -> Arc<MemoryJournal> {

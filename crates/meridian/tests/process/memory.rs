@@ -1,15 +1,16 @@
 //! Pitfalls q and aa: memory use follows the data size, not the number of readers or the size of
 //! receive buffers.
 
-use std::time::Duration;
-
-use tonic::Streaming;
+use http_body_util::BodyExt;
+use prost::Message;
 use wire::etcdserverpb as pb;
 
+use super::memory_limit::Caller;
 use super::running::Process;
 use crate::support::{Client, everything};
 
 const MIB: u64 = 1 << 20;
+const GRPC_PREFIX: usize = 5;
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// Writes `keys` values of 64 KiB.
@@ -37,17 +38,21 @@ async fn lists_of_everything_do_not_multiply_memory() {
     load(&mut client, 1024).await;
     let before = process.resident();
     assert!(before > 64 * MIB, "the store holds its data: {before}");
-    let mut lists: Vec<Streaming<pb::RangeResponse>> = Vec::new();
+    let mut lists = Vec::new();
     for _ in 0..32 {
-        // The client has the headers and reads no more than its window.
-        let mut caller = process.client().await;
-        let list = caller.stream::<pb::RangeRequest, _>(RANGE, everything()).await;
-        lists.push(list.unwrap());
+        // The first bytes show that the server has begun the response. The client reads no more.
+        let mut caller = Caller::of(&process).await;
+        let mut list = caller.call(RANGE, &everything()).await;
+        let first = list.frame().await.unwrap().unwrap().into_data().unwrap();
+        lists.push((first, list));
     }
-    tokio::time::sleep(Duration::from_millis(500)).await;
+
+    // A server that copied without waiting for its clients would get as far with all the others.
+    let (first, rest) = lists.pop().unwrap();
+    let whole = [first, rest.collect().await.unwrap().to_bytes()].concat();
     let grown = process.resident().saturating_sub(before);
     assert!(grown < 64 * MIB, "32 lists took {} MiB", grown / MIB);
-    let whole = lists.pop().unwrap().message().await.unwrap().unwrap();
+    let whole = pb::RangeResponse::decode(&whole[GRPC_PREFIX..]).unwrap();
     assert_eq!((whole.kvs.len(), whole.count), (1024, 1024));
     assert!(whole.kvs.iter().all(|kv| kv.value.len() == 64 << 10));
     drop(client);

@@ -85,10 +85,10 @@ async fn put_large(client: &mut Client, first: usize) {
 }
 
 /// A client that does not decode responses, and reads only as much of them as it likes.
-struct Caller(SendRequest<Full<Bytes>>);
+pub(super) struct Caller(SendRequest<Full<Bytes>>);
 
 impl Caller {
-    async fn of(process: &Process) -> Self {
+    pub(super) async fn of(process: &Process) -> Self {
         let socket = tokio::net::TcpStream::connect(process.address).await.unwrap();
         socket.set_nodelay(true).unwrap();
         let mut builder = Builder::new(TokioExecutor::new());
@@ -105,7 +105,7 @@ impl Caller {
         response.expect("the server lives").into_body()
     }
 
-    async fn call(&mut self, path: &str, request: &impl Message) -> Incoming {
+    pub(super) async fn call(&mut self, path: &str, request: &impl Message) -> Incoming {
         self.send(path, "application/grpc", frame(request)).await
     }
 

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
-use crate::support::{TestJournal, put};
+use crate::support::{TestJournal, put, run_timers};
 
 async fn roll_back_to_one_key(
     site: &Site,
@@ -215,7 +215,7 @@ async fn a_member_that_started_as_a_follower_records_the_incarnation_when_it_lea
     site.cluster.options.database = Some(Arc::new(Changing::default()));
     let second = site.start(2).await;
     // Time for the follower to look at the record, which it must not take for written.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    run_timers(Duration::from_millis(300)).await;
 
     first.stop().await;
     second.engine.commit(put("key", "")).await.unwrap();
