@@ -16,20 +16,25 @@ export URL=http://127.0.0.1:$port
 export ETCDCTL_DIAL_TIMEOUT=5m ETCDCTL_COMMAND_TIMEOUT=5m
 work=$(mktemp -d)
 pid=
-trap '[ -z "$pid" ] || kill -9 "$pid" 2>/dev/null; rm -rf "$work"' EXIT
+trap '[ -z "$pid" ] || kill -9 "$pid" 2>/dev/null; [ -n "${KEEP_FILES:-}" ] || rm -rf "$work"' EXIT
 failed=0
 
+eventually() {
+    local deadline=$((SECONDS + 120))
+    until "$@" >/dev/null; do
+        if ((SECONDS > deadline)); then
+            echo "waited in vain for: $*; the servers' log ends:" >&2
+            tail -5 "$work/log" >&2
+            exit 1
+        fi
+        sleep 0.1
+    done
+}
 serve() { # program, data directory, more flags
     "$1" --data-dir "$2" --listen-client-urls "$URL" --advertise-client-urls "$URL" \
         --listen-peer-urls "http://127.0.0.1:$((port + 1))" --log-level fatal "${@:3}" >>"$work/log" 2>&1 &
     pid=$!
-    for _ in $(seq 150); do
-        curl -sf "$URL/version" >/dev/null && return
-        sleep 0.1
-    done
-    echo "$1 does not start; its log ends:" >&2
-    tail -5 "$work/log" >&2
-    exit 1
+    eventually curl -sf "$URL/version"
 }
 stop() {
     kill "$1" "$pid"
@@ -48,12 +53,11 @@ answers() {
     from=$((from > 0 ? from + 1 : 1))
     newest=$(sed -n 's/^revision //p' "$work/$3")
     if [ "$from" -le "$newest" ]; then
+        # The watcher may open the file late, and the last store's events must not end the wait.
+        : >"$work/events"
         "$ETCDCTL" --endpoints "$URL" "${@:4}" watch '' --prefix --rev "$from" -w json >"$work/events" 2>/dev/null &
         watcher=$!
-        for _ in $(seq 600); do
-            grep -q "\"mod_revision\":$newest[,}].*}\$" "$work/events" && break
-            sleep 0.1
-        done
+        eventually grep "\"mod_revision\":${newest}[,}].*}\$" "$work/events"
         { kill "$watcher" && wait "$watcher"; } 2>/dev/null || true
         sed 's/"Header":{[^}]*},*//' "$work/events" >>"$work/$3"
     fi
@@ -89,7 +93,7 @@ one_source() { # name, etcd
     answers "$meridian" "$w/m2" "$name.stopped"
     compare "$name: stopped directory" "$name.first" "$name.stopped"
     # Killed while most recent writes are only in the log.
-    serve "$source" "$w/etcd" $(batches "$source")
+    serve "$source" "$w/etcd" --backend-batch-interval 1h
     "$here/history.sh" tail rights
     stop -KILL
     restore "$w/etcd" --data-dir "$w/m3"
@@ -127,15 +131,9 @@ one_source() { # name, etcd
     restore "$w/m5" --data-dir "$w/m6"
     answers "$meridian" "$w/m6" "$name.again" --user root:pw
     compare "$name: Meridian's directory" "$name.alarmed" "$name.again"
-    restore "$(ls "$w"/m5/checkpoints/*.checkpoint | tail -1)" --data-dir "$w/m7"
+    restore "$(printf '%s\n' "$w"/m5/checkpoints/*.checkpoint | tail -1)" --data-dir "$w/m7"
     answers "$meridian" "$w/m7" "$name.checkpoint" --user root:pw
     compare "$name: Meridian's checkpoint" "$name.alarmed" "$name.checkpoint"
-}
-
-# Flags that delay commits to the database, if this etcd has them.
-batches() {
-    "$1" --help 2>&1 | grep -q backend-batch-interval && echo "--backend-batch-interval 1h"
-    true
 }
 
 # As etcdutl does it, but for a record without a key that etcdutl makes and HashKV counts.
@@ -159,8 +157,11 @@ running() {
     if "$meridian" restore "$w/copy" --data-dir "$w/no" 2>"$work/said"; then
         echo "DIFFERS: a running etcd's directory was taken"
         failed=1
+    elif grep -q 'an etcd runs on it' "$work/said" && [ ! -e "$w/no/checkpoints" ]; then
+        echo "refused: a running etcd"
     else
-        grep -q 'an etcd runs on it' "$work/said" && [ ! -e "$w/no/checkpoints" ] && echo "refused: a running etcd"
+        echo "DIFFERS: a running etcd was refused too late, or for another reason: $(cat "$work/said")"
+        failed=1
     fi
     stop -TERM
 }
@@ -170,7 +171,7 @@ running() {
 cluster() { # signal
     members=
     for i in 1 2 3; do members=$members,c$i=http://127.0.0.1:$((port + 10 + i)); done
-    pids=
+    pids=()
     for i in 1 2 3; do
         client=http://127.0.0.1:$((port + 20 + i))
         "$etcd" --name "c$i" --data-dir "$work/c$1$i" --listen-client-urls "$client" \
@@ -178,15 +179,16 @@ cluster() { # signal
             --initial-advertise-peer-urls "http://127.0.0.1:$((port + 10 + i))" \
             --initial-cluster "${members#,}" --log-level fatal --backend-batch-interval 1h \
             >>"$work/log" 2>&1 &
-        pids="$pids $!"
+        pids+=($!)
     done
     client=http://127.0.0.1:$((port + 21))
-    for _ in $(seq 150); do curl -sf "$client/readyz" >/dev/null && break; sleep 0.1; done
+    eventually curl -sf "$client/readyz"
     URL=$client "$here/history.sh"
     hash=$("$ETCDCTL" --endpoints "$client" endpoint hashkv -w json | sed 's/.*"hash":\([0-9]*\).*/\1/')
-    sleep 1
-    kill "-$1" $pids
-    { wait $pids || true; } 2>/dev/null
+    # A linearizable read returns when its member has applied every write.
+    for i in 1 2 3; do URL=http://127.0.0.1:$((port + 20 + i)) ctl get absent; done
+    kill "-$1" "${pids[@]}"
+    { wait "${pids[@]}" || true; } 2>/dev/null
     for i in 1 2 3; do
         restore "$work/c$1$i" --data-dir "$work/m$1$i"
         if grep -q "HashKV $hash" "$work/said"; then
