@@ -42,6 +42,7 @@ type run struct {
 func Main(ctx context.Context) (err error) {
 	count := flag.Int("accounts", 30, "how many accounts")
 	rounds := flag.Int("rounds", 3, "how often a host is drained, stopped and killed")
+	roll := flag.String("roll", "", "a program to which the hosts are upgraded, one at a time, before those rounds")
 	common := options.Parse(map[string]string{"accounts": "6", "rounds": "1"})
 	defer must.Return(&err)
 
@@ -57,6 +58,11 @@ func Main(ctx context.Context) (err error) {
 
 	r.step("two hosts start, and the accounts are created", func() { r.begin(*count) })
 	r.step("a third host takes its share", r.addHost)
+	if *roll != "" {
+		for _, host := range r.service.Hosts {
+			r.step(host.Name+" is upgraded", func() { r.upgrade(host, *roll) })
+		}
+	}
 	for range *rounds {
 		r.step("a host is drained, and comes back", r.drain)
 		r.step("a host stops on SIGTERM, and comes back", r.restart)
@@ -152,6 +158,13 @@ func (r *run) restart() {
 	host := r.busiest()
 	must.Do(host.Stop())
 	r.settle()
+	r.comeBack(host)
+}
+
+func (r *run) upgrade(host *hosts.Host, binary string) {
+	must.Do(host.Stop())
+	r.settle()
+	host.Become(binary)
 	r.comeBack(host)
 }
 

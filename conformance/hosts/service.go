@@ -175,6 +175,9 @@ func (h *Host) Start(ctx context.Context) (err error) {
 	return h.Admin.AwaitReady(ctx, h.Process)
 }
 
+// Become names the program of the next start.
+func (h *Host) Become(binary string) { h.spec.Binary = binary }
+
 // Stop sends SIGTERM; the error says that the process did not end in time, or not with 0.
 func (h *Host) Stop() error { return h.Process.Stop(process.Patient(stopLimit)) }
 

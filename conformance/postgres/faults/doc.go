@@ -71,7 +71,8 @@ unreachable leader, and PostgreSQL's own pause plus 1 s for a failover.
 With -roll NEW, under the same load and checks, each member in turn gets SIGTERM and is replaced: first by NEW held at
 the old level (-roll-held, by default --hold-level=1), then by the old version, then by NEW without the hold. Finally
 the old version must refuse to start, without affecting clients. With one binary for both, -roll-before=--hold-level=1
-makes the first the older. -args --corrupt-check-time=2s compares the members' states every two seconds.
+makes the first the older. -args --corrupt-check-time=2s compares the members' states every two seconds. If both
+versions know the same level, -roll-held= leaves out the hold and the refusal.
 
 # Not covered
 

@@ -43,7 +43,7 @@ func Main(ctx context.Context) error {
 	s := settings{calm: 3 * time.Second}
 	flag.StringVar(&s.args, "args", "", "more arguments for the server, separated by spaces")
 	flag.StringVar(&s.roll, "roll", "", "no faults: every member becomes this binary, the first again, and this one for good")
-	flag.StringVar(&s.held, "roll-held", "--hold-level=1", "what keeps it at the level of the first")
+	flag.StringVar(&s.held, "roll-held", "--hold-level=1", "what keeps it at the level of the first; empty if both know the same level")
 	flag.StringVar(&s.before, "roll-before", "", "more arguments for the first; --hold-level=1 if both are the same binary")
 	flag.StringVar(&s.cosmos, "cosmos", "",
 		"on an emulated account of Azure Cosmos DB with this consistency, Strong or BoundedStaleness, instead")

@@ -190,7 +190,7 @@ type program struct {
 }
 
 // rolling are the faults of an upgrade: each member in turn becomes the other program, held at the level of the first,
-// and the first again; then the other one for good, after which the first is refused.
+// and the first again; then the other one for good, after which the first is refused if its level is lower.
 func rolling(s settings) []fault {
 	before, held, other := programs(s)
 	all := []fault{faults[0]}
@@ -202,7 +202,9 @@ func rolling(s settings) []fault {
 			add(fmt.Sprintf("m%d becomes %s", n+1, to.name), func(i *injection) { i.exchange(i.members.Members[n], to) })
 		}
 	}
-	add("the first program is refused", func(i *injection) { i.refused(i.members.Members[0], before, other) })
+	if s.held != "" {
+		add("the first program is refused", func(i *injection) { i.refused(i.members.Members[0], before, other) })
+	}
 	return all
 }
 

@@ -7,7 +7,7 @@ import (
 
 func TestEveryMemberGoesThereAndBackAndThereForGood(t *testing.T) {
 	var names []string
-	for n, f := range rolling(settings{}) {
+	for n, f := range rolling(settings{held: "--hold-level=1"}) {
 		names = append(names, f.name)
 		if n > 0 && (f.needs != anything || f.goal != handOverGoal || f.inject == nil) {
 			t.Errorf("%s: needs %v, at most %v", f.name, f.needs, f.goal)
