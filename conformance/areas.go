@@ -63,7 +63,7 @@ func with(scripts ...string) []string { return scripts }
 // inAccounts are the areas that take -account.
 var inAccounts = []string{"random", "kubernetes", "client", "services", "gateway"}
 
-// CI runs the first four, in order of importance. To add an area, give its package a Main and list it here.
+// To add an area, give its package a Main, list it here, and give it a step in .ci/steps.
 var areas = []area{
 	{"random", "8 min", "2 min", "random requests get the answers of a real etcd: every field, code, text and watch event",
 		with(etcd), nil, differential.Main},
@@ -74,7 +74,7 @@ var areas = []area{
 	{"cosmos", "12 min", "2 min", "the same on an emulated account of Azure Cosmos DB that fails as the service does",
 		with(etcd), nil, onCosmos},
 
-	{"accounts", "1 min", "20 s", "accounts on three hosts and PostgreSQL lose and mix nothing while hosts come, drain, stop and die", nil, nil, accounts.Main},
+	{"accounts", "1 min", "20 s", "accounts on three hosts and PostgreSQL lose and mix nothing while hosts come, drain, stop and die", with(database), nil, accounts.Main},
 	{"controller", "2 min", "1 min", "an Account resource gives a Secret on which an API server runs; drift, renewal, deletion policies, outages, kill -9",
 		with(apiServer+" kubectl", database, "controller/build.sh"), with(apiServer + " kube-controller-manager"), controller.Main},
 	{"regions", "5 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
@@ -100,11 +100,12 @@ var areas = []area{
 		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
 	{"import", "5 min", "1 min", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
-		with("build-tools.sh etcd etcdutl", apiServer), nil, imports.Main},
+		with("build-tools.sh etcd etcdutl", apiServer), with(database, "build-kine.sh"), imports.Main},
 	{"move", "3 min", "2 min", "`meridian move` takes a store through every journal under load, and no client notices; wrong targets are refused; the leader is killed",
 		with(database), with(seaweedFS), journals.Main},
 	{"chart", "10 min", "1 min", "the Helm chart's pods run as rendered; Helm installs, scales and upgrades them, and no request fails; -parts selects (as root)",
-		with("chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS), chart.Main},
+		with("chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS,
+			"chart/build-types.sh", "controller/build.sh"), chart.Main},
 	{"recipes", "2 min", "1 min", "the recipes for Kamaji, vCluster, k0smotron and HyperShift give an API server its account; Kamaji's calls are answered as by etcd",
 		with(etcd, apiServer+" kubectl", "controller/build.sh"), with(database, "recipes/build-schemas.sh"), recipes.Main},
 	{"kubeadm", "12 min", "30 s", "the real kubeadm creates, replaces, upgrades and resets a stacked control plane on PostgreSQL, as its manual page says (as root)",
@@ -114,7 +115,7 @@ var areas = []area{
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
 	{"postgres-kubernetes", "5 min", "3 min", "a control plane on three members; the leader killed, PostgreSQL failed over", with(apiServer, database), with(controlPlane), kubernetes.OnPostgres},
 	{"cosmos-kubernetes", "5 min", "3 min", "a control plane on them; the leader killed, the write region moved", with(apiServer), with(controlPlane), kubernetes.OnCosmos},
-	{"postgres-repair", "4 min", "3 min", "running API servers and informers end up right after an asynchronous failover and `meridian repair`", with(apiServer), with(controlPlane), kubernetes.AfterRepair},
+	{"postgres-repair", "4 min", "3 min", "running API servers and informers end up right after an asynchronous failover and `meridian repair`", with(apiServer, database), with(controlPlane), kubernetes.AfterRepair},
 	{"bucket", "20 min", "5 min", "three members on Azurite, moto, SeaweedFS and fake-gcs-server with faults; refusals; SIGTERM", with(seaweedFS + " azurite moto gcs"), nil, onBucket},
 	{"bucket-kubernetes", "5 min", "3 min", "a control plane on a bucket 20 ms away; the leader and the store killed", with(apiServer, seaweedFS), with(controlPlane), kubernetes.OnBucket},
 	{"cosmos-contract", "2 min", "2 min", "the backend's own tests of what every journal promises, on the emulated account", nil, nil, contract},

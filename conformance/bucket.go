@@ -31,9 +31,7 @@ func onBucket(ctx context.Context) (err error) {
 func judgeStore(ctx context.Context, common options.Common, store *objectstore.Store, only string) {
 	defer store.Stop()
 	if !common.Quick {
-		command := process.Command(ctx, "cargo", "test", "-q", "-p", "object-journal", "tests::contract")
-		command.Env = append(command.Env, "MERIDIAN_TEST_BUCKET="+store.URL("contract"))
-		must.Do(shown(command))
+		must.Do(cargoTest(ctx, "MERIDIAN_TEST_BUCKET="+store.URL("contract"), "tests::contract::"))
 	}
 	must.Do(faults.OnBucket(ctx, common, store, only))
 

@@ -22,7 +22,7 @@ version_of() {
   local ask=--version
   case $1 in kubectl) ask="version --client" ;; kubeadm) ask="version -o short" ;; esac
   # shellcheck disable=SC2086
-  [[ -x "$bin/$1" ]] && "$bin/$1" $ask 2>/dev/null | grep -oE 'v[0-9]+\.[0-9]+\.[0-9]+[^ ]*' | head -1 || true
+  "$bin/$1" $ask 2>/dev/null | grep -oE 'v[0-9]+\.[0-9]+\.[0-9]+[^ ]*' | head -1 || true
 }
 
 [[ $# -gt 0 ]] || set -- kube-apiserver

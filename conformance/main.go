@@ -46,6 +46,8 @@ func judge(a area) int {
 			return os.Setenv(options.AccountVariable, "1")
 		})
 	}
+	flag.Bool("install", false, "only install and build the tools that the area needs")
+	flag.Bool("installed", false, "install nothing, because -install has run")
 	log.SetFlags(log.Ltime)
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
@@ -53,6 +55,9 @@ func judge(a area) int {
 	context.AfterFunc(ctx, cancel)
 	began := time.Now()
 	err := install(ctx, a)
+	if err == nil && asked("install") {
+		return 0
+	}
 	if err == nil {
 		err = a.run(ctx)
 	}
@@ -86,7 +91,7 @@ func install(ctx context.Context, a area) error {
 	if !asked("quick") {
 		scripts = append(scripts, a.more...)
 	}
-	if asked("h", "help") {
+	if asked("h", "help") || asked("installed") && !asked("install") {
 		return nil
 	}
 	for _, script := range scripts {

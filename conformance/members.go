@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"time"
 
 	"conformance/client"
@@ -122,10 +124,28 @@ func onAccount(ctx context.Context, common options.Common, journal string, o cos
 func contract(ctx context.Context) error {
 	common := options.Parse(nil)
 	return onAccount(ctx, common, "", cosmos.Options{Delay: time.Millisecond}, func(_ *cosmos.Service, journal string) error {
-		command := process.Command(ctx, "cargo", "test", "-q", "-p", "cosmos-journal", "account")
-		command.Env = append(command.Env, "MERIDIAN_TEST_COSMOS="+journal)
-		return shown(command)
+		variable := "MERIDIAN_TEST_COSMOS=" + journal
+		return errors.Join(cargoTest(ctx, variable, "tests::account::"), cargoTest(ctx, variable, "wire::tests::"))
 	})
+}
+
+// cargoTest runs the Rust tests whose names contain the filter, with a variable that names their service. It selects no package,
+// so that they run as `cargo test` has built them.
+func cargoTest(ctx context.Context, variable, filter string) error {
+	command := process.Command(ctx, "cargo", "test", "--lib", "--", "--include-ignored", filter)
+	command.Dir = filepath.Dir(options.Root())
+	command.Env = append(command.Env, variable)
+	output, err := command.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("cargo test %s: %w\n%s", filter, err, output)
+	}
+
+	passed := bytes.Count(output, []byte(" ... ok\n"))
+	if passed == 0 {
+		return fmt.Errorf("no Rust test has %q in its name", filter)
+	}
+	fmt.Printf("%d tests of %s passed\n", passed, filter)
+	return nil
 }
 
 // restore runs the script that restores stores of an etcd.

@@ -18,7 +18,7 @@ mkdir -p "$work/path"
 ln -s "$meridian" "$work/path/meridian"
 ln -s "$meridian" "$work/path/etcd"
 
-close() { for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null; done; wait 2>/dev/null; rm -rf "$work"; }
+close() { for pid in "${pids[@]}"; do kill "$pid" 2>/dev/null; done; wait 2>/dev/null; [ -n "${KEEP_FILES:-}" ] || rm -rf "$work"; }
 trap close EXIT
 trap 'exit 130' INT TERM
 
@@ -37,9 +37,9 @@ step() { # step NAME COMMAND...: in a subshell that stops at the first failure
 }
 skip() { skipped=$((skipped + 1)); printf '\n--- %s: not run: %s\n' "$1" "$2"; }
 
-free_port() {
+free_port() { # free_port FROM: one of a thousand, so that two calls cannot draw the same
   while :; do
-    local port=$((20000 + RANDOM % 12000))
+    local port=$(($1 + RANDOM % 1000))
     (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || { echo "$port"; return; }
   done
 }
@@ -58,7 +58,7 @@ json() { kubectl annotate --local --overwrite -f - -o json checked=yes | jq -c '
 
 # --- this machine as a node ------------ -------------------------------------------------------------------------------
 
-client=$(free_port) peer=$(free_port) pages=$(free_port) api=$(free_port)
+client=$(free_port 20000) peer=$(free_port 21000) pages=$(free_port 22000) api=$(free_port 23000)
 node=127.0.0.2
 
 # Rewrites a manifest's paths and ports to local ones. $1 names the data directory.
@@ -94,13 +94,13 @@ run_pod() {
 }
 
 await_probe() { # NAME KIND POD
-  local url attempts wait code
+  local url wait code
   url=$(jq -r --arg kind "$2Probe" '.spec.containers[0] as $c | $c[$kind] as $p
     | ($c.ports[] | select(.name == $p.httpGet.port).containerPort) as $port
     | "\($p.httpGet.scheme // "HTTP" | ascii_downcase)://\($p.httpGet.host // "127.0.0.1"):\($port)\($p.httpGet.path)"' \
     <<<"$3" | localize "$1")
   wait=$(jq -r --arg kind "$2Probe" '.spec.containers[0][$kind].timeoutSeconds // 1' <<<"$3")
-  for attempts in $(seq 100); do
+  for _ in $(seq 100); do
     if ! kill -0 "$(cat "$work/$1.pid")" 2>/dev/null; then say "it ended:"; tail -5 "$work/$1.log"; return 1; fi
     code=$(curl -s -o /dev/null -m "$wait" -w '%{http_code}' "$url") && [ "$code" = 200 ] && break
     code="" && sleep 0.1

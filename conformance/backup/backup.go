@@ -35,7 +35,7 @@ func Main(ctx context.Context) (err error) {
 func judge(r *run, kind string, backlog int) (err error) {
 	defer must.Return(&err)
 	r.dir = must.Get(os.MkdirTemp("", "backup-"))
-	defer os.RemoveAll(r.dir)
+	defer process.Discard(r.dir)
 	r.store = must.Get(objectstore.Start(kind, r.dir))
 	defer r.store.Stop()
 	defer r.killServers()

@@ -50,7 +50,7 @@ func Main(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer process.Discard(dir)
 	j := &judge{dir: dir, sides: [2]string{options.Tool("etcd"), common.Meridian}, verbose: *verbose}
 	chosen := slices.DeleteFunc(rows(time.Now(), false), func(row testCase) bool { return !strings.Contains(row.name, *only) })
 	for _, part := range []func(context.Context, []testCase) error{j.asClient, j.asServer, j.asCalled, j.asAuthority} {

@@ -69,12 +69,11 @@ type run struct {
 func Main(ctx context.Context) (err error) {
 	defer must.Return(&err)
 	selection := flag.String("parts", "", "the parts to run, separated by commas; all if empty")
-	controller := flag.String("controller", "", "the program meridian-controller; built with cargo if empty")
+	controller := flag.String("controller", inRepository("controller/target/debug/meridian-controller"), "the program meridian-controller")
 	common := options.Parse(nil)
 	selected := must.Get(selectParts(*selection, common.Quick))
 
 	r := &run{ctx: ctx, meridian: common.Meridian, controller: *controller}
-	r.build(selected)
 	must.Do(pods.Isolate())
 
 	defer r.close()
@@ -108,25 +107,9 @@ func selectParts(selection string, quick bool) ([]part, error) {
 	return selected, nil
 }
 
-// build makes the programs that the parts need, while the judge still has the machine's network.
-func (r *run) build(selected []part) {
-	needs := func(name string) bool {
-		return !pods.Isolated() && slices.ContainsFunc(selected, func(p part) bool { return p.name == name })
-	}
-	if needs("schemas") {
-		must.Get(process.Run(r.ctx, "go", "build", "-C", inRepository("conformance/chart/types"), "-o", options.Tool("chart-types"), "."))
-	}
-	if r.controller == "" {
-		r.controller = inRepository("controller/target/debug/meridian-controller")
-		if needs("hosts") {
-			must.Get(process.Run(r.ctx, inRepository("conformance/controller/build.sh")))
-		}
-	}
-}
-
 func (r *run) prepare() {
 	r.folder = must.Get(os.MkdirTemp(process.TempDir(), "chart-"))
-	r.atEnd(func() { os.RemoveAll(r.folder) })
+	r.atEnd(func() { process.Discard(r.folder) })
 	// PostgreSQL runs as another user, in a folder below.
 	must.Do(os.Chmod(r.folder, 0o755))
 

@@ -20,7 +20,7 @@ for program; do
         go-*)
             version=${program#go-}
             case $version in 3.3.*) tags=v33 ;; 3.4.*) tags=v34 ;; *) tags= ;; esac
-            (cd "$here/go" && GOFLAGS= go build -buildvcs=false -modfile="$version.mod" -tags="$tags" -ldflags='-s -w' -o "$bin/$program" .)
+            (cd "$here/go" && GOFLAGS='' go build -buildvcs=false -modfile="$version.mod" -tags="$tags" -ldflags='-s -w' -o "$bin/$program" .)
             ;;
         python)
             [ -x "$bin/venv/bin/python" ] || python3 -m venv "$bin/venv"

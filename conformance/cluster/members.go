@@ -185,7 +185,7 @@ func (c *Cluster) Stop() error {
 			}
 		}
 	}
-	return os.RemoveAll(c.options.Dir)
+	return process.Discard(c.options.Dir)
 }
 
 // Halt kills all members and keeps their directory, whose path it returns.

@@ -168,7 +168,7 @@ func (s *Server) Stop() error { return s.Process().Stop(process.Patient(stopLimi
 // Remove kills the process and deletes its directory.
 func (s *Server) Remove() {
 	s.Kill()
-	os.RemoveAll(s.Dir)
+	process.Discard(s.Dir)
 }
 
 // Pause stops the process where it stands, with its connections open.

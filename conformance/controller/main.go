@@ -119,7 +119,7 @@ func (r *run) end() {
 		p.Kill()
 	}
 	r.database.Stop()
-	os.RemoveAll(r.dir)
+	process.Discard(r.dir)
 }
 
 func (r *run) path(name string) string { return filepath.Join(r.dir, name) }

@@ -25,7 +25,7 @@ type judge struct {
 func Main(ctx context.Context) (err error) {
 	defer must.Return(&err)
 	j := judge{ctx, options.Parse(nil).Meridian, must.Get(os.MkdirTemp("", "doctor-"))}
-	defer os.RemoveAll(j.dir)
+	defer process.Discard(j.dir)
 	j.cosmos()
 	j.postgres()
 	return nil

@@ -33,7 +33,7 @@ func Main(ctx context.Context) error {
 		if err := must.Try(func() { r.on(journal) }); err != nil {
 			return fmt.Errorf("%s, logs in %s: %w", journal, r.dir, err)
 		}
-		os.RemoveAll(r.dir)
+		process.Discard(r.dir)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ type run struct {
 
 func (r *run) scenario(journal string, count int) {
 	r.old, r.marker, r.kms.socket = cmp.Or(r.old, r.binary), clearMarker, filepath.Join(r.dir, "kms.sock")
-	members := filepath.Join(r.dir, "members")
+	members := must.Get(os.MkdirTemp(r.dir, "members"))
 	args, archive := []string{"--log-level=info"}, must.Get(os.MkdirTemp(r.dir, "archive"))
 	if r.old == r.binary {
 		args = append(args, "--archive=file://"+archive, "--archive-retention=1checkpoints")

@@ -61,7 +61,7 @@ func run(report *beside.Report, programs [2]cluster.ServerOptions, script beside
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer process.Discard(dir)
 	p := &pair{report: report, name: script.Name}
 	flags, err := p.configure(&programs, script.Settings, dir)
 	if err != nil {

@@ -121,7 +121,7 @@ func (s *Service) Remove() {
 	for _, h := range s.Hosts {
 		h.Process.Kill()
 	}
-	os.RemoveAll(s.Dir)
+	process.Discard(s.Dir)
 }
 
 // Admin is the API of the first host that runs.

@@ -26,7 +26,7 @@ const (
 	objectsEachRound = 10
 )
 
-// buildKine is outside the area's needs, because CI runs the other parts without it.
+// buildKine serves `-quick -parts kine`: the area installs kine only for a full run.
 func buildKine(ctx context.Context) error {
 	build := process.Command(ctx, filepath.Join(options.Root(), "build-kine.sh"))
 	build.Stdout, build.Stderr = os.Stderr, os.Stderr

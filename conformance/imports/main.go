@@ -85,7 +85,7 @@ func (s settings) perform(ctx context.Context, name string, steps func(*stage)) 
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer process.Discard(dir)
 
 	// A client of etcd waits for a connection as long as its context lasts.
 	ctx, cancel := context.WithTimeout(ctx, process.Patient(2*time.Minute+s.copyLimit()))

@@ -49,7 +49,7 @@ func Main(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer process.Discard(dir)
 	sandbox, err := newSandbox(dir)
 	if err != nil {
 		return err

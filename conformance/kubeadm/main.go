@@ -37,7 +37,7 @@ func Main(ctx context.Context) (err error) {
 	if *keep {
 		log.Printf("the files are in %s", dir)
 	} else {
-		defer os.RemoveAll(dir)
+		defer process.Discard(dir)
 	}
 
 	version := must.Get(process.Run(ctx, common.Meridian, "--version"))

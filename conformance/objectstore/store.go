@@ -78,7 +78,7 @@ func (s *Store) Stop() {
 	s.Kill()
 	s.server.CloseClientConnections()
 	s.server.Close()
-	os.RemoveAll(s.dir)
+	process.Discard(s.dir)
 }
 
 // Restart runs the server on its ports and data, and waits until it has the bucket.

@@ -16,7 +16,7 @@ type Common struct {
 	Meridian string
 	// Seed seeds all random choices.
 	Seed uint64
-	// Quick asks for the size that CI runs.
+	// Quick asks for a short run.
 	Quick bool
 }
 
@@ -73,7 +73,7 @@ func Parse(quick map[string]string) Common {
 	var c Common
 	flag.StringVar(&c.Meridian, "meridian", Meridian(), "the server to judge; an etcd must pass as well")
 	flag.Uint64Var(&c.Seed, "seed", uint64(time.Now().UnixNano()%1e9), "what everything random follows from")
-	flag.BoolVar(&c.Quick, "quick", false, "the size that CI runs")
+	flag.BoolVar(&c.Quick, "quick", false, "a short run")
 	// ExitOnError: it does not return one.
 	_ = flag.CommandLine.Parse(Arguments)
 	Seed = c.Seed

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs PostgreSQL with pg_auto_failover from Debian's packages, unless it is
+# Installs PostgreSQL with pg_auto_failover from Debian's packages, and what server.sh needs, unless they are
 # there. No default cluster is made or started. Needs root only when something is missing.
 set -eu
 ready() {
@@ -9,6 +9,7 @@ ready() {
     done
     return 1
 }
+[ "$(id -u)" != 0 ] || "$(dirname "$0")/server.sh" install
 ready && exit 0
 [ "$(id -u)" = 0 ] || { echo "PostgreSQL with pg_auto_failover is missing; run $0 as root" >&2; exit 1; }
 export DEBIAN_FRONTEND=noninteractive

@@ -176,5 +176,5 @@ func (d *Database) Stop() error {
 			failures = append(failures, cluster.Unmount(node.dir))
 		}
 	}
-	return errors.Join(append(failures, os.RemoveAll(d.Dir))...)
+	return errors.Join(append(failures, process.Discard(d.Dir))...)
 }

@@ -183,7 +183,7 @@ func (r *Replicas) Stop() {
 			<-s.process.Done()
 		}
 	}
-	os.RemoveAll(r.dir)
+	process.Discard(r.dir)
 }
 
 func (s *Server) superuser() string {

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # A throwaway PostgreSQL from Debian's packages, on loopback, as a user without rights, in a directory of its own.
 #
+#   server.sh install                      installs what the other commands would install when they need it
 #   server.sh start PORT [NAME=VALUE...]   starts one (settings as in postgresql.conf) and prints its address
-#   server.sh stop PORT                    stops it and removes what it left
+#   server.sh stop PORT                    stops it and removes what it left, unless KEEP_FILES is set
+#   server.sh keep PORT                    stops it and leaves its files
 #   server.sh psql PORT [ARGUMENTS...]     psql in its database
 #   server.sh pid PORT                     the postmaster's
 #   server.sh pooler PORT LISTEN MODE      starts a PgBouncer before it (session, transaction or statement mode) and prints its address
@@ -14,10 +16,11 @@
 #
 # POSTGRES_BIN names the programs of another PostgreSQL than Debian's newest.
 set -euo pipefail
-user=${POSTGRES_USER:-postgres} base=${POSTGRES_BASE:-/var/tmp}
+user=${POSTGRES_USER:-postgres} base=${POSTGRES_BASE:-${TMPDIR:-/var/tmp}}
 die() { echo "server.sh: $*" >&2; exit 1; }
-[ $# -ge 2 ] || die "usage: server.sh start|stop|psql|pid|pooler|standby|lagging|promote|age|certs PORT"
-what=$1 port=$2; shift 2
+[ $# -ge 2 ] || [ "${1:-}" = install ] || die "usage: server.sh start|stop|keep|psql|pid|pooler|standby|lagging|promote|age|certs PORT"
+what=$1 port=${2:-}
+set -- "${@:3}"
 dir=$base/meridian-postgres-$port
 
 install_packages() { # install_packages NAME...
@@ -33,12 +36,16 @@ install_server() {
 }
 # Allows German messages: lc_messages = 'de_DE.UTF-8'.
 install_german() {
-  locale -a | grep -qix 'de_DE.utf-\?8' && return
-  command -v localedef >/dev/null && [ -e /usr/share/i18n/locales/de_DE ] || install_packages locales
+  grep -qix 'de_DE.utf-\?8' <(locale -a) && return
+  [ -e /usr/share/i18n/locales/de_DE ] || install_packages locales
   # Beside the archive of all locales, which programs that run have open already.
   localedef --no-archive -i de_DE -f UTF-8 de_DE.UTF-8 || die "cannot make the locale de_DE.UTF-8"
 }
-bin() { echo "${POSTGRES_BIN:-$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | sort -V | tail -1)}"; }
+install_pooler() {
+  PATH=$PATH:/usr/sbin
+  command -v pgbouncer >/dev/null || install_packages pgbouncer
+}
+bin() { echo "${POSTGRES_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)}"; }
 as() { if [ "$(id -u)" = 0 ]; then (cd / && setpriv --reuid="$user" --regid="$user" --clear-groups -- "$@"); else "$@"; fi; }
 
 # A CA, the server's certificate for localhost, and a client's for the role meridian_cert.
@@ -55,10 +62,15 @@ certificates() {
 }
 
 case $what in
+install)
+  install_server
+  install_german
+  install_pooler
+  ;;
 start)
   install_server
   [ "$(id -u)" != 0 ] || install_german
-  [ ! -e "$dir" ] || "$0" stop "$port" 2>/dev/null
+  [ ! -e "$dir" ] || KEEP_FILES='' "$0" stop "$port" 2>/dev/null
   mkdir -p "$dir"
   [ "$(id -u)" != 0 ] || chown "$user" "$dir"
   as "$(bin)/initdb" -D "$dir/data" -U postgres -A trust --no-sync -E UTF8 --locale=C.UTF-8 >"$dir/initdb.log" 2>&1 || die "$(cat "$dir/initdb.log")"
@@ -79,8 +91,7 @@ start)
   ;;
 pooler)
   [ $# = 2 ] || die "usage: server.sh pooler PORT LISTEN MODE"
-  PATH=$PATH:/usr/sbin
-  command -v pgbouncer >/dev/null || install_packages pgbouncer
+  install_pooler
   pgbouncer=$(command -v pgbouncer)
   to=$dir/pooler-$1
   as mkdir -p "$to"
@@ -122,11 +133,11 @@ age)
   # Or vacuuming would end it.
   as "$(bin)/pg_ctl" -D "$dir/data" -l "$dir/data/log" -o '-c autovacuum_naptime=1d' -w start >/dev/null
   ;;
-stop)
+stop | keep)
   for standby in "$dir"/standby-*; do [ ! -e "$standby" ] || as "$(bin)/pg_ctl" -D "$standby" -m immediate stop >/dev/null || true; done
   for pid in "$dir"/pooler-*/pid; do [ ! -e "$pid" ] || kill "$(cat "$pid")" || true; done
   as "$(bin)/pg_ctl" -D "$dir/data" -m fast stop >/dev/null || as "$(bin)/pg_ctl" -D "$dir/data" -m immediate stop >/dev/null || true
-  rm -rf "$dir"
+  if [[ $what == stop && -z ${KEEP_FILES:-} ]]; then rm -rf "$dir"; else echo "server.sh: the database stays in $dir" >&2; fi
   ;;
 psql) as "$(bin)/psql" -h "$dir" -p "$port" -U postgres -d meridian "$@" ;;
 certs) echo "$dir/certs" ;;

@@ -44,6 +44,16 @@ func reserve(port int) bool {
 	return true
 }
 
+// unused probes a port by listening on it.
+func unused(port int) bool {
+	// A child that was forked meanwhile would hold the socket until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+
+	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	return err == nil && listener.Close() == nil
+}
+
 // FreePorts returns random unused ports, never the same one twice in a process.
 func FreePorts(count int) ([]int, error) {
 	portsMu.Lock()
@@ -54,15 +64,8 @@ func FreePorts(count int) ([]int, error) {
 			return ports, nil
 		}
 		port := lowestPort + rand.IntN(highestPort-lowestPort)
-		if portsGiven[port] {
-			continue
-		}
-		listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		listener.Close()
-		if !reserve(port) {
+		// The reservation comes first, or the probe could take the port from a server of another judge.
+		if portsGiven[port] || !reserve(port) || !unused(port) {
 			continue
 		}
 		portsGiven[port] = true
@@ -72,13 +75,4 @@ func FreePorts(count int) ([]int, error) {
 		return ports, nil
 	}
 	return nil, errors.New("no free ports")
-}
-
-// TempDir holds data directories: /dev/shm if it exists, so that tests do not depend on the disk's speed.
-func TempDir() string {
-	const memory = "/dev/shm"
-	if info, err := os.Stat(memory); err == nil && info.IsDir() {
-		return memory
-	}
-	return os.TempDir()
 }

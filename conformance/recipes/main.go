@@ -27,7 +27,7 @@ func Main(ctx context.Context) (err error) {
 	common := options.Parse(nil)
 
 	dir := must.Get(os.MkdirTemp(process.TempDir(), "recipes-"))
-	defer os.RemoveAll(dir)
+	defer process.Discard(dir)
 	// PostgreSQL runs as another user, and keeps its files below this folder.
 	must.Do(os.Chmod(dir, 0o755))
 

@@ -15,7 +15,7 @@ trap 'rm -rf "$folder"' EXIT
 for shape in "0 10" "1 10" "7 0" "1000 100" "50000 300" "3000 2100" "500 5000" "30 1572864"; do
     rm -f "$folder"/*
     # Two numbers: how many records, and of which size.
-    "$boltfile" write "$folder/ours" $shape >/dev/null
+    "$boltfile" write "$folder/ours" "${shape% *}" "${shape#* }" >/dev/null
     "$boltfile" read "$folder/ours" | grep '^bucket' >"$folder/wrote"
     "$tools/bbolt" check "$folder/ours" >/dev/null
     counted=$("$tools/bbolt" stats "$folder/ours" | sed -n 's/.*keys\/value pairs: //p')

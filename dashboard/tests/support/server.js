@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:http2";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -28,21 +29,23 @@ process.on("exit", () => {
 
 export function scratch() {
   const dir = mkdtempSync(`${tmpdir()}/dashboard-`);
-  defer(() => rmSync(dir, { recursive: true }));
+  if (!process.env.KEEP_FILES) defer(() => rmSync(dir, { recursive: true }));
   return dir;
 }
 
-/** The kernel may name a port again until its server has bound it. */
-const drawnPorts = new Set();
+/** Ports lie below those that the kernel hands out, so no connection takes one before its server has bound it. */
+let nextPort = randomInt(20_000, 30_000);
 
 /** @returns {Promise<string>} */
 export async function freeUrl(scheme = "http") {
-  const listener = createServer().listen(0, "127.0.0.1");
-  await once(listener, "listening");
-  const { port } = /** @type {import("node:net").AddressInfo} */ (listener.address());
+  const port = nextPort++;
+  const listener = createServer().listen(port, "127.0.0.1");
+  try {
+    await once(listener, "listening");
+  } catch {
+    return freeUrl(scheme);
+  }
   await once(listener.close(), "close");
-  if (drawnPorts.has(port)) return freeUrl(scheme);
-  drawnPorts.add(port);
   return `${scheme}://127.0.0.1:${port}`;
 }
 
@@ -65,6 +68,7 @@ export async function meridian(args, ready) {
   const exited = once(child, "close");
   const kill = () => child.kill("SIGKILL") && exited;
   defer(kill);
+  if (process.env.KEEP_FILES) child.stderr.pipe(createWriteStream(`${tmpdir()}/meridian-${child.pid}.log`));
   let log = "";
   child.stderr.on("data", (text) => {
     log += text;
