@@ -1,0 +1,107 @@
+# shellcheck shell=bash
+# The environment of every step, and the commands of .ci/steps that take more than a line. They run
+# in the root of the repository, and end at the first failure.
+
+. conformance/go-env.sh
+export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 COSMOS_DISABLE_IMDS=1 PROPTEST_RNG_SEED=$GATE_SEED
+# Tests leave their logs and databases in place. The runner removes those of a step that passes.
+export KEEP_FILES=1
+
+last_release=c723b8ad
+debug=${MERIDIAN:-$PWD/target/ci/meridian}
+release=${MERIDIAN:-$PWD/target/release/meridian}
+old=${OLD_MERIDIAN:-$PWD/target/ci/$last_release/meridian}
+
+# --- installing and building
+
+debian() { # PACKAGE...
+  local package missing=()
+  for package; do
+    [[ $(dpkg-query -Wf '${db:Status-Status}' "$package" 2>/dev/null) == installed ]] || missing+=("$package")
+  done
+  ((${#missing[@]} > 0)) || return 0
+
+  apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}"
+}
+
+install_basics() { debian curl iproute2 jq mount openssl; }
+
+# `cargo build` would compile the dependencies again, with other features than the tests have.
+build_debug() {
+  [[ -z ${MERIDIAN:-} ]] || return 0
+  cargo test --no-run
+
+  # A later call of Cargo may replace its own link while a step starts the program.
+  mkdir -p target/ci
+  ln -f target/debug/meridian "$debug"
+}
+
+build_release() { [[ -n ${MERIDIAN:-} ]] || cargo build --locked --release; }
+
+build_old() {
+  [[ ! -x $old ]] || return 0
+  git archive --prefix=old/ "$last_release" | tar -x -C "$TMPDIR"
+  (cd "$TMPDIR/old" && cargo build --locked --profile fast-build --bin meridian)
+  install -D "$TMPDIR/old/target/fast-build/meridian" "$old"
+}
+
+install_deploy_tools() {
+  debian procps systemd
+  conformance/build-tools.sh etcdctl
+  conformance/build-kubernetes.sh kube-apiserver kubectl kubeadm
+  conformance/objectstore/install.sh seaweedfs
+  deploy/azure/check/models.sh
+  deploy/azure/bicep.sh --version
+
+  # The package is only unpacked, because installing it would start a server.
+  [[ ! -x conformance/bin/promtool ]] || return 0
+  (cd "$TMPDIR" && apt-get update -qq && apt-get download prometheus)
+  dpkg-deb --fsys-tarfile "$TMPDIR"/prometheus_*.deb | tar -x -C conformance/bin --strip-components=3 ./usr/bin/promtool
+}
+
+# --- linters
+
+lint_rust() {
+  cargo fmt --all --check
+  rustfmt --check --edition 2024 bench/storage/src/main.rs
+  cargo clippy --quiet --workspace --all-targets -- -D warnings
+}
+
+lint_controller() {
+  cargo fmt --manifest-path controller/Cargo.toml --check
+  cargo clippy --manifest-path controller/Cargo.toml --quiet --locked --all-targets -- -D warnings
+}
+
+lint_go() {
+  git ls-files '*.go' | xargs gofmt -l | diff /dev/null -
+  GOGC=400 go -C conformance vet ./...
+}
+
+lint_shell() {
+  debian shellcheck
+  git ls-files '*.sh' .ci ':!.ci/steps' conformance/judge dashboard/run |
+    xargs shellcheck --external-sources --source-path=SCRIPTDIR:conformance
+}
+
+lint_dependencies() {
+  command -v cargo-deny || cargo install --locked cargo-deny@0.20.2
+  cargo deny --offline check bans licenses sources
+}
+
+# --- checks
+
+judge() { conformance/bin/judge "$@" -installed; }
+quick() { judge "$@" -meridian "$debug" -seed "$GATE_SEED" -quick; }
+full() { judge "$@" -meridian "$release" -seed "$LONG_SEED" ${QUICK:+-quick}; }
+upgrade() { judge "$@" -meridian "$old" -roll "$release" -seed "$LONG_SEED"; }
+browser() { MERIDIAN=$1 dashboard/run test "${@:2}"; }
+
+# The other core is left to the timed lane.
+simulate() { nice -n 19 target/debug/sim --jobs 1 --from "$GATE_SEED" "$@"; }
+
+check_packages() {
+  debian ca-certificates debootstrap fish mandoc rpm umoci zsh
+  deploy/release/build.sh --arch "$(uname -m)"
+  deploy/release/check.sh --arch "$(uname -m)"
+}
