@@ -34,6 +34,7 @@ mod status;
 mod supervised;
 mod terminal;
 mod tunnel;
+mod upgrade;
 mod values;
 mod waiting;
 

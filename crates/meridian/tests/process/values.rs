@@ -21,7 +21,8 @@ pub(crate) fn unpack_old_store(dir: &Path) -> PathBuf {
     unpack("2756a94", dir)
 }
 
-fn unpack(name: &str, dir: &Path) -> PathBuf {
+/// Unpacks a fixture into `dir`, and returns the path of its data directory.
+pub(super) fn unpack(name: &str, dir: &Path) -> PathBuf {
     let packed = format!("{}/tests/process/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     assert!(
         Command::new("tar").args(["xzf", &packed]).current_dir(dir).status().unwrap().success()

@@ -107,6 +107,14 @@ impl Pair {
         self.run("psql", &[&server[..], &["-XtAc", statement]].concat()).trim().to_owned()
     }
 
+    /// Runs a file of `pg_dump` on the primary.
+    #[allow(dead_code, reason = "shared with other tests")]
+    pub(crate) fn load(&self, dump: &Path) {
+        let mut psql = self.command("psql", &["-X", "-v", "ON_ERROR_STOP=1", &self.url()]);
+        let output = psql.stdin(fs::File::open(dump).expect("a dump")).output().expect("psql");
+        assert!(output.status.success(), "{output:?}");
+    }
+
     /// The address that names both, as clients with a failover do.
     pub(crate) fn url(&self) -> String {
         let [primary, standby] = self.ports;
