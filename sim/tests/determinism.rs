@@ -85,6 +85,22 @@ fn a_run_with_moves_is_deterministic_and_finishes_some() {
     assert!(counts.moves_finished > 0, "{counts:?}");
 }
 
+/// A fetch has a thread of its own. Only some seeds have both value files and a member that starts
+/// from a shared checkpoint.
+#[test]
+fn a_run_in_which_a_member_starts_without_its_values_is_deterministic() {
+    for kind in [Deployment::Cluster, Deployment::Timelines] {
+        let plan = |seed| Plan { kind: Some(kind), ..Plan::of(seed) };
+        let one = (1..=100).map(plan).map(run).find(|report| report.counts.fetches > 0);
+        let one = one.unwrap_or_else(|| panic!("{kind:?}: no run fetches a value file"));
+        let seed = one.seed;
+        assert!(one.findings.is_empty(), "{kind:?}, seed {seed}: {:?}", one.findings);
+
+        let other = run(plan(seed));
+        assert_eq!((one.digest, one.counts), (other.digest, other.counts), "{kind:?}, seed {seed}");
+    }
+}
+
 #[test]
 fn a_run_with_hosts_is_deterministic_and_moves_accounts() {
     let counts = run_twice(Deployment::Hosts, 2).counts;

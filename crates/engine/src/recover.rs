@@ -28,7 +28,6 @@ use journal::file::{Disk, RealDisk, Reserve};
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
@@ -116,11 +115,7 @@ pub(crate) async fn recover_member(
 ) -> Result<RecoveredMember, OpenError> {
     let mut values = ValueFolder::of_member(folder, options.values, &options.encryption)
         .with_reserve(&options.reserve);
-    // On a runtime with a single thread, such as the simulator's, a read that waits for a value
-    // file would stop the download that it waits for.
-    if let Some(objects) = objects
-        && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
-    {
+    if let Some(objects) = objects {
         values = values.fetching_later(Arc::clone(objects));
     }
 

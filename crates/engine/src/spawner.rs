@@ -1,8 +1,10 @@
 //! Runs blocking work, such as digests and checkpoints, outside the commit loop.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use journal::FailureSignal;
 
@@ -14,6 +16,26 @@ pub trait Spawner: Send + Sync + 'static {
     /// # Errors
     /// If the work cannot be started; it is dropped then.
     fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) -> io::Result<()>;
+
+    /// Runs `round` until it breaks, with about `pause` between two rounds. Work that retries uses
+    /// this and does not sleep itself, because only the spawner knows how its time passes.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    fn repeat(
+        &self,
+        name: &'static str,
+        pause: Duration,
+        mut round: Box<dyn FnMut() -> ControlFlow<()> + Send>,
+    ) -> io::Result<()> {
+        let work = move || {
+            while round().is_continue() {
+                // Unlike a sleep, this is a wait that simulated threads can take turns at.
+                thread::park_timeout(pause);
+            }
+        };
+        self.run(name, Box::new(work))
+    }
 }
 
 /// Starts a thread for each piece of work.
@@ -36,5 +58,20 @@ impl Spawner for Guarded {
     fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
         let failure = self.failure.clone();
         self.spawner.run(name, Box::new(move || failure.guard(name, work)))
+    }
+
+    fn repeat(
+        &self,
+        name: &'static str,
+        pause: Duration,
+        mut round: Box<dyn FnMut() -> ControlFlow<()> + Send>,
+    ) -> io::Result<()> {
+        let failure = self.failure.clone();
+        let guarded = move || {
+            let mut next = ControlFlow::Break(());
+            failure.guard(name, || next = round());
+            next
+        };
+        self.spawner.repeat(name, pause, Box::new(guarded))
     }
 }

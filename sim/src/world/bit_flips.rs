@@ -127,7 +127,8 @@ fn write_byte(member: &Member, path: &Path, offset: u64, byte: u8) {
 /// Ends the damage, so that states can be compared. Members of a cluster must do that by
 /// themselves.
 pub(super) fn heal(world: &mut World) {
-    if world.flips.is_empty() {
+    // A value file whose pack was deleted before it was fetched needs healing too.
+    if world.flips.is_empty() && world.net.0.lock().counts.fetches == 0 {
         return;
     }
     if world.kind.is_single() {

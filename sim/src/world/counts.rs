@@ -29,6 +29,8 @@ counts! {
     crashes_inside: "process crashed at an await or effect",
     machine_crashes: "machine crashed",
     directories_lost: "restarted without its data directory",
+    fetches: "value file requested by a member that started without it",
+    fetches_failed: "such a request failed",
     short_pauses: "paused for up to 3 s",
     long_pauses: "paused for up to minutes",
     terminations: "asked to stop (SIGTERM)",
@@ -122,4 +124,12 @@ counts! {
     accounts_unloaded: "idle account unloaded",
     rests: "member of an account went to rest",
     jobs: "checkpoint or digest job run",
+}
+
+impl Counts {
+    /// Counts the response to a request for a value file that a member has started without.
+    pub(crate) fn note_fetch<T, E>(&mut self, response: &Result<T, E>) {
+        self.fetches += 1;
+        self.fetches_failed += u64::from(response.is_err());
+    }
 }

@@ -35,10 +35,17 @@ thread_local! {
 
 /// Runs a blocking job. Its journal calls complete immediately, because simulated time cannot
 /// advance meanwhile.
-pub(crate) fn run_blocking(operation: impl FnOnce()) {
+pub(crate) fn run_blocking<T>(operation: impl FnOnce() -> T) -> T {
     IS_BLOCKING.set(true);
-    operation();
+    let result = operation();
     IS_BLOCKING.set(false);
+    result
+}
+
+/// True on the thread on which a member fetches a value file. The thread of the simulation may be
+/// waiting for it, so its requests too must complete without simulated time.
+pub(crate) fn is_fetching() -> bool {
+    std::thread::current().name() == Some("fetch")
 }
 
 /// Faults per thousand requests.
@@ -597,7 +604,7 @@ impl SimObjects {
         let database = Arc::clone(&self.database);
         async move {
             let latency = net.0.lock().latency(node, JOURNAL);
-            if !IS_BLOCKING.get() {
+            if !IS_BLOCKING.get() && !is_fetching() {
                 tokio::time::sleep(std::time::Duration::from_nanos(2 * latency)).await;
             }
             let mut net = net.0.lock();
@@ -635,7 +642,14 @@ impl Objects for SimObjects {
         range: Range<u64>,
     ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let name = name.to_owned();
-        async move { self.reach().await?.get_range(&name, range).await }.boxed()
+        async move {
+            let objects = self.reach().await;
+            if is_fetching() {
+                self.net.0.lock().counts.note_fetch(&objects);
+            }
+            objects?.get_range(&name, range).await
+        }
+        .boxed()
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

@@ -2,7 +2,9 @@
 //! a random delay, unless the process ends first.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -13,8 +15,15 @@ use super::{Nanos, Node, SECOND, journal};
 const MAX_DELAY: Nanos = SECOND;
 
 type Work = Box<dyn FnOnce() + Send>;
-/// The due time, name and closure of a job.
-type Job = (Nanos, &'static str, Work);
+type Round = Box<dyn FnMut() -> ControlFlow<()> + Send>;
+
+struct Job {
+    due: Nanos,
+    name: &'static str,
+    round: Round,
+    /// The time until the next round, if there is one.
+    pause: Duration,
+}
 
 /// The pending jobs of one process.
 #[derive(Clone)]
@@ -34,25 +43,37 @@ impl SimSpawner {
         loop {
             let next = {
                 let mut waiting = self.waiting.lock();
-                let due = waiting.iter().position(|(at, ..)| *at <= now);
+                let due = waiting.iter().position(|job| job.due <= now);
                 due.map(|due| waiting.remove(due))
             };
-            let Some((_, name, work)) = next else { return };
+            let Some(mut job) = next else { return };
             {
                 let mut net = self.net.0.lock();
                 net.counts.jobs += 1;
-                net.trace.record(self.node, format_args!("job: {name}"));
+                net.trace.record(self.node, format_args!("job: {}", job.name));
             }
-            journal::run_blocking(work);
+            if journal::run_blocking(&mut job.round).is_continue() {
+                job.due = now + job.pause.as_nanos() as Nanos;
+                self.waiting.lock().push(job);
+            }
         }
     }
 }
 
 impl engine::Spawner for SimSpawner {
     fn run(&self, name: &'static str, work: Work) -> io::Result<()> {
+        let mut work = Some(work);
+        let once = move || {
+            work.take().expect("there is one round")();
+            ControlFlow::Break(())
+        };
+        self.repeat(name, Duration::ZERO, Box::new(once))
+    }
+
+    fn repeat(&self, name: &'static str, pause: Duration, round: Round) -> io::Result<()> {
         let mut net = self.net.0.lock();
-        let at = net.now + net.rng.below(MAX_DELAY);
-        self.waiting.lock().push((at, name, work));
+        let due = net.now + net.rng.below(MAX_DELAY);
+        self.waiting.lock().push(Job { due, name, round, pause });
         Ok(())
     }
 }

@@ -9,6 +9,7 @@
 //! lost, and is healed from a later shared checkpoint. Its bytes count as awaited until then.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -165,49 +166,59 @@ impl Downloads {
             return running;
         }
 
-        let downloads = self.clone();
-        let folder = folder.to_owned();
-        let owner = Arc::downgrade(&running.0);
-        let work = move || downloads.fetch_all(&folder, || owner.strong_count() > 0);
-        if let Err(error) = spawner.run("downloads", Box::new(work)) {
+        let bytes = self.awaited_bytes();
+        tracing::info!(bytes, "serving while the value files are fetched");
+        let mut fetcher = Fetcher {
+            downloads: self.clone(),
+            folder: folder.to_owned(),
+            owner: Arc::downgrade(&running.0),
+            progress: ProgressLog::new("fetching value files", bytes),
+            next_log: Instant::now(),
+        };
+        if let Err(error) = spawner.repeat("downloads", RETRY, Box::new(move || fetcher.round())) {
             tracing::warn!(%error, "value files are fetched only when they are read");
         }
         running
     }
+}
 
-    fn fetch_all(&self, folder: &Path, is_wanted: impl Fn() -> bool) {
-        let began = Instant::now();
-        let bytes = self.awaited_bytes();
-        tracing::info!(bytes, "serving while the value files are fetched");
+/// The background work that fetches all files.
+struct Fetcher {
+    downloads: Downloads,
+    folder: PathBuf,
+    /// Alive while the files are wanted.
+    owner: Weak<()>,
+    progress: ProgressLog,
+    next_log: Instant,
+}
 
-        let mut progress = ProgressLog::new("fetching value files", bytes);
-        let mut next_log = began;
-        while is_wanted() && self.awaited_bytes() > 0 {
-            // A file that fails does not hold up the others.
-            let mut failure = None;
-            for download in self.files.iter().rev().take_while(|_| is_wanted()) {
-                let Some(download) = download.upgrade() else { continue };
-                failure = download.complete().err().or(failure);
-                progress.update(self.awaited_bytes());
-            }
+impl Fetcher {
+    /// Tries each file that is still to come. Continues if one has failed.
+    fn round(&mut self) -> ControlFlow<()> {
+        let is_wanted = || self.owner.strong_count() > 0;
 
-            let Some(error) = failure else { break };
-            if Instant::now() >= next_log {
-                next_log = Instant::now() + LOG_INTERVAL;
-                let bytes = self.awaited_bytes();
-                tracing::warn!(
-                    error,
-                    bytes,
-                    "cannot fetch value files; reads of their values fail"
-                );
-            }
-            thread::sleep(RETRY);
+        // A file that fails does not hold up the others.
+        let mut failure = None;
+        for download in self.downloads.files.iter().rev().take_while(|_| is_wanted()) {
+            let Some(download) = download.upgrade() else { continue };
+            failure = download.complete().err().or(failure);
+            self.progress.update(self.downloads.awaited_bytes());
+        }
+        if !is_wanted() {
+            return ControlFlow::Break(());
         }
 
-        if is_wanted() {
+        let Some(error) = failure else {
             // A list that stays names only files that are there.
-            drop(Place::await_in(folder, &[]));
+            drop(Place::await_in(&self.folder, &[]));
+            return ControlFlow::Break(());
+        };
+        if Instant::now() >= self.next_log {
+            self.next_log = Instant::now() + LOG_INTERVAL;
+            let bytes = self.downloads.awaited_bytes();
+            tracing::warn!(error, bytes, "cannot fetch value files; reads of their values fail");
         }
+        ControlFlow::Continue(())
     }
 }
 

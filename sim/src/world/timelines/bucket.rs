@@ -99,6 +99,11 @@ pub(super) struct Client {
 }
 
 impl Client {
+    /// Another client of the same process.
+    pub(super) fn another(&self) -> Arc<Self> {
+        self.bucket.client(&self.context, &self.line)
+    }
+
     /// Carries out a request. One that fails may have had its effect.
     async fn send<T>(
         &self,

@@ -70,6 +70,9 @@ async fn read(context: &Context, endpoint: &Endpoint) {
         call(context, async { endpoint.engine.serializable_view() }).await
     };
     let Some(view) = view else { return };
+    if ledger::lacks_values(&endpoint.engine, &view) {
+        return;
+    }
     context.ledger.note_view(&view, &format!("a read on {}", endpoint.label));
 
     if context.chance(20) {
@@ -122,6 +125,9 @@ impl Informer {
             Some(cache) => cache,
             None => {
                 let view = call(&self.context, endpoint.engine.linearizable_view()).await?;
+                if ledger::lacks_values(&endpoint.engine, &view) {
+                    return None;
+                }
                 self.context.ledger.note_view(&view, &source);
                 self.cache
                     .insert(Cache { revision: view.revision(), content: ledger::content(&view) })

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
+use engine::Engine;
 use parking_lot::Mutex;
-use state::{Revision, View};
+use state::{Revision, StoredValues, View};
 
 use crate::world::capture;
 use crate::world::trace::Trace;
@@ -91,6 +92,14 @@ impl Ledger {
             ));
         }
     }
+}
+
+/// True if a read of `view` fails because its member cannot get a value file that it has started
+/// without. Any other value that cannot be read is a finding.
+pub(super) fn lacks_values(engine: &Engine, view: &View) -> bool {
+    // A file whose pack is gone counts as awaited until its values are healed.
+    let is_awaiting = engine.status().values.awaited > 0;
+    StoredValues::of(view).damaged().any(|value| value.is_passing || is_awaiting)
 }
 
 /// The content of `view` at its newest revision.

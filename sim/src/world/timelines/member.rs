@@ -30,6 +30,8 @@ use tokio::time::{sleep, timeout};
 
 use super::bucket::{Bucket, Client};
 use super::context::Context;
+use super::fetches::MemberObjects;
+use super::ledger::lacks_values;
 use super::machine::MachineClock;
 use super::network::{Dialer, Endpoint, Line};
 use crate::world::geography::Region;
@@ -130,7 +132,9 @@ pub(super) async fn run(
             Observed { endpoint: Arc::downgrade(&member.endpoint), last_revision: None };
         member.serve(&spec.context, terminated()).await;
         observed.lock().last_revision = Some(engine.view().revision());
-        spec.context.ledger.note_view(&engine.view(), &format!("the stop of {}", spec.label()));
+        if !lacks_values(&engine, &engine.view()) {
+            spec.context.ledger.note_view(&engine.view(), &format!("the stop of {}", spec.label()));
+        }
 
         match (engine.status().stop_reason, engine.failure().get()) {
             (Some(StopReason::Diverged), _) => {
@@ -193,7 +197,12 @@ impl Start<'_> {
         let encryption = keys.for_other_store();
         encryption.adopt_stored_key();
         let journal = encryption.journal(opened.clone());
-        let objects = opened.clone();
+        let objects = Arc::new(MemberObjects {
+            journal: opened.clone(),
+            database: database.clone(),
+            cluster: CLUSTER,
+            context: Arc::clone(&spec.context),
+        });
         let mut start = Start {
             spec,
             line,

@@ -13,6 +13,7 @@ mod clients;
 mod commands;
 mod context;
 mod disasters;
+mod fetches;
 mod ledger;
 mod machine;
 mod member;

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::clients;
 use super::commands::{Terminal, perhaps_interrupted};
 use super::context::Context;
+use super::ledger::lacks_values;
 use super::machine::{Machine, Site};
 use super::network::Endpoint;
 use crate::world::capture;
@@ -172,9 +173,12 @@ pub(super) async fn check_agreement(context: &Arc<Context>, site: &mut Site) {
 
         let mut states = Vec::new();
         for endpoint in endpoints(site).unwrap_or_default() {
-            context
-                .ledger
-                .note_view(&endpoint.engine.view(), &format!("{} at the end", endpoint.label));
+            let view = endpoint.engine.view();
+            // Such a member does not agree yet.
+            if lacks_values(&endpoint.engine, &view) {
+                continue;
+            }
+            context.ledger.note_view(&view, &format!("{} at the end", endpoint.label));
             states.extend(endpoint.engine.inspect(|state| (state.slot(), state.digest())).await);
         }
         // Clients go on writing, so the members may be at different entries.
