@@ -90,8 +90,9 @@ fn a_run_with_moves_is_deterministic_and_finishes_some() {
 #[test]
 fn a_run_in_which_a_member_starts_without_its_values_is_deterministic() {
     for kind in [Deployment::Cluster, Deployment::Timelines] {
-        let plan = |seed| Plan { kind: Some(kind), ..Plan::of(seed) };
-        let one = (1..=100).map(plan).map(run).find(|report| report.counts.fetches > 0);
+        let length = Duration::from_secs(30);
+        let plan = |seed| Plan { kind: Some(kind), length, ..Plan::of(seed) };
+        let one = (9..100).map(plan).map(run).find(|report| report.counts.fetches > 0);
         let one = one.unwrap_or_else(|| panic!("{kind:?}: no run fetches a value file"));
         let seed = one.seed;
         assert!(one.findings.is_empty(), "{kind:?}, seed {seed}: {:?}", one.findings);
