@@ -31,7 +31,8 @@ eventually() {
     done
 }
 serve() { # program, data directory, more flags
-    "$1" --data-dir "$2" --listen-client-urls "$URL" --advertise-client-urls "$URL" \
+    # Every call of etcdctl logs in, so the cost of a password would be most of the run.
+    "$1" --data-dir "$2" --listen-client-urls "$URL" --advertise-client-urls "$URL" --bcrypt-cost 4 \
         --listen-peer-urls "http://127.0.0.1:$((port + 1))" --log-level fatal "${@:3}" >>"$work/log" 2>&1 &
     pid=$!
     eventually curl -sf "$URL/version"
