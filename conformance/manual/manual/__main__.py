@@ -5,6 +5,7 @@ import os
 import sys
 import textwrap
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
@@ -24,6 +25,12 @@ class Verdict:
     run: Run
     seconds: float
 
+    @property
+    def word(self) -> str:
+        if self.run.problems:
+            return "FAILED"
+        return "ok" if self.run.steps else "text"
+
 
 def main() -> int:
     arguments = _parse_arguments()
@@ -32,24 +39,27 @@ def main() -> int:
         if not file.is_file():
             raise tools.SetupError(f"{file} does not exist")
 
-    failed = 0
+    keep_going = arguments.update or arguments.transcript
+    counts: Counter[str] = Counter()
     with (
         TemporaryDirectory(prefix="manual-") as scratch,
         ThreadPoolExecutor(arguments.jobs) as pool,
     ):
         folder = Path(scratch) / "tools"
         tools.collect(arguments.meridian, folder)
-        for verdict in pool.map(partial(_judge, folder), pages):
+        for verdict in pool.map(partial(_judge, folder, keep_going=keep_going), pages):
             if arguments.transcript:
                 print(*verdict.run.transcript, sep="\n")
             if arguments.update and verdict.run.mismatches:
-                update(verdict.page, verdict.run.mismatches)
+                update(verdict.page, verdict.run)
             _print(verdict)
-            if verdict.run.problems:
-                failed += 1
+            counts[verdict.word] += 1
 
-    print(f"{len(pages) - failed} passed, {failed} failed")
-    return 1 if failed else 0
+    print(
+        f"{counts['ok']} passed, {counts['FAILED']} failed, "
+        f"{counts['text']} without commands (only their links and flags were checked)"
+    )
+    return 1 if counts["FAILED"] else 0
 
 
 def _parse_arguments() -> argparse.Namespace:
@@ -79,21 +89,22 @@ def _parse_arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def _judge(folder: Path, page: Path) -> Verdict:
+def _judge(folder: Path, page: Path, *, keep_going: bool) -> Verdict:
     began = time.monotonic()
-    run = check_page(page, folder)
+    run = check_page(page, folder, keep_going=keep_going)
     return Verdict(page, run, time.monotonic() - began)
 
 
 def _print(verdict: Verdict) -> None:
     name = os.path.relpath(verdict.page)
-    word = "FAILED" if verdict.run.problems else "ok"
-    print(f"{word:6}  {name} ({verdict.seconds:.0f} s)")
+    print(f"{verdict.word:6}  {name} ({verdict.run.steps} steps, {verdict.seconds:.0f} s)")
     for problem in verdict.run.problems:
         summary, _, details = problem.message.partition("\n")
         print(f"{name}:{problem.number}: {summary}")
         if details:
             print(textwrap.indent(details, "    "))
+    if verdict.run.kept:
+        print(f"{name}: its logs and data are kept in {verdict.run.kept}")
     sys.stdout.flush()
 
 

@@ -1,4 +1,4 @@
-"""Splits a Markdown page into prose, code blocks and hidden steps."""
+"""Splits a Markdown page into prose, code blocks and the comments that are meant for this test."""
 
 import re
 from collections.abc import Iterator
@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 FENCE = re.compile(r"( *)(`{3,})(\w*)")
-HIDDEN_START = "<!-- test:"
-HIDDEN_END = "-->"
+COMMENT_START = re.compile(r" *<!-- (test|varies|await):")
+COMMENT_END = "-->"
 
 
 @dataclass(frozen=True)
@@ -27,11 +27,12 @@ class Block:
 
 
 @dataclass(frozen=True)
-class Hidden:
-    """The command of a `<!-- test: COMMAND -->` comment, which readers do not see."""
+class Comment:
+    """A `<!-- KIND: TEXT -->`, which readers do not see."""
 
     number: int
-    command: str
+    kind: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -50,7 +51,7 @@ class PageError(Exception):
         self.problem = Problem(number, message)
 
 
-Part = Line | Block | Hidden
+Part = Line | Block | Comment
 
 
 def read(path: Path) -> list[Part]:
@@ -62,8 +63,8 @@ def read(path: Path) -> list[Part]:
     for line in lines:
         if fence := FENCE.match(line.text):
             parts.append(_block(line, fence, lines))
-        elif line.text.lstrip().startswith(HIDDEN_START):
-            parts.append(_hidden(line, lines))
+        elif start := COMMENT_START.match(line.text):
+            parts.append(_comment(line, start, lines))
         else:
             parts.append(line)
     return parts
@@ -79,11 +80,15 @@ def _block(opening: Line, fence: re.Match[str], rest: Iterator[Line]) -> Block:
     raise PageError(opening.number, "this code block is never closed")
 
 
-def _hidden(opening: Line, rest: Iterator[Line]) -> Hidden:
-    text = opening.text.lstrip().removeprefix(HIDDEN_START)
-    while HIDDEN_END not in text:
+def _comment(opening: Line, start: re.Match[str], rest: Iterator[Line]) -> Comment:
+    text = opening.text[start.end() :]
+    while COMMENT_END not in text:
         line = next(rest, None)
         if line is None:
             raise PageError(opening.number, "this comment is never closed")
         text += "\n" + line.text
-    return Hidden(opening.number, text.partition(HIDDEN_END)[0].strip())
+
+    text, _, after = text.partition(COMMENT_END)
+    if not text.strip() or after.strip():
+        raise PageError(opening.number, "this comment is empty, or does not end its line")
+    return Comment(opening.number, start[1], text.strip())

@@ -18,6 +18,8 @@ launch() { # launch NAME [FLAG...]: does not wait
     local name=$1 base
     base=http://127.0.0.1:$(port "$1")
     shift
+    # The job empties the log only once it runs. Until then, `logged` would read the last start's.
+    : >"$name.log"
     meridian --name "$name" --data-dir "$name" \
         --listen-client-urls "${base}79" --advertise-client-urls "${base}79" \
         --listen-peer-urls "${base}80" --initial-advertise-peer-urls "${base}80" \
@@ -58,6 +60,7 @@ crash() { # crash NAME
 # A service, whose one host listens on the default ports.
 
 start_host() { # start_host NAME
+    : >"$1.log"
     meridian host --name "$1" --data-dir "$1" "${common[@]}" >"$1.log" 2>&1 &
     pids[$1]=$!
     eventually logged "$1" "ready to serve client requests"
@@ -74,8 +77,9 @@ as() { # as ACCOUNT ARGUMENT...: runs etcdctl
 
 # Conditions, for `eventually`.
 
-fails() { # fails COMMAND...
-    ! "$@"
+fails() { # fails COMMAND...: by itself, and not because it is misspelt or has crashed
+    "$@"
+    (($? > 0 && $? < 126))
 }
 
 says() { # says TEXT COMMAND...: whatever its exit code is
@@ -88,6 +92,16 @@ logged() { # logged NAME TEXT
 
 metric() { # metric NAME: its value on m1
     curl -s http://127.0.0.1:2379/metrics | awk -v name="$1" '$1 == name { print $2 }'
+}
+
+leads() { # leads ENDPOINT: if not, asks for that. On a busy machine any member may have taken over.
+    local id url
+    curl -s "$1/metrics" | grep -x 'etcd_server_is_leader 1' && return
+    id=$(etcdctl member list | awk -F ', ' -v url="http://$1" '$5 == url { print $1 }')
+    for url in $(etcdctl member list | awk -F ', ' '{ print $5 }'); do
+        ETCDCTL_ENDPOINTS=$url etcdctl move-leader "$id" && break
+    done
+    return 1
 }
 
 revision() {

@@ -1,13 +1,16 @@
 """Whole pages, in real namespaces, with a script in the place of `meridian`."""
 
+import io
 import socket
 import tempfile
 import textwrap
 import unittest
+from contextlib import redirect_stdout
 from pathlib import Path
 from unittest import mock
 
-from manual import shell
+from manual import commands, shell
+from manual.__main__ import main
 from manual.check import check_page
 from manual.update import update
 
@@ -18,6 +21,12 @@ help:*) exit 1 ;;
 *) printf '  meridian restore URL --at TIME\\n  --data-dir DIR\\n' ;;
 esac
 """
+
+
+def setUpModule() -> None:
+    """Gives the files that failed pages leave behind a folder that is removed."""
+    folder = unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))
+    unittest.enterModuleContext(mock.patch.object(tempfile, "tempdir", folder))
 
 
 def problems(text: str) -> list[str]:
@@ -96,15 +105,124 @@ class Commands(unittest.TestCase):
     def test_output_without_a_command_fails(self) -> None:
         self.assertEqual(problems(console("ls")), ["2: a console block must begin with '$ '"])
 
+    def test_a_failure_within_a_step_fails(self) -> None:
+        for page in [
+            console("$ false | cat"),
+            console("$ false; true"),
+            console("$ for word in false true; do $word; done"),
+            "<!-- test: false\ntrue -->",
+            "<!-- test: false && true -->",
+        ]:
+            with self.subTest(page):
+                [problem] = problems(page)
+                self.assertIn("failed with exit code 1", problem)
+
+    def test_a_hidden_step_may_check_the_exit_code(self) -> None:
+        page = console("$ (exit 2) | cat") + "\n<!-- test: test $? = {} -->"
+        self.assertEqual(problems(page.format(2)), [])
+        self.assertEqual(len(problems(page.format(1))), 1)
+
+    def test_a_misspelt_command_is_not_an_intended_failure(self) -> None:
+        page = "<!-- test: source $REPOSITORY/conformance/manual/stage/stage.sh; fails {} -->"
+        self.assertEqual(problems(page.format("false")), [])
+        self.assertEqual(len(problems(page.format("flase"))), 1)
+        self.assertEqual(len(problems(page.format("true"))), 1)
+
+    def test_what_would_check_nothing_is_refused(self) -> None:
+        for page, message in [
+            (console("$ echo a", "…"), "any output would match"),
+            ("```consol\n$ false\n```", "is not run"),
+            ("> ```console\n> $ false\n> ```", "is not run"),
+            ("<!-- tset: false -->", "a comment begins its line"),
+            ("Text. <!-- test: false -->", "a comment begins its line"),
+            ("<!-- test: true --> <!-- test: false -->", "does not end its line"),
+            ("<!-- test: -->", "is empty"),
+        ]:
+            with self.subTest(page):
+                [problem] = problems(page)
+                self.assertIn(message, problem)
+
+
+class Marks(unittest.TestCase):
+    def test_only_the_marked_values_may_vary(self) -> None:
+        mark = "<!-- varies: slot {5} | {9 B} in {2 s} -->\n"
+        for real, count in [
+            ("slot 12, 5 keys, 1.1 kB in 40 ms", 0),
+            ("slot 5, 6 keys, 9 B in 2 s", 1),
+            ("slot none, 5 keys, 9 B in 2 s", 1),
+            ("slot 5, 5 keys, 9 s in 2 s", 1),
+        ]:
+            with self.subTest(real):
+                page = mark + console(f"$ echo {real}", "slot   5, 5 keys, 9 B in 2 s")
+                self.assertEqual(len(problems(page)), count)
+
+    def test_a_mark_holds_for_one_block(self) -> None:
+        block = console("$ echo slot 6", "slot 5")
+        [problem] = problems("\n".join(["<!-- varies: slot {5} -->", block, block]))
+        self.assertIn("7: the output differs", problem)
+
+    def test_a_mark_must_name_one_place(self) -> None:
+        block = console("$ false", "slot 55, 55 keys", "$ echo $?", "1")
+        for mark, message in [
+            ("varies: slot {5}", "0 times"),
+            ("varies: {55}", "2 times"),
+            ("varies: {1}", "0 times"),
+            ("varies: slot 55", "must have a number"),
+            ("varies: {slot 55, 55 keys}", "must have a number"),
+            ("await: true", "0 times"),
+        ]:
+            with self.subTest(mark):
+                [problem] = problems(f"<!-- {mark} -->\n{block}")
+                self.assertIn(message, problem)
+        self.assertEqual(
+            problems("<!-- varies: {5} -->"), ["1: no console block follows this mark"]
+        )
+
+    def test_only_an_awaited_command_is_repeated_and_not_for_ever(self) -> None:
+        block = console("$ echo $((++count))", "3")
+        awaited = f"<!-- await: echo -->\n{block}"
+        self.assertEqual(problems(awaited), [])
+        self.assertEqual(len(problems(block)), 1)
+        with mock.patch.object(commands, "AWAIT_SECONDS", 0):
+            self.assertEqual(len(problems(awaited)), 1)
+
+
+class Report(unittest.TestCase):
+    def test_pages_are_counted_and_only_a_failed_one_keeps_its_files(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        pages = {
+            folder / "good.md": console("$ true"),
+            folder / "bad.md": console("$ echo why | tee log $SMALL_DISK/data", "$ rm log"),
+            folder / "text.md": "Words.",
+        }
+        for page, text in pages.items():
+            page.write_text(text)
+
+        with (
+            mock.patch("sys.argv", ["run", "--meridian", "/bin/true", *map(str, pages)]),
+            mock.patch("manual.tools.collect", lambda _, tools: tools.mkdir()),
+            mock.patch.object(tempfile, "tempdir", str(folder)),
+            redirect_stdout(io.StringIO()) as report,
+        ):
+            self.assertEqual(main(), 1)
+
+        [kept] = folder.glob("manual-*")
+        self.assertIn("1 passed, 1 failed, 1 without commands", report.getvalue())
+        self.assertIn(f"are kept in {kept}", report.getvalue())
+        self.assertEqual((kept / "you/log").read_text(), "why\n")
+        self.assertEqual((kept / ".small/data").read_text(), "why\n")
+
 
 class Update(unittest.TestCase):
     def test_only_output_that_differs_is_replaced(self) -> None:
-        same = ["$ echo 7", "8", "$ echo \\", "  real"]
+        same = ["$ echo abcdef01", "abcdef02", "$ echo \\", "  real"]
         with tempfile.TemporaryDirectory() as name:
             page = Path(name) / "page.md"
-            page.write_text(console(*same, "old", "lines", "$ echo more"))
-            update(page, check_page(page, Path(name)).mismatches)
-            self.assertEqual(page.read_text(), console(*same, "real", "$ echo more", "more") + "\n")
+            page.write_text(console(*same, "old", "lines", "$ echo abcdef01"))
+            update(page, check_page(page, Path(name), keep_going=True))
+            self.assertEqual(
+                page.read_text(), console(*same, "real", "$ echo abcdef01", "abcdef02") + "\n"
+            )
 
 
 class Flags(unittest.TestCase):
