@@ -50,6 +50,10 @@ def _check_call(arguments: str, meridian: Path) -> Iterator[str]:
             yield f"meridian has no subcommand '{subcommand}'"
             return
         name = f"meridian {subcommand}"
+        actions = (_help(meridian, "help", subcommand) or "").partition("\nCommands:")[2]
+        if actions and command[2] and f"\n  {command[2]} " not in actions:
+            yield f"{name} has no action '{command[2]}'"
+            return
         known |= own
         # These two take the flags of a member besides their own.
         is_local_doctor = subcommand == "doctor" and "--local" in used
@@ -65,8 +69,13 @@ def _check_call(arguments: str, meridian: Path) -> Iterator[str]:
             yield f"'{name} --help' does not list {flag}"
 
 
-@cache
 def _flags(meridian: Path, *arguments: str) -> set[str] | None:
     """The flags in the help that these arguments print, or None if they are refused."""
+    text = _help(meridian, *arguments)
+    return None if text is None else set(LISTED.findall(text))
+
+
+@cache
+def _help(meridian: Path, *arguments: str) -> str | None:
     done = subprocess.run([meridian, *arguments], capture_output=True, text=True, check=False)
-    return set(LISTED.findall(done.stdout)) if done.returncode == 0 else None
+    return done.stdout if done.returncode == 0 else None

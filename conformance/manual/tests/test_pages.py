@@ -17,6 +17,7 @@ from manual.update import update
 MERIDIAN = """#!/bin/sh
 case $1:$2 in
 help:restore) echo '      --at <TIME>' ;;
+help:backup) printf 'Backups\\nCommands:\\n  list  List them\\n' ;;
 help:*) exit 1 ;;
 *) printf '  meridian restore URL --at TIME\\n  --data-dir DIR\\n' ;;
 esac
@@ -235,6 +236,8 @@ class Flags(unittest.TestCase):
               --data
             meridian --at now
             meridian restart
+            meridian backup list
+            meridian backup lst
             ```
         """
         self.assertEqual(
@@ -243,6 +246,7 @@ class Flags(unittest.TestCase):
                 "4: 'meridian restore --help' does not list --data",
                 "6: 'meridian --help' does not list --at",
                 "7: meridian has no subcommand 'restart'",
+                "9: meridian backup has no action 'lst'",
             ],
         )
 
