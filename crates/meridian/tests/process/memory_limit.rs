@@ -1,5 +1,6 @@
 //! `--memory-limit` holds for seeded requests on a store of ten times the limit, under a hard cap.
 
+use std::cell::Cell;
 use std::process::{Command, Stdio};
 
 use base64::Engine as _;
@@ -48,14 +49,32 @@ fn start(data: &std::path::Path, limit: &str) -> Process {
     Process::run(capped, address)
 }
 
-/// The most memory that the process has had, with [`CODE`] in place of its mapped files.
-fn peak(process: &Process) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
-    let bytes = |name| {
+/// Measures the memory of a process, with [`CODE`] in place of its mapped files.
+struct Memory {
+    status: String,
+    /// The most that its mapped files have taken. The kernel may drop their pages at any time, and
+    /// the high-water mark goes on counting them.
+    files: Cell<u64>,
+}
+
+impl Memory {
+    fn of(process: &Process) -> Self {
+        let memory = Self { status: format!("/proc/{}/status", process.id()), files: Cell::new(0) };
+        memory.files.set(memory.bytes("RssFile:"));
+        memory
+    }
+
+    /// The most that the process has had.
+    fn peak(&self) -> u64 {
+        self.files.set(self.files.get().max(self.bytes("RssFile:")));
+        self.bytes("VmHWM:") + CODE - self.files.get()
+    }
+
+    fn bytes(&self, name: &str) -> u64 {
+        let status = std::fs::read_to_string(&self.status).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
-    };
-    bytes("VmHWM:") - bytes("RssFile:") + CODE
+    }
 }
 
 fn op(request: Request) -> pb::RequestOp {
@@ -214,8 +233,9 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     let random = &mut StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let process = start(dir.path(), "64MiB");
+    let memory = Memory::of(&process);
     let check = |after: &str| {
-        let peak = peak(&process);
+        let peak = memory.peak();
         assert!(peak <= LIMIT + LIMIT / 4, "seed {seed}: {} MiB after {after}", peak / MIB);
     };
 
@@ -294,9 +314,10 @@ async fn put_until_taken(process: &Process, number: usize) {
 async fn large_writes_of_many_clients_take_turns_within_the_limit() {
     let dir = tempfile::tempdir().unwrap();
     let process = start(dir.path(), "64MiB");
+    let memory = Memory::of(&process);
     futures::future::join_all((0..96).map(|number| put_until_taken(&process, number))).await;
 
-    let peak = peak(&process);
+    let peak = memory.peak();
     assert!(peak <= LIMIT + LIMIT / 4, "{} MiB", peak / MIB);
     let count = pb::RangeRequest { count_only: true, ..everything() };
     assert_eq!(process.client().await.range(count).await.unwrap().count, 96);
@@ -307,6 +328,7 @@ async fn puts_that_keep_their_values_copy_them_within_the_limit() {
     const KEYS: usize = 400;
     let dir = tempfile::tempdir().unwrap();
     let process = start(dir.path(), "64MiB");
+    let memory = Memory::of(&process);
     let mut client = process.client().await;
     for first in (0..KEYS).step_by(4) {
         put_large(&mut client, first).await;
@@ -324,7 +346,7 @@ async fn puts_that_keep_their_values_copy_them_within_the_limit() {
         }
     });
     futures::future::join_all(parts).await;
-    let peak = peak(&process);
+    let peak = memory.peak();
     assert!(peak <= LIMIT + LIMIT / 4, "{} MiB", peak / MIB);
 }
 
