@@ -176,7 +176,7 @@ api_server() {
   local store=(--etcd-servers="http://127.0.0.1:$client")
   if secure; then store=(--etcd-servers="https://127.0.0.1:$client" --etcd-cafile="$work/pki/etcd/ca.crt"
     --etcd-certfile="$work/pki/apiserver-etcd-client.crt" --etcd-keyfile="$work/pki/apiserver-etcd-client.key"); fi
-  kube-apiserver "${store[@]}" --secure-port="$api" --bind-address=127.0.0.1 --endpoint-reconciler-type=none \
+  kube-apiserver "${store[@]}" --secure-port="$api" --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none \
     --service-cluster-ip-range=10.96.0.0/16 --authorization-mode=Node,RBAC --client-ca-file="$work/pki/ca.crt" \
     --tls-cert-file="$work/pki/apiserver.crt" --tls-private-key-file="$work/pki/apiserver.key" \
     --service-account-issuer=https://kubernetes.default.svc.cluster.local \

@@ -69,6 +69,8 @@ func clientConfig(a *pki.Authority, user, url string) *rest.Config {
 // the directory generated.
 func ServerFlags(a *pki.Authority, url, store, generated string) []string {
 	flags := []string{"--etcd-servers=" + store, "--secure-port=" + url[strings.LastIndexByte(url, ':')+1:], "--bind-address=127.0.0.1",
+		// Without an address it would look for a default route, which a step of .ci/run does not have.
+		"--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/16",
 		"--tls-cert-file=" + a.Path("apiserver.crt"), "--tls-private-key-file=" + a.Path("apiserver.key"),
 		"--client-ca-file=" + a.Path("ca.crt"), "--authorization-mode=Node,RBAC",
