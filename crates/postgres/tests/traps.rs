@@ -206,7 +206,10 @@ fn a_slow_standby_holds_up_tails_and_they_share_what_they_wait_for() {
     let tails = runtime().block_on(async {
         let tails = join_all((0..50).map(|_| ask()));
         let release = async {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+            let wait = || until("a barrier waits for a standby", || count(waiting) > 0);
+            tokio::task::spawn_blocking(wait).await.expect("a waiting barrier");
+
             let count = journal.stats().barrier.count();
             assert_eq!(count, before, "a barrier came back without a standby");
             tokio::task::spawn_blocking(move || drop(reset)).await.expect("reset");

@@ -34,15 +34,16 @@ fn call(stream: u32, request: &impl Message) -> Vec<u8> {
 #[tokio::test]
 async fn data_after_end_stream_is_rejected() {
     let fixture = Fixture::new().await;
-    // Once while the call is in flight, and once after its response.
-    for later in [Duration::ZERO, Duration::from_millis(300)] {
+    for moment in ["during the call", "after the response"] {
         let mut raw = RawConnection::open(fixture.process.address).await;
         assert!(raw.send(&call(1, &range("other"))).await);
-        tokio::time::sleep(later).await;
+        if moment == "after the response" {
+            raw.wait_for(|frame| frame.kind == HEADERS && frame.flags & END_STREAM != 0).await;
+        }
         for _ in 0..100 {
             raw.send(&message(1, &range("other"))).await;
         }
-        assert!(raw.is_refused(1).await.is_some(), "taken {later:?} after the end");
+        assert!(raw.is_refused(1).await.is_some(), "taken {moment}");
     }
     fixture.assert_healthy(MAX_GROWTH).await;
 }
@@ -143,7 +144,10 @@ async fn blocked_responses_are_freed_with_their_connection() {
     for n in 0..CALLS {
         assert!(raw.send(&call(2 * n + 1, &range("large"))).await);
     }
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    // Headers are not subject to flow control, so they show that a response has begun.
+    for _ in 0..CALLS {
+        raw.wait_for(|frame| frame.kind == HEADERS).await;
+    }
     fixture.assert_healthy(MAX_GROWTH + (u64::from(CALLS) << 20)).await;
     drop(raw);
     // The unsent responses are freed. The allocator returns the pages over about ten seconds.

@@ -27,6 +27,13 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// An HTTP/2 connection driven frame by frame.
 pub(super) struct RawConnection(pub(super) TcpStream);
 
+/// A frame from the server, without its payload.
+pub(super) struct FrameHead {
+    pub(super) kind: u8,
+    pub(super) flags: u8,
+    pub(super) stream: u32,
+}
+
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut frame = (payload.len() as u32).to_be_bytes()[1..].to_vec();
     frame.extend_from_slice(&[kind, flags]);
@@ -80,46 +87,44 @@ impl RawConnection {
         matches!(timeout(Duration::from_secs(10), self.0.write_all(bytes)).await, Ok(Ok(())))
     }
 
+    /// Reads the next frame and drops its payload. Returns `None` if the connection has ended.
+    async fn next_frame(&mut self) -> Option<FrameHead> {
+        let mut head = [0; 9];
+        self.0.read_exact(&mut head).await.ok()?;
+        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+        self.0.read_exact(&mut payload).await.ok()?;
+
+        let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
+        Some(FrameHead { kind: head[3], flags: head[4], stream })
+    }
+
+    /// Reads up to the first frame that is `wanted`, which must come.
+    pub(super) async fn wait_for(&mut self, wanted: impl Fn(&FrameHead) -> bool) {
+        let search = async { while !wanted(&self.next_frame().await.expect("a frame")) {} };
+        timeout(TIMEOUT, search).await.expect("the frame comes");
+    }
+
     /// Reads until the stream is reset or the connection closes, and returns the frame type.
     pub(super) async fn is_refused(&mut self, stream: u32) -> Option<u8> {
         let refused = async {
-            loop {
-                let mut head = [0; 9];
-                if self.0.read_exact(&mut head).await.is_err() {
-                    return GO_AWAY;
-                }
-                let of = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
-                if head[3] == GO_AWAY || (head[3] == RESET && of == stream) {
-                    return head[3];
-                }
-                let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-                let mut payload = vec![0; length as usize];
-                if self.0.read_exact(&mut payload).await.is_err() {
-                    return GO_AWAY;
+            while let Some(frame) = self.next_frame().await {
+                if frame.kind == GO_AWAY || (frame.kind == RESET && frame.stream == stream) {
+                    return frame.kind;
                 }
             }
+            GO_AWAY
         };
         timeout(TIMEOUT, refused).await.ok()
     }
 
     /// Returns true on GOAWAY or a closed connection, and false if the server stays idle.
     pub(super) async fn is_disconnected(&mut self) -> bool {
-        loop {
-            let mut head = [0; 9];
-            match timeout(TIMEOUT, self.0.read_exact(&mut head)).await {
-                Err(_) => return false,
-                Ok(Err(_)) => return true,
-                Ok(Ok(_)) => {}
-            }
-            if head[3] == GO_AWAY {
-                return true;
-            }
-            let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-            let mut payload = vec![0; length as usize];
-            if self.0.read_exact(&mut payload).await.is_err() {
+        while let Ok(frame) = timeout(TIMEOUT, self.next_frame()).await {
+            if frame.is_none_or(|frame| frame.kind == GO_AWAY) {
                 return true;
             }
         }
+        false
     }
 }
 
@@ -256,19 +261,7 @@ async fn ten_thousand_idle_calls_cost_little() {
     let stream = 2 * CALLS + 1;
     raw.send(&frame(HEADERS, END_HEADERS, stream, &head)).await;
     raw.send(&message(stream, &watch_all(1))).await;
-    let answered = async {
-        loop {
-            let mut head = [0; 9];
-            raw.0.read_exact(&mut head).await.expect("a frame");
-            let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
-            raw.0.read_exact(&mut payload).await.expect("its payload");
-            let of = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
-            if head[3] == DATA && of == stream {
-                return;
-            }
-        }
-    };
-    timeout(TIMEOUT, answered).await.expect("the watch is created");
+    raw.wait_for(|frame| frame.kind == DATA && frame.stream == stream).await;
     fixture.assert_healthy(u64::from(CALLS) * BYTES_PER_CALL).await;
 }
 
