@@ -105,6 +105,9 @@ func describe(family *dto.MetricFamily) string {
 	}
 	var labels, series []string
 	for _, metric := range family.Metric {
+		if slices.ContainsFunc(metric.Label, namesOwnService) {
+			continue
+		}
 		var values []string
 		for _, label := range metric.Label {
 			labels = append(labels, label.GetName())
@@ -123,6 +126,11 @@ func describe(family *dto.MetricFamily) string {
 		text += "\n" + strings.Join(series, "\n")
 	}
 	return text
+}
+
+// namesOwnService is true of the series of a gRPC service that Meridian has beside etcd's.
+func namesOwnService(label *dto.LabelPair) bool {
+	return label.GetName() == "grpc_service" && strings.HasPrefix(label.GetValue(), "meridian.")
 }
 
 // sum adds up the values of a family; of a histogram, its counts.
