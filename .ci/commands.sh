@@ -37,6 +37,9 @@ build_debug() {
   ln -f target/debug/meridian "$debug"
 }
 
+# One build serves all long runs of the simulator: a planted fault is off until it is asked for.
+optimised_sim() { cargo "$@" --profile sim -p sim --features planted; }
+
 build_release() { [[ -n ${MERIDIAN:-} ]] || cargo build --locked --release; }
 
 build_old() {
