@@ -1,6 +1,6 @@
-# Shortcuts. The checks are steps of .ci/run; docs/testing.md says when to run which.
+# Shortcuts. The checks are steps of .ci/run; docs/internals/testing.md says when to run which.
 
-# The whole server under simulation: `just sim 10000`, `just sim --only 7 --trace`; see docs/testing.md
+# The whole server under simulation: `just sim 10000`, `just sim --only 7 --trace`; see docs/internals/testing.md
 sim *arguments='100':
     cargo run --quiet --profile sim --package sim -- {{arguments}}
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Gives the systemd unit and the image an archive in a folder and one in a bucket, as
-# docs/install.md says, and restores a key from each. Needs root and systemd.
+# docs/start/install.md says, and restores a key from each. Needs root and systemd.
 #
 #   deploy/check-archive.sh [MERIDIAN]     default: target/release/meridian
 #

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests deploy/ and docs/kubernetes.md on one machine without a kubelet. It runs each manifest's
+# Tests deploy/ and docs/deploy/kubernetes.md on one machine without a kubelet. It runs each manifest's
 # command line until its probes succeed, validates the manifests with a real kube-apiserver, follows
 # the guide, and checks the unit with systemd-analyze. Skipped steps are listed with the reason.
 #
@@ -251,7 +251,7 @@ guide() {
   # On failure, kill the processes that earlier steps started.
   echo "trap 'kill -9 \$(jobs -p) 2>/dev/null || true' EXIT" >"$script"
   awk '/<!-- run: begin -->/ {on = 1} /<!-- run: end -->/ {on = 0}
-    on && /^```sh$/ {code = 1; next} /^```$/ {code = 0} code' "$root/docs/kubernetes.md" >>"$script"
+    on && /^```sh$/ {code = 1; next} /^```$/ {code = 0} code' "$root/docs/deploy/kubernetes.md" >>"$script"
   [ "$(grep -c . "$script")" -gt 20 ]
   mkdir "$work/guide"
   if ! (cd "$work/guide" && bash -eu "$script" >"$work/guide.log" 2>&1); then tail -20 "$work/guide.log"; return 1; fi
@@ -293,8 +293,8 @@ azure() {
   "$here/azure/check.sh" "${binary[@]}" | sed 's/^/    /'
 }
 step "deploy/azure: templates, resource models and cloud-init" azure
-if secure; then step "docs/kubernetes.md, step by step" guide
-else skip "docs/kubernetes.md, step by step" "the guide needs TLS"; fi
+if secure; then step "docs/deploy/kubernetes.md, step by step" guide
+else skip "docs/deploy/kubernetes.md, step by step" "the guide needs TLS"; fi
 if command -v promtool >/dev/null; then step "alert rules: promtool" alert_rules
 else skip "alert rules: promtool" "it is not installed (Debian: the package prometheus)"; fi
 skip "deploy/azure: a deployment" "that takes Azure"

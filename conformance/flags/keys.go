@@ -19,7 +19,7 @@ import (
 // Fields that hold Go values, which no file can set.
 var goOnly = map[string]bool{"grpc-additional-server-options": true}
 
-// The parts of docs/flags.md that determine the keys of the configuration file.
+// The parts of docs/reference/flags.md that determine the keys of the configuration file.
 var (
 	flagName    = regexp.MustCompile("`--([a-z0-9-]+)`")
 	tableRow    = regexp.MustCompile(`(?m)^\| .*`)
@@ -55,7 +55,7 @@ func documentedKeys(page string) map[string]bool {
 }
 
 func (j judge) keys() error {
-	page, err := os.ReadFile(filepath.Join(filepath.Dir(options.Root()), "docs", "flags.md"))
+	page, err := os.ReadFile(filepath.Join(filepath.Dir(options.Root()), "docs", "reference", "flags.md"))
 	if err != nil {
 		return err
 	}

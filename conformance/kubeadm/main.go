@@ -1,5 +1,5 @@
 // Package kubeadm judges kubeadm's stacked control plane on a shared journal. The real kubeadm creates, joins, replaces, upgrades and
-// resets nodes that are namespaces, with the configuration and the commands of docs/kubeadm.md. On each node a stand-in for the kubelet
+// resets nodes that are namespaces, with the configuration and the commands of docs/deploy/kubernetes.md. On each node a stand-in for the kubelet
 // runs the member and a real kube-apiserver from kubeadm's manifests. A client writes throughout, and every step ends with the checks
 // of verdict.go. steps.go has the steps. With an etcd as -meridian, those that need a shared journal are left out. It needs root.
 package kubeadm

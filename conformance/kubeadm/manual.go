@@ -14,16 +14,16 @@ import (
 // markedBlock is a code block of the manual after a line `<!-- judge: NAME -->`.
 var markedBlock = regexp.MustCompile("(?s)<!-- judge: (\\S+) -->\n```\\w+\n(.*?)```")
 
-// fromManual returns the block of docs/kubeadm.md that has this name.
+// fromManual returns the block of docs/deploy/kubernetes.md that has this name.
 func fromManual(name string) string {
-	page := must.Get(os.ReadFile(filepath.Join(options.Root(), "..", "docs", "kubeadm.md")))
+	page := must.Get(os.ReadFile(filepath.Join(options.Root(), "..", "docs", "deploy", "kubernetes.md")))
 	text := ""
 	for _, block := range markedBlock.FindAllStringSubmatch(string(page), -1) {
 		if block[1] == name {
 			text = block[2]
 		}
 	}
-	require(text != "", "docs/kubeadm.md has no block %q", name)
+	require(text != "", "docs/deploy/kubernetes.md has no block %q", name)
 	return text
 }
 

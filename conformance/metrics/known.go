@@ -6,7 +6,7 @@ import "conformance/beside"
 var known = []beside.Known{
 	lacks("go_", "the Go runtime's: there is no garbage collector and there are no goroutines to measure"),
 	lacks("promhttp_", "the Go library counting its own scrapes"),
-	{Request: "^meridian_", Want: "^absent$", Reason: "Meridian's own; docs/metrics.md has them"},
+	{Request: "^meridian_", Want: "^absent$", Reason: "Meridian's own; docs/reference/metrics.md has them"},
 	lacks("etcd_server_go_version$", "there is no Go"),
 	lacks("etcd_server_feature_enabled$", "no feature gate changes what Meridian does, so none is enabled or not"),
 	lacks("etcd_grpc_proxy_", "the proxy is a program of its own"),

@@ -17,7 +17,7 @@ import (
 	"conformance/process"
 )
 
-// Replicas are a primary and its synchronous standbys without a failover manager. The judge fails over by hand, as docs/postgres.md
+// Replicas are a primary and its synchronous standbys without a failover manager. The judge fails over by hand, as docs/deploy/backends.md
 // describes it, so it knows the moment of each step and chooses the way between any two servers.
 type Replicas struct {
 	// Servers begin with the first primary.

@@ -98,7 +98,7 @@ pooler)
   printf '%s\n' '[databases]' "meridian = host=127.0.0.1 port=$port user=postgres" '[pgbouncer]' \
     'listen_addr = 127.0.0.1' "listen_port = $1" 'unix_socket_dir =' 'auth_type = any' "pool_mode = $2" \
     "logfile = $to/log" "pidfile = $to/pid" | as tee "$to/ini" >/dev/null
-  # As docs/postgres.md advises. The tests' own connections would not notice the answers of an earlier client.
+  # As docs/reference/backends.md advises. The tests' own connections would not notice the answers of an earlier client.
   [ "$2" != session ] || echo 'server_lifetime = 0' | as tee -a "$to/ini" >/dev/null
   as "$pgbouncer" -q -d "$to/ini"
   for _ in $(seq 100); do "$(bin)/pg_isready" -q -h 127.0.0.1 -p "$1" && break; sleep 0.1; done

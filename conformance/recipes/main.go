@@ -1,4 +1,4 @@
-// Package recipes judges deploy/recipes and docs/hosted-control-planes.md.
+// Package recipes judges deploy/recipes and docs/service/controller.md.
 //
 // Kamaji, vCluster, k0smotron and HyperShift need a container runtime, so none of them runs. The judge runs the manual's commands on
 // a management cluster with the real controller and real hosts. Then it takes the project's part: it derives a tenant's

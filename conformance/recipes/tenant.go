@@ -48,7 +48,7 @@ func (p *platform) follow(recipe, name string) *tenant {
 		must.Do(os.WriteFile(filepath.Join(t.manifests, filepath.Base(file)), []byte(text), 0o644))
 	}
 
-	manual := string(must.Get(os.ReadFile(inRepository("docs/hosted-control-planes.md"))))
+	manual := string(must.Get(os.ReadFile(inRepository("docs/service/controller.md"))))
 	for _, block := range markedBlock.FindAllStringSubmatch(manual, -1) {
 		if slices.Contains(strings.Fields(block[1]), recipe) {
 			p.shell(t.home, strings.ReplaceAll(block[2], exampleTenant, name))

@@ -1,5 +1,5 @@
 -- The tables of Meridian's journal, for a role that may not create them: run this as their owner, in the first schema of
--- the role's search_path. docs/format.md describes the rows.
+-- the role's search_path. docs/internals/format.md describes the rows.
 
 CREATE TABLE IF NOT EXISTS meridian_log (log TEXT NOT NULL, version BIGINT NOT NULL, cluster TEXT NOT NULL,
   trim_to BIGINT NOT NULL, PRIMARY KEY (log));

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the files of a release from the working tree. docs/install.md lists them and the tools needed.
+# Builds the files of a release from the working tree. docs/start/install.md lists them and the tools needed.
 set -euo pipefail
 umask 022
 here=$(cd "$(dirname "$0")" && pwd)

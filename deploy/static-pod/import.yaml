@@ -1,5 +1,5 @@
 # A member of a cluster that runs beside kubeadm's etcd pod, and takes its address over at the
-# cut-over of `meridian import`. docs/import.md has the procedure. Substitute NODE_IP and NODE_NAME.
+# cut-over of `meridian import`. docs/operate/migrate.md has the procedure. Substitute NODE_IP and NODE_NAME.
 #
 # Put the address of your database in place of JOURNAL, and the files that it names, such as a
 # password and a CA, into /etc/meridian on each node.

@@ -1,4 +1,4 @@
-"""A KMS v2 plugin for the runbook on missing keys: kms.py SOCKET. It keeps nothing secret.
+"""A KMS v2 plugin for recover.md, on missing keys: kms.py SOCKET. It keeps nothing secret.
 
 It speaks just enough HTTP/2 for Meridian, which makes one call on each connection. Headers are not
 decoded, because the fields of a request tell its method.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the hidden steps of the runbooks share: a supervisor for members, a database, and faults.
+# What the hidden steps of the pages share: a supervisor for members, a database, and faults.
 #
 # A member named mN has the data directory mN and the log mN.log. m1 listens on the default ports,
 # m2 on 22379 and 22380, and m3 on 32379 and 32380.

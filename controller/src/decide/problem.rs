@@ -10,7 +10,7 @@ pub(crate) struct Problem {
     pub(crate) message: String,
 }
 
-/// The name of a variant is the condition's `reason`, which docs/controller.md lists.
+/// The name of a variant is the condition's `reason`, which docs/reference/account.md lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     ServiceUnavailable,

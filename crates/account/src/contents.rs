@@ -1,4 +1,5 @@
-//! The catalogue at one revision, and its keys and values in the store (`docs/format.md`).
+//! The catalogue at one revision, and its keys and values in the store
+//! (`docs/internals/format.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

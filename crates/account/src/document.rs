@@ -1,7 +1,8 @@
 //! What an operator declares about an account.
 //!
-//! The derived serialization is the catalogue's stored format (`docs/format.md`), with plain bytes
-//! and seconds. The YAML and JSON that people write has units, and is read by the `admin` crate.
+//! The derived serialization is the catalogue's stored format (`docs/internals/format.md`), with
+//! plain bytes and seconds. The YAML and JSON that people write has units, and is read by the
+//! `admin` crate.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The names of the objects in an archive; `docs/format.md` describes them.
+//! The names of the objects in an archive; `docs/internals/format.md` describes them.
 //!
 //! A name says all that is needed to plan a restore: the timeline, the entry at which the object
 //! ends, the entry that a segment follows, and the key. It also fixes the content. So an upload can

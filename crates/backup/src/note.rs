@@ -1,5 +1,6 @@
 //! Notes: objects that hold no history, but a fact about the archive. The fact is in the name, so a
-//! listing has them all, and earlier versions pass over them. `docs/format.md` describes the names.
+//! listing has them all, and earlier versions pass over them. `docs/internals/format.md` describes
+//! the names.
 
 use std::fmt;
 use std::time::Duration;

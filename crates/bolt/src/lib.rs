@@ -1,5 +1,5 @@
-//! Reads and writes bbolt files, the format of etcd's database. `docs/format.md` describes the
-//! buckets that etcd has in such a file.
+//! Reads and writes bbolt files, the format of etcd's database. `docs/internals/format.md`
+//! describes the buckets that etcd has in such a file.
 //!
 //! The [`Reader`] checks every page; damage is an [`Error`] that names the page. The [`Writer`]
 //! writes a database sequentially, after a [`Planner`] has computed its pages from the sizes alone.

@@ -1,5 +1,5 @@
 //! The table of all flags, etcd 3.7.1's and Meridian's. It drives parsing, help, completion, the
-//! man page, environment variable names, configuration file keys and `docs/flags.md`.
+//! man page, environment variable names, configuration file keys and `docs/reference/flags.md`.
 //!
 //! # Adding a flag
 //!

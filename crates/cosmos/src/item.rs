@@ -1,7 +1,7 @@
 //! The JSON encoding of items.
 //!
 //! `{"id", "pk", "slot", "w": nonce, "k": kind, "s": checksum, "b": body in base64}`; see
-//! docs/format.md.
+//! docs/internals/format.md.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! All that a member can find wrong with itself. `docs/findings.md` has the same list.
+//! All that a member can find wrong with itself. `docs/reference/findings.md` has the same list.
 
 use engine::EngineError;
 
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_check_with_its_state_and_a_remedy() {
-        let page = include_str!("../../../docs/findings.md");
+        let page = include_str!("../../../docs/reference/findings.md");
         let (_, tables) = page.split_once("\n## Findings of a member\n").unwrap();
         let tables = tables.split("\n## ").next().unwrap();
 

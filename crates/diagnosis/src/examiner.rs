@@ -3,7 +3,8 @@
 //! Facts that the member has in memory are read anew for every answer. Those that take a request or
 //! a thread are [`Cached`]: the files, the database, the other members, a linearizable read and the
 //! usage report. Askers differ only in how old such a fact may be and how long they wait for it.
-//! They share the caches, so what one has fetched, the others see. `docs/findings.md` has the ages.
+//! They share the caches, so what one has fetched, the others see. `docs/reference/findings.md` has
+//! the ages.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

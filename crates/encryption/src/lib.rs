@@ -1,4 +1,5 @@
-//! Encryption at rest. `docs/encryption.md` is the manual; `docs/format.md` has the bytes.
+//! Encryption at rest. `docs/deploy/security.md` is the manual; `docs/internals/format.md` has the
+//! bytes.
 //!
 //! A [`Provider`] (a key from the configuration file, or a KMS) wraps a random *data key*. Entries,
 //! checkpoints, value files and archive objects are encrypted with AES-256-GCM under keys derived

@@ -4,7 +4,7 @@
 //! or taken back, so one that an older member does not understand would stop that member for good.
 //! Each member therefore publishes the highest *level* of commands that it can apply, and the
 //! leader raises the cluster's level, by an entry, when all have published a higher one.
-//! `docs/replication.md` lists the levels.
+//! `docs/internals/replication.md` lists the levels.
 
 use state::{Cluster, Command, Entry, Level, Member, MemberId};
 

@@ -75,7 +75,7 @@
 //!   leader remembers no lost entry either, and there is no archive, only the operator can know.
 //! * While the cluster's level is too low for timelines, the leader logs its doubt and goes on.
 //!
-//! `docs/cluster.md` tells the operator what to do in these cases.
+//! `docs/operate/recover.md` tells the operator what to do in these cases.
 
 use std::path::Path;
 

@@ -362,14 +362,16 @@ async fn report_lifecycle(store: Arc<dyn Store>, bucket: Address) {
         tracing::warn!(
             %bucket,
             "the bucket keeps deleted objects as old versions: it grows without limit unless a \
-             lifecycle rule expires noncurrent versions (docs/bucket.md)"
+             lifecycle rule expires noncurrent versions \
+             (docs/deploy/backends.md#lifecycle-rules-and-versions)"
         );
     }
     if lifecycle.expires_objects {
         tracing::warn!(
             %bucket,
             "a lifecycle rule of the bucket will delete objects that are still needed: let it \
-             expire only noncurrent versions (docs/bucket.md)"
+             expire only noncurrent versions \
+             (docs/deploy/backends.md#lifecycle-rules-and-versions)"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Writes `tracing` events to the outputs of the log (`docs/logs.md`).
+//! Writes `tracing` events to the outputs of the log (`docs/reference/output.md`).
 //!
 //! Each output has its own format: etcd's JSON or console columns (`line`), or text for a person at
 //! a terminal (`readable`). Times are UTC. Write errors are ignored, because they cannot be

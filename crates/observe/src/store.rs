@@ -1,5 +1,5 @@
 //! Journal, apply, compaction and checkpoint metrics, under etcd's names where etcd has an
-//! equivalent. See `docs/metrics.md`.
+//! equivalent. See `docs/reference/metrics.md`.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

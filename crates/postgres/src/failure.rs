@@ -178,9 +178,9 @@ fn advice(state: &str, routine: &str) -> &'static str {
              and reload the server"
         }
         ("42501", "CheckMyDatabase" | "InitPostgres") => {
-            ": GRANT CONNECT ON DATABASE to the role (docs/postgres.md, Rights)"
+            ": GRANT CONNECT ON DATABASE to the role (docs/reference/backends.md#rights)"
         }
-        ("42501", _) => ": grant the role what docs/postgres.md lists under Rights",
+        ("42501", _) => ": grant the role what docs/reference/backends.md#rights lists",
         ("3D000", _) => {
             ": create the database with CREATE DATABASE ... OWNER, or name another one in the \
              address"

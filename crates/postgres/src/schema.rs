@@ -1,5 +1,5 @@
-//! Creates the tables at the first start and checks them at every start. docs/format.md describes
-//! their rows.
+//! Creates the tables at the first start and checks them at every start. docs/internals/format.md
+//! describes their rows.
 
 use futures::future::{join, join_all};
 use tokio_postgres::Client;
@@ -146,7 +146,7 @@ pub(crate) async fn check_indexes(client: &Client) -> Result<(), Failure> {
     let why = format!(
         "{table} has no valid unique index on its key, so two members could write the same entry: \
          if the database is being restored, the index comes last; otherwise restore it from \
-         docs/postgres.md, Tables"
+         docs/reference/backends.md#tables"
     );
     Err(Failure::new(FailureKind::Index, why))
 }

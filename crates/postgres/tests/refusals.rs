@@ -88,7 +88,7 @@ fn missing_privileges_are_named_and_the_minimum_suffices() {
     let least = other("postgres@", "meridian_least@");
     let (none, text) = kind(&least, options());
     assert_eq!(none, FailureKind::Rights);
-    assert!(text.contains("42501") && text.contains("docs/postgres.md"), "{text}");
+    assert!(text.contains("42501") && text.contains("docs/reference/backends.md#rights"), "{text}");
     run("GRANT SELECT, INSERT, UPDATE ON meridian_log TO meridian_least; GRANT SELECT, INSERT, \
          DELETE ON meridian_journal, meridian_part, meridian_object, meridian_chunk \
          TO meridian_least");

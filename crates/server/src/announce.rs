@@ -1,4 +1,4 @@
-//! The lines with which a start says what runs, and what it has found (`docs/logs.md`).
+//! The lines with which a start says what runs, and what it has found (`docs/reference/output.md`).
 //!
 //! Each is logged as soon as it is known, because the next step may wait for a long time.
 

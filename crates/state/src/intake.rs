@@ -1,4 +1,4 @@
-//! A live import, as the store that is being filled sees it (docs/import.md).
+//! A live import, as the store that is being filled sees it (docs/operate/migrate.md).
 //!
 //! The importer sends the other store's history as it is, with its revisions and versions, and all
 //! that it needs in order to resume is kept here. Until the last step the store is a partial copy,

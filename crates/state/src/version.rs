@@ -18,8 +18,8 @@ impl fmt::Display for ClusterVersion {
 }
 
 /// A number for a set of commands, fields and checkpoint formats. A program that supports a level
-/// supports all lower ones. `docs/adr/0007-levels.md` lists the levels and says when a cluster
-/// moves to the next.
+/// supports all lower ones. `docs/internals/adr/0007-levels.md` lists the levels and says when a
+/// cluster moves to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u32);
 

@@ -1,5 +1,5 @@
 // The Cosmos DB account, the container for the journals, and the right of one identity to use it.
-// docs/cosmos.md has the rules that these settings follow.
+// docs/reference/backends.md has the rules that these settings follow.
 
 param name string
 param location string

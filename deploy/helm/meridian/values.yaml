@@ -1,4 +1,4 @@
-# docs/helm.md explains these values, and values.schema.json checks them.
+# docs/deploy/helm.md shows how to use the chart, and values.schema.json checks these values.
 nameOverride: ""
 fullnameOverride: ""
 
@@ -124,7 +124,7 @@ controller:
       cpu: 10m
       memory: 64Mi
 
-# 0 is etcd's default of 2 GiB. docs/memory.md says how much memory the pod needs.
+# 0 is etcd's default of 2 GiB. docs/deploy/checklist.md says how much memory the pod needs.
 quotaBackendBytes: 0
 autoCompaction:
   # periodic or revision; nothing is compacted while the retention is "0". kube-apiserver compacts itself.
@@ -176,7 +176,7 @@ persistence:
   cache: false
   storageClassName: ""
   accessModes: [ReadWriteOnce]
-  # It cannot be changed later. docs/helm.md says how to grow a volume.
+  # It cannot be changed later. docs/deploy/helm.md says how to grow a volume.
   size: 8Gi
   annotations: {}
 
@@ -201,7 +201,8 @@ minReadySeconds: 30
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
-# preferred, required or none. Unless it is none, pods also prefer different nodes.
+# preferred, required or none. Unless it is none, pods also prefer different nodes,
+# but only among nodes that have a zone label.
 zoneSpread: preferred
 # Replaces the constraints of zoneSpread. One without a labelSelector gets that of the servers.
 topologySpreadConstraints: []

@@ -1,4 +1,4 @@
-# The account of a hosted cluster of HyperShift. docs/hosted-control-planes.md has the steps.
+# The account of a hosted cluster of HyperShift. docs/service/controller.md has the steps.
 apiVersion: meridian.internal/v1alpha1
 kind: Account
 metadata:

@@ -1,4 +1,4 @@
-# The account of a cluster of k0smotron. docs/hosted-control-planes.md has the steps.
+# The account of a cluster of k0smotron. docs/service/controller.md has the steps.
 apiVersion: meridian.internal/v1alpha1
 kind: Account
 metadata:

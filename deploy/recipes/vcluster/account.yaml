@@ -1,4 +1,4 @@
-# The account of a vCluster. docs/hosted-control-planes.md has the steps.
+# The account of a vCluster. docs/service/controller.md has the steps.
 apiVersion: meridian.internal/v1alpha1
 kind: Account
 metadata:

@@ -5,7 +5,7 @@ use std::fmt;
 /// Findings beyond this limit are only counted.
 const LIMIT: usize = 500;
 
-/// The invariants, numbered as in `docs/invariants.md` if they are listed there.
+/// The invariants, numbered as in `docs/internals/invariants.md` if they are listed there.
 pub mod invariant {
     /// Invariant 1.
     pub const REVISIONS: &str = "1: the revision grows by one for each changing command";

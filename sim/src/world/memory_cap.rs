@@ -13,8 +13,8 @@ use super::workload::Workload;
 use crate::oracle::history::{Call, EventKind, Log, Op, Revision};
 
 const MIB: u64 = 1 << 20;
-/// The part of a memory limit that is left to the program (`docs/memory.md`), and the least that
-/// values need of it.
+/// The part of a memory limit that is left to the program (`docs/deploy/checklist.md`), and the
+/// least that values need of it.
 const PROGRAM: u64 = 32 * MIB;
 const VALUES: u64 = 16 * MIB;
 /// The memory that keys may take. It is small, so that few puts reach it.
@@ -72,8 +72,8 @@ pub(super) fn check(heap: &Account) -> Option<String> {
 /// unknown outcome.
 ///
 /// A compaction keeps the deletions at its revision. While keys fill the limit, the server then
-/// compacts one revision further to be rid of them (`docs/memory.md`). Any other compaction that
-/// nobody has asked for is still a finding.
+/// compacts one revision further to be rid of them (`docs/deploy/checklist.md`). Any other
+/// compaction that nobody has asked for is still a finding.
 pub(super) fn allow_own_compactions(workload: &Workload, log: &Log) {
     let deletions = log.events.iter().filter(|event| event.kind == EventKind::Delete);
     let deletions: BTreeSet<Revision> = deletions.map(|event| event.kv.mod_revision).collect();

@@ -7,9 +7,10 @@ use crate::{root, sources};
 
 const LIST: &str = "tidy/flags.txt";
 
-/// The flags that `docs/flags.md` lists as used. Another test keeps that page equal to the table.
+/// The flags that `docs/reference/flags.md` lists as used. Another test keeps that page equal to
+/// the table.
 fn used_flags() -> BTreeSet<String> {
-    let page = fs::read_to_string(root().join("docs/flags.md")).expect("the page");
+    let page = fs::read_to_string(root().join("docs/reference/flags.md")).expect("the page");
     let rows = page.lines().filter(|row| !row.contains("**refused**"));
     let names = rows.filter_map(|row| row.strip_prefix("| `--")?.split('`').next());
     names.map(str::to_owned).collect()
@@ -30,7 +31,10 @@ fn every_used_flag_has_a_test_of_its_effect() {
         sources().into_iter().filter(|path| !path.to_string_lossy().contains("/crates/config/"));
     let sources: Vec<_> = paths.map(|path| fs::read_to_string(path).expect("a source")).collect();
     let mut untested = used_flags();
-    assert!(untested.contains("data-dir"), "the rows of docs/flags.md have another form now");
+    assert!(
+        untested.contains("data-dir"),
+        "the rows of docs/reference/flags.md have another form now"
+    );
 
     let list = fs::read_to_string(root().join(LIST)).expect("the list");
     for line in list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

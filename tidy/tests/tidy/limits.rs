@@ -1,4 +1,4 @@
-//! Checks that every row of `docs/limits.md` has its tests in `tidy/limits.txt`.
+//! Checks that every row of `docs/reference/limits.md` has its tests in `tidy/limits.txt`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -32,7 +32,7 @@ fn listed(list: &str) -> BTreeMap<&str, Vec<&str>> {
 
 #[test]
 fn every_limit_has_its_test() {
-    let page = fs::read_to_string(root().join("docs/limits.md")).expect("the page");
+    let page = fs::read_to_string(root().join("docs/reference/limits.md")).expect("the page");
     let list = fs::read_to_string(root().join("tidy/limits.txt")).expect("the list");
     let code: String =
         sources().iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
@@ -43,7 +43,10 @@ fn every_limit_has_its_test() {
         assert!(listed.contains_key(row), "add {row:?} and its tests to tidy/limits.txt");
     }
     for (row, tests) in &listed {
-        assert!(rows.contains(row), "limits.txt names {row:?}, which is no row of docs/limits.md");
+        assert!(
+            rows.contains(row),
+            "limits.txt names {row:?}, which is no row of docs/reference/limits.md"
+        );
         for name in tests {
             assert!(code.contains(&format!("fn {name}(")), "{row}: no test is called {name}");
         }

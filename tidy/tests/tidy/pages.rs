@@ -54,7 +54,7 @@ fn every_pitfall_has_its_test() {
 /// Each row of the table names a test; the test exists.
 #[test]
 fn every_invariant_has_its_test() {
-    let table = fs::read_to_string(root().join("docs/invariants.md")).expect("the table");
+    let table = fs::read_to_string(root().join("docs/internals/invariants.md")).expect("the table");
     let files = [sources(), rust_files(&root().join("tidy"))].concat();
     let all: String =
         files.iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
@@ -97,7 +97,9 @@ fn the_tables_of_the_manual_are_the_programs() {
 #[test]
 fn the_files_that_the_maps_name_exist() {
     let sources = sources();
-    for page in ["ARCHITECTURE.md", "docs/invariants.md", "docs/journal-backends.md"] {
+    for page in
+        ["ARCHITECTURE.md", "docs/internals/invariants.md", "docs/internals/journal-backends.md"]
+    {
         let text = fs::read_to_string(root().join(page)).expect("the page");
         for name in text.split('`').skip(1).step_by(2).filter(|name| name.ends_with(".rs")) {
             assert!(sources.iter().any(|path| path.ends_with(name)), "{page} names {name}");

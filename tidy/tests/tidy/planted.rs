@@ -29,7 +29,7 @@ fn the_table_and_the_source_have_the_same_planted_faults() {
 
 #[test]
 fn every_planted_fault_breaks_an_invariant() {
-    let page = fs::read_to_string(root().join("docs/invariants.md")).expect("the page");
+    let page = fs::read_to_string(root().join("docs/internals/invariants.md")).expect("the page");
     for number in column(1) {
         assert!(page.contains(&format!("\n| {number} |")), "there is no invariant {number}");
     }

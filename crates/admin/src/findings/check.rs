@@ -1,5 +1,5 @@
-//! All that can be wrong with a service beside what its members find. `docs/findings.md` has the
-//! same list.
+//! All that can be wrong with a service beside what its members find. `docs/reference/findings.md`
+//! has the same list.
 
 /// Declares [`Check`] from lines of a variant, its name and the state that it stands for.
 macro_rules! checks {
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_check_with_its_state_and_a_remedy() {
-        let page = include_str!("../../../../docs/findings.md");
+        let page = include_str!("../../../../docs/reference/findings.md");
         let (_, section) = page.split_once("\n## Findings of a service\n").unwrap();
         let section = section.split("\n## ").next().unwrap();
 

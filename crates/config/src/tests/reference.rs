@@ -1,4 +1,4 @@
-//! Checks that `docs/flags.md` matches the flag table. `UPDATE=1` regenerates it.
+//! Checks that `docs/reference/flags.md` matches the flag table. `UPDATE=1` regenerates it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -150,12 +150,15 @@ fn without_effect() -> String {
 
 #[test]
 fn flags_md_matches_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/flags.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/flags.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, page()).unwrap();
     }
     let current = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(current == page(), "docs/flags.md is old: UPDATE=1 cargo test -p config flags_md");
+    assert!(
+        current == page(),
+        "docs/reference/flags.md is old: UPDATE=1 cargo test -p config flags_md"
+    );
 }
 
 #[test]

@@ -87,8 +87,7 @@ fn check_in_use(
             "The database answers, but the journal is gone from it: its tables were dropped, or \
              it was replaced by an empty one.",
             "Keep the members running, since they have the newest copy of the data. Put the tables \
-             back, or follow \"When the database has lost everything\" in \
-             docs/runbooks/lost-entries.md.",
+             back, or follow docs/operate/recover.md#when-the-database-has-lost-everything.",
         ),
         (Some(outage), _) => check_outage(outage, backend, database, out),
         (None, Some(Database::Failed(why))) => {

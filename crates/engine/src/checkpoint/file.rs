@@ -1,4 +1,4 @@
-//! Writes and lists checkpoint files. `docs/format.md` describes the format.
+//! Writes and lists checkpoint files. `docs/internals/format.md` describes the format.
 //!
 //! A file with its final name is complete: it is renamed only after it was synced. Recovery can
 //! therefore take the newest name without asking whether its write had ended, and a wrong checksum

@@ -1,5 +1,5 @@
-//! Keeps a store running when a value on disk cannot be read. `docs/damage.md` describes it for
-//! operators.
+//! Keeps a store running when a value on disk cannot be read. `docs/operate/recover.md` describes
+//! it for operators, and `docs/internals/value-files.md` the design.
 //!
 //! A failed read fails only the request that made it, and is recorded by the file. `scrubber` runs
 //! beside the commit loop: it reads such files at once and all others slowly, names the damaged

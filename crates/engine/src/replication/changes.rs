@@ -1,4 +1,4 @@
-//! The log lines about members that come, go and lead (`docs/logs.md`).
+//! The log lines about members that come, go and lead (`docs/reference/output.md`).
 //!
 //! Where etcd has a line for the same thing, its message and the names of its fields are used,
 //! because installers and alerts match on them. The names of members are added.

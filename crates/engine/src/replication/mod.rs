@@ -1,4 +1,4 @@
-//! Replication between the members that share a journal (`docs/replication.md`).
+//! Replication between the members that share a journal (`docs/internals/replication.md`).
 //!
 //! There is no consensus protocol here, because the journal decides already: a slot is written
 //! once, and every member applies the same entries in the same order. What is left is to make that

@@ -18,7 +18,7 @@
 //! * The stream gives it back under the registry's lock, and only if the hub has not begun to
 //!   dispatch that revision (`Registry::try_sync`).
 //!
-//! Both make responses of whole revisions only. `docs/watch.md` goes through an example.
+//! Both make responses of whole revisions only. `docs/internals/watch.md` goes through an example.
 
 use std::borrow::Cow;
 use std::time::Duration;

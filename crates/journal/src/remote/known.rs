@@ -1,4 +1,4 @@
-//! The check for lost entries (invariant 23 of `docs/invariants.md`).
+//! The check for lost entries (invariant 23 of `docs/internals/invariants.md`).
 //!
 //! A database can go back in time: a standby that lacked the last commits is promoted, a region is
 //! lost, a backup is restored. The end of the log is then gone, and members that never saw it fill
@@ -82,7 +82,7 @@
 //! * **Somebody must remember the lost entry.** The record on disk is written a few times a second,
 //!   and a member may have no disk, so a loss can leave no witness. The engine covers that case by
 //!   asking the database what has happened to it (`incarnation.rs`, `commit/gate.rs`).
-//!   `docs/cluster.md` lists the losses that only the operator can know of.
+//!   `docs/operate/recover.md` lists the losses that only the operator can know of.
 
 use parking_lot::Mutex;
 

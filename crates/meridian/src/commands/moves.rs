@@ -1,4 +1,4 @@
-//! `meridian move`: has the leader of a running store move its journal (docs/move.md).
+//! `meridian move`: has the leader of a running store move its journal (docs/operate/migrate.md).
 
 use config::{JournalPlace, Url};
 use serde_json::json;

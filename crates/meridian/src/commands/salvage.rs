@@ -1,5 +1,5 @@
 //! `meridian salvage`: lists the damaged values of a stopped server, and gives them up. See
-//! `docs/damage.md`.
+//! `docs/operate/recover.md`.
 
 use std::ffi::OsString;
 use std::io;

@@ -1,11 +1,11 @@
-//! The OpenAPI document is complete and matches `docs/openapi.json`.
+//! The OpenAPI document is complete and matches `docs/reference/openapi.json`.
 
 use std::fs;
 use std::path::Path;
 
 use crate::support::Server;
 
-const FILE: &str = "../../docs/openapi.json";
+const FILE: &str = "../../docs/reference/openapi.json";
 
 /// `UPDATE=1 cargo test -p meridian --test end_to_end gateway::document` regenerates the file.
 #[test]
@@ -16,7 +16,10 @@ fn checked_in_document_is_current() {
         fs::write(&file, &made).expect("a file that can be written");
     }
     let kept = fs::read_to_string(&file).unwrap_or_default();
-    assert!(kept == made, "docs/openapi.json is out of date; run this test with UPDATE=1");
+    assert!(
+        kept == made,
+        "docs/reference/openapi.json is out of date; run this test with UPDATE=1"
+    );
 }
 
 #[tokio::test]

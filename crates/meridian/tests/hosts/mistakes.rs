@@ -22,7 +22,7 @@ async fn folder_of(host: &Host, name: &str) -> PathBuf {
 fn refused_with_command(setup: &Setup, code: i32, words: &[&str]) -> String {
     let ended = run(setup.command());
     ended.said(code, words);
-    ended.said(code, &["docs/runbooks/service-lost.md"]);
+    ended.said(code, &["docs/operate/recover.md#a-whole-service-is-lost"]);
     ended.last.split('`').nth(1).unwrap().to_owned()
 }
 

@@ -1,4 +1,4 @@
-//! The procedures of `docs/damage.md`, carried out on the program.
+//! The procedures of `docs/operate/recover.md`, carried out on the program.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -16,7 +16,7 @@ use wire::etcdserverpb as pb;
 use super::running::{Process, free_address, meridian};
 use crate::support::{clears, finds};
 
-const PAGE: &str = include_str!("../../../../docs/damage.md");
+const PAGE: &str = include_str!("../../../../docs/operate/recover.md");
 const KEYS: &str = "apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
 resources:

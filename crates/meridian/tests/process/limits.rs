@@ -1,4 +1,5 @@
-//! The rows of `docs/limits.md` that the tests of no feature cover; `tidy/limits.txt` lists all.
+//! The rows of `docs/reference/limits.md` that the tests of no feature cover; `tidy/limits.txt`
+//! lists all.
 
 use std::fs::File;
 use std::future::pending;
@@ -25,7 +26,7 @@ const MIB: usize = 1 << 20;
 fn the_default_limits_are_those_of_the_manual() {
     let options = engine::Options::default();
     let watch = &options.watch;
-    let page = include_str!("../../../../docs/limits.md").replace(',', "");
+    let page = include_str!("../../../../docs/reference/limits.md").replace(',', "");
     for words in [
         format!(
             "{} commands or {} MiB; {} s",
@@ -44,7 +45,7 @@ fn the_default_limits_are_those_of_the_manual() {
         format!("{0} peer and {0} client URLs each {1} bytes", Member::MAX_URLS, Member::MAX_TEXT),
         format!("| {} s for requests", server::serve::DRAIN.as_secs()),
     ] {
-        assert!(page.contains(&words), "docs/limits.md does not say {words:?}");
+        assert!(page.contains(&words), "docs/reference/limits.md does not say {words:?}");
     }
 }
 

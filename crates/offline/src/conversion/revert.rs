@@ -89,10 +89,11 @@ fn check_converted(dir: &Path) -> Result<(), StoreError> {
         "holds both Meridian's store and a folder `member`, which an etcd has made since the \
          conversion. Start the server there: it says what to do"
     } else if !is_directory_of_ours(dir) {
-        "holds no file journal. Go back by a snapshot, as docs/migration.md describes"
+        "holds no file journal. Go back by a snapshot, as docs/operate/migrate.md#back-to-etcd \
+         describes"
     } else if !dir.join(ORIGINAL).is_dir() {
         "has no folder etcd-original: it was not converted from etcd, or that was deleted. Go back \
-         by a snapshot, as docs/migration.md describes"
+         by a snapshot, as docs/operate/migrate.md#back-to-etcd describes"
     } else {
         return Ok(());
     };
@@ -106,7 +107,8 @@ fn check_alone(dir: &Path, etcd: &Member) -> Result<(), StoreError> {
         0 => Ok(()),
         others => Err(StoreError(format!(
             "{} was converted with --force-new-cluster, and etcd would rejoin its {others} former \
-             peers with other data. Go back by a snapshot, as docs/migration.md describes",
+             peers with other data. Go back by a snapshot, as \
+             docs/operate/migrate.md#back-to-etcd describes",
             dir.display()
         ))),
     }
@@ -120,7 +122,8 @@ fn check_log(dir: &Path, wal_dir: Option<&Path>) -> Result<(), StoreError> {
     }
     Err(StoreError(format!(
         "{} is not there. If that etcd ran with --wal-dir, give the same one here. If its \
-         write-ahead log is lost, go back by a snapshot, as docs/migration.md describes",
+         write-ahead log is lost, go back by a snapshot, as docs/operate/migrate.md#back-to-etcd \
+         describes",
         log.display()
     )))
 }

@@ -10,7 +10,7 @@ use config::{ArchiveUrl, Config};
 use super::tenant::{StoreName, Tenant};
 use crate::archive::{BACKUP, shell_word};
 
-const RUNBOOK: &str = "docs/runbooks/service-lost.md";
+const RUNBOOK: &str = "docs/operate/recover.md#a-whole-service-is-lost";
 /// The ending of the folder for the temporary files of the catalogue's restore.
 const SCRATCH: &str = "restore";
 

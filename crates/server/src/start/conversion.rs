@@ -1,4 +1,5 @@
-//! Converts the data directory of an etcd at the start of a single server (docs/migration.md).
+//! Converts the data directory of an etcd at the start of a single server
+//! (docs/operate/migrate.md).
 
 use std::time::{Duration, Instant};
 

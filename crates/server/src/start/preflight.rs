@@ -2,7 +2,7 @@
 //!
 //! The steps are those of `assemble`, in its order and without their writes, so the refusal is the
 //! one that the member would log. Nothing is created, changed or locked, and nothing listens, so a
-//! member may run or start meanwhile. `docs/status.md` lists what cannot be foreseen.
+//! member may run or start meanwhile. `docs/reference/findings.md` lists what cannot be foreseen.
 
 use std::time::Duration;
 

@@ -13,8 +13,8 @@
 //! Keys are always in memory. `layout` moves the values of older segments to value files (`value`,
 //! `table`), and `image` stores everything else.
 //!
-//! `docs/mvcc.md` explains all of this with an example, and `docs/value-files.md` the values on
-//! disk.
+//! `docs/internals/mvcc.md` explains all of this with an example, and
+//! `docs/internals/value-files.md` the values on disk.
 
 mod append_only;
 mod candidates;

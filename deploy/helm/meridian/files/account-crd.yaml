@@ -1,4 +1,4 @@
-# The resource that meridian-controller carries out; docs/controller.md describes it.
+# The resource that meridian-controller carries out; docs/reference/account.md describes it.
 #
 # The fields of the account's document have only their types here. Their defaults and limits are the
 # service's, which reports a mistake in its own words. A test in controller/ compares the fields.

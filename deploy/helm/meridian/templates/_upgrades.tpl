@@ -11,7 +11,7 @@ give the protection, with less helpful messages.
   {{- $layout := dig "spec" "selector" "matchLabels" "meridian.internal/layout" "server" $running -}}
   {{- if ne $layout (include "meridian.layout" .) -}}
     {{- $was := dict "server" "a single server on a file" "host" "a host on files" "members" "a cluster on a shared journal" "hosts" "hosts on a shared journal" -}}
-    {{- fail (printf "this release is %s, and its data would not follow a change of mode or of the kind of journal: keep mode and journal.url, or install a second release and move the data (docs/helm.md)" (get $was $layout)) -}}
+    {{- fail (printf "this release is %s, and its data would not follow a change of mode or of the kind of journal: keep mode and journal.url, or install a second release and move the data (docs/deploy/helm.md#what-protects-the-data)" (get $was $layout)) -}}
   {{- end -}}
 
   {{- if ne (empty $running.spec.volumeClaimTemplates) (empty (include "meridian.hasClaim" .)) -}}
@@ -58,7 +58,7 @@ give the protection, with less helpful messages.
 {{- range (last .).spec.volumeClaimTemplates -}}
   {{- $size := .spec.resources.requests.storage -}}
   {{- if ne (include "meridian.bytes" $size) (include "meridian.bytes" $wanted.size) -}}
-    {{- fail (printf "a StatefulSet cannot resize its volumes: keep persistence.size=%s, and raise the request of each PersistentVolumeClaim itself (docs/helm.md, Grow a volume)" $size) -}}
+    {{- fail (printf "a StatefulSet cannot resize its volumes: keep persistence.size=%s, and raise the request of each PersistentVolumeClaim itself (docs/deploy/helm.md#grow-a-volume)" $size) -}}
   {{- end -}}
 
   {{- $was := list (.spec.storageClassName | default "") .spec.accessModes (.metadata.annotations | default dict) -}}
@@ -98,7 +98,7 @@ its predecessor had an archive or keys. So the backups would end without a word.
 {{- end -}}
 
 {{- if and $was.keys (not $is.keys) (ne $was.keys (($root.Values.encryption).replaces | default "")) -}}
-  {{- fail (printf "this release encrypts its data, and these values have no keys: repeat encryption.secretName. If you have turned encryption off as docs/encryption.md describes, add encryption.replaces=%s" $was.keys) -}}
+  {{- fail (printf "this release encrypts its data, and these values have no keys: repeat encryption.secretName. If you have turned encryption off as docs/deploy/security.md#turn-encryption-on-or-off describes, add encryption.replaces=%s" $was.keys) -}}
 {{- end -}}
 {{- end -}}
 

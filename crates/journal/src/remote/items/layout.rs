@@ -1,4 +1,4 @@
-//! Names and kinds of items; see docs/format.md.
+//! Names and kinds of items; see docs/internals/format.md.
 //!
 //! The size of a partition may be limited (20 GB in Azure Cosmos DB), so slots and chunks are
 //! grouped in segments.

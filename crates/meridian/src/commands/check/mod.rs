@@ -1,5 +1,5 @@
 //! `meridian check`: verifies the data directory of a stopped server without changing it. See
-//! `docs/file-journal.md`.
+//! `docs/reference/backends.md`.
 
 mod report;
 

@@ -43,8 +43,8 @@ pub(super) fn compare_hashes(follower: &mut Follower<'_>) -> Result<u32, Halt> {
     Err(Halt::Refused(format!(
         "at revision {revision}, HashKV is {} in etcd and {} in the store. Check that etcd's \
          members agree (`etcdctl endpoint hashkv --cluster`). If etcd was restored with \
-         --bump-revision, write a key, compact there, and try again. Otherwise import into a new, \
-         empty store",
+         --bump-revision, restore a snapshot of it instead. Otherwise import into a new, empty \
+         store",
         theirs.hash, ours.hash
     )))
 }

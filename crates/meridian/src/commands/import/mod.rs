@@ -1,5 +1,5 @@
 //! `meridian import`: fills a running, empty store from a running etcd or kine, follows that, and
-//! takes over from it (docs/import.md).
+//! takes over from it (docs/operate/migrate.md).
 //!
 //! The importer keeps nothing of its own. Where it stands is part of the store's state
 //! (`state/src/intake.rs`), so after any failure, and after `kill -9`, it does the same: it

@@ -1,4 +1,4 @@
-//! A status for programs. `docs/status.md` documents the fields.
+//! A status for programs. `docs/reference/output.md` documents the fields.
 //!
 //! Every field is always there, and null where nothing is known. Ids are hexadecimal strings,
 //! because jq and JavaScript round numbers above 2^53.

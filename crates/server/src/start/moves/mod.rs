@@ -1,4 +1,4 @@
-//! Moves the journal of a running store to another backend (docs/move.md).
+//! Moves the journal of a running store to another backend (docs/operate/migrate.md).
 //!
 //! The target first becomes a copy of the journal's end: it begins at the present slot, gets every
 //! further entry with the same slot and nonce, and a checkpoint that reaches it. Then the old
