@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use crate::error::{AddressError, refuse};
+use crate::percent::decode;
 
 /// The method of authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -167,23 +168,6 @@ impl Parameters {
             (None, id) => Ok(Credential::Entra { client_id: id.clone() }),
         }
     }
-}
-
-fn decode(text: &str) -> Result<String, AddressError> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let digits = [rest.next(), rest.next()].map(|digit| char::from(digit.unwrap_or_default()));
-        let Some((high, low)) = digits[0].to_digit(16).zip(digits[1].to_digit(16)) else {
-            return refuse("a % in the address is followed by two hexadecimal digits");
-        };
-        bytes.push(u8::try_from(high * 16 + low).unwrap_or_default());
-    }
-    String::from_utf8(bytes).or_else(|_| refuse("the address is not UTF-8"))
 }
 
 #[cfg(test)]

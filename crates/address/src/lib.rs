@@ -6,6 +6,7 @@
 pub mod bucket;
 pub mod cosmos;
 mod error;
+mod percent;
 pub mod postgres;
 
 pub use error::AddressError;

@@ -17,6 +17,7 @@ use self::environment::{Environment, ServiceDefinition};
 pub use self::host::Host;
 use self::parameters::{NO_PASSWORD, PARAMETERS, Treatment};
 use crate::error::{AddressError, refuse};
+use crate::percent::decode;
 
 /// The time limit of connecting where `connect_timeout=0` asks for none.
 const LONGEST_CONNECT: Duration = Duration::from_secs(60);
@@ -452,27 +453,6 @@ fn port(text: &str) -> Result<u16, AddressError> {
     match text.parse() {
         Ok(port) if port > 0 => Ok(port),
         _ => refuse(format!("{text:?} is not a valid port")),
-    }
-}
-
-/// Undoes percent encoding.
-fn decode(text: &str) -> Result<String, AddressError> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let digits = [rest.next(), rest.next()].map(|d| d.and_then(|d| (d as char).to_digit(16)));
-        match digits {
-            [Some(high), Some(low)] => bytes.push((high * 16 + low) as u8),
-            _ => return refuse("a % in the address must be followed by two hexadecimal digits"),
-        }
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => Ok(text),
-        _ => refuse("the address is not text"),
     }
 }
 
