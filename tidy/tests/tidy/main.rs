@@ -6,6 +6,7 @@ mod exits;
 mod flags;
 mod headers;
 mod limits;
+mod links;
 mod logs;
 mod pages;
 mod planted;
@@ -24,6 +25,11 @@ fn sources() -> Vec<PathBuf> {
 }
 
 fn rust_files(top: &Path) -> Vec<PathBuf> {
+    let is_rust = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "rs");
+    files(top).into_iter().filter(is_rust).collect()
+}
+
+fn files(top: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![top.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -31,7 +37,7 @@ fn rust_files(top: &Path) -> Vec<PathBuf> {
             let path = entry.expect("an entry").path();
             if path.is_dir() {
                 folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
+            } else {
                 found.push(path);
             }
         }
