@@ -149,7 +149,7 @@ impl Site {
     /// Runs a command of the manual, which must end with `code`, and returns its output.
     fn run(&self, line: &str, code: i32) -> String {
         assert!(PAGE.contains(&format!("meridian {line}\n")), "the manual lacks {line}");
-        let words = line.split(' ').map(|word| word.replace("/var/lib/meridian", "data"));
+        let words = line.split(' ').map(|word| word.replace("/var/lib/meridian/data", "data"));
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
         let output = command.current_dir(&self.dir).args(words).args(&self.flags).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -230,19 +230,19 @@ async fn values_without_a_copy_are_named_and_then_given_up() {
     finds(process.address, "critical damage").await;
     assert_eq!(hash(&process).await, None);
     assert_eq!(get(&process, "/k/2").await.kvs[0].value, value(2));
-    assert!(site.run("salvage /var/lib/meridian --yes", 2).contains("in use"));
+    assert!(site.run("salvage /var/lib/meridian/data --yes", 2).contains("in use"));
     stop(process);
 
-    let checked = site.run("check /var/lib/meridian", 1);
+    let checked = site.run("check /var/lib/meridian/data", 1);
     assert!(checked.contains("key \"/k/0\" at revision 2, its current value"), "{checked}");
     assert!(checked.contains("key \"/k/1\" at revision 3, an old version"), "{checked}");
     assert!(checked.ends_with("damaged in 2 places\n"), "{checked}");
-    for line in site.run("salvage /var/lib/meridian", 1).lines() {
+    for line in site.run("salvage /var/lib/meridian/data", 1).lines() {
         assert!(PAGE.contains(line), "the manual's example lacks {line}");
     }
-    site.run("salvage /var/lib/meridian --yes", 0);
-    site.run("check /var/lib/meridian", 0);
-    assert_eq!(site.run("salvage /var/lib/meridian --yes", 0), "No value is damaged.\n");
+    site.run("salvage /var/lib/meridian/data --yes", 0);
+    site.run("check /var/lib/meridian/data", 0);
+    assert_eq!(site.run("salvage /var/lib/meridian/data --yes", 0), "No value is damaged.\n");
 
     let process = site.start(false);
     clears(process.address, "damage").await;
@@ -262,9 +262,9 @@ async fn an_old_version_is_given_up_by_the_least_compaction() {
     stop(process);
     site.damage(1);
 
-    let printed = site.run("salvage /var/lib/meridian --yes", 0);
+    let printed = site.run("salvage /var/lib/meridian/data --yes", 0);
     assert!(printed.contains("compact at revision 12") && !printed.contains("delete"), "{printed}");
-    let checked = site.run("check /var/lib/meridian", 0);
+    let checked = site.run("check /var/lib/meridian/data", 0);
     assert!(checked.contains("revision 13 (compacted at 12), 11 keys"), "{checked}");
 }
 
@@ -290,7 +290,7 @@ async fn an_encrypted_store_heals_values_and_files_from_its_archive() {
     let process = site.start(true);
     assert_eq!(hash(&process).await, Some(whole));
     stop(process);
-    site.run("check /var/lib/meridian", 0);
+    site.run("check /var/lib/meridian/data", 0);
 }
 
 #[tokio::test]
@@ -305,9 +305,9 @@ async fn an_encrypted_store_without_a_copy_starts_with_a_damaged_checkpoint_and_
     process.client().await.put("/later", "v").await;
     stop(process);
 
-    site.run("check /var/lib/meridian", 1);
-    let printed = site.run("salvage /var/lib/meridian --yes", 0);
-    site.run("check /var/lib/meridian", 0);
+    site.run("check /var/lib/meridian/data", 1);
+    let printed = site.run("salvage /var/lib/meridian/data --yes", 0);
+    site.run("check /var/lib/meridian/data", 0);
 
     let process = site.start(false);
     for key in 0..10 {
@@ -328,7 +328,7 @@ async fn a_store_whose_keys_are_unknown_names_the_file_and_starts_once_that_is_b
 
     let name = file.file_name().unwrap().to_str().unwrap();
     site.spawn(false).ended().said(1, &[name, "put the file back"]);
-    let printed = site.run("salvage /var/lib/meridian --yes", 2);
+    let printed = site.run("salvage /var/lib/meridian/data --yes", 2);
     assert!(printed.contains(name) && printed.contains("cannot tell which keys"), "{printed}");
 
     fs::rename(site.path("backup"), &file).unwrap();
@@ -360,17 +360,17 @@ async fn a_replay_that_has_stopped_continues_under_an_assumption_at_new_revision
     let site = Site::new(&[]).await;
     let seen = depend_on_first_value(&site).await;
     site.damage(0);
-    assert!(site.run("check /var/lib/meridian", 1).contains("no data is lost"));
+    assert!(site.run("check /var/lib/meridian/data", 1).contains("no data is lost"));
     site.files("spare").iter().for_each(|file| fs::remove_file(file).unwrap());
-    assert!(site.run("check /var/lib/meridian", 1).contains("meridian salvage"));
+    assert!(site.run("check /var/lib/meridian/data", 1).contains("meridian salvage"));
     let process = site.start(false);
     assert!(doctor(&process).contains("/k/0"));
     stop(process);
 
-    assert!(site.run("salvage /var/lib/meridian --yes", 1).contains("--assume=true"));
-    let printed = site.run("salvage /var/lib/meridian --assume=true --yes", 0);
+    assert!(site.run("salvage /var/lib/meridian/data --yes", 1).contains("--assume=true"));
+    let printed = site.run("salvage /var/lib/meridian/data --assume=true --yes", 0);
     assert!(printed.contains("delete  \"/k/0\""), "{printed}");
-    site.run("check /var/lib/meridian", 0);
+    site.run("check /var/lib/meridian/data", 0);
 
     let process = site.start(false);
     assert_eq!(get(&process, "/k/0").await.count, 0);
@@ -388,7 +388,7 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
     let mut before = journal_files(&site);
     before.extend(site.files("checkpoint"));
     let before: Vec<_> = before.into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
-    site.run("salvage /var/lib/meridian --assume=true --yes", 0);
+    site.run("salvage /var/lib/meridian/data --assume=true --yes", 0);
 
     // Takes back the last steps: the trim, and the checkpoint's move from the folder in which it
     // was written.
@@ -397,13 +397,13 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
     fs::create_dir(&waiting).unwrap();
     fs::rename(&salvaged, waiting.join(salvaged.file_name().unwrap())).unwrap();
     before.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
-    assert!(site.run("check /var/lib/meridian", 2).contains("was interrupted"));
+    assert!(site.run("check /var/lib/meridian/data", 2).contains("was interrupted"));
 
     let process = site.start(false);
     assert!(get(&process, "/held").await.header.unwrap().revision > seen);
     assert_eq!(journal_files(&site).len(), 1, "no archive can continue the old history");
     stop(process);
-    site.run("check /var/lib/meridian", 0);
+    site.run("check /var/lib/meridian/data", 0);
 }
 
 fn journal_files(site: &Site) -> Vec<PathBuf> {

@@ -37,7 +37,7 @@ pub(crate) struct RestoreFlags {
     /// An archive's URL, a snapshot, or a data directory
     ///
     /// The URL is what a server has as --archive. A snapshot is from "etcdctl snapshot save", of
-    /// etcd 3.4 to 3.7. A data directory is that of a stopped etcd, with its write-ahead log, or of
+    /// etcd 3.4 to 3.8. A data directory is that of a stopped etcd, with its write-ahead log, or of
     /// a stopped Meridian.
     ///
     /// It may also be a checkpoint of Meridian, or with --skip-hash-check an etcd's member/snap/db
