@@ -77,7 +77,25 @@ func TestWatchJudge(t *testing.T) {
 		for _, event := range c.events {
 			r.take(event)
 		}
-		expect(t, c.name, r.judge(story(), 1), c.want)
+		expect(t, c.name, r.judge(story(), 1, nil), c.want)
+	}
+}
+
+func TestAWatchMayLackALeaderOnlyWhileTheJournalIsUnavailable(t *testing.T) {
+	end := watch.Event{Type: watch.Error, Object: &metav1.Status{Message: "Internal error occurred: " + noLeader}}
+	for _, c := range []struct {
+		name, want string
+		during     outage
+	}{
+		{"during a failover", "", outage{name: journalOutage}},
+		{"after a failover", noLeader, outage{name: journalOutage, end: time.Now().Add(-time.Hour)}},
+		{"during the crash of a member", noLeader, outage{name: "crash"}},
+	} {
+		r := &recording{at: 1}
+		for _, event := range append(told(), end) {
+			r.take(event)
+		}
+		expect(t, c.name, r.judge(story(), 1, []*outage{&c.during}), c.want)
 	}
 }
 

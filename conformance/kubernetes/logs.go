@@ -61,9 +61,12 @@ var (
 		`feature_support_checker)\.go:|etcd|storage|cacher|mvcc|rpc error|transport:|watch chan`)
 	unsupportedFeature = regexp.MustCompile(`(RequestWatchProgress|RangeStream).*not support|` +
 		`not support.*(RequestWatchProgress|RangeStream)`)
-	storeError     = regexp.MustCompile(`"level":"(error|dpanic|panic|fatal)"|^panic:|panicked at`)
-	compactedWatch = regexp.MustCompile(`^W.*watch chan error: .*required revision has been compacted`)
+	storeError      = regexp.MustCompile(`"level":"(error|dpanic|panic|fatal)"|^panic:|panicked at`)
+	compactedWatch  = regexp.MustCompile(`^W.*watch chan error: .*required revision has been compacted`)
+	leaderlessWatch = regexp.MustCompile(`^E.*watch chan error: ` + noLeader)
 )
+
+const noLeader = "etcdserver: no leader"
 
 // storageErrors are the error lines of an API server's log that name the store.
 func storageErrors(path string) *incidents {

@@ -104,7 +104,7 @@ func (r *run) databaseFails() {
 	if r.journal == onEtcd {
 		return
 	}
-	r.endure("failover", func(*writers) {
+	r.endure(journalOutage, func(*writers) {
 		if m.bucket != nil {
 			m.bucket.Kill()
 			process.Pause(r.ctx, r.away)

@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,15 @@ func covered(outages []*outage, t time.Time) bool {
 		}
 	}
 	return false
+}
+
+// journalOutage names the outage in which no member reaches the journal. If it lasts some seconds, they are like an etcd without a
+// quorum, and end the API servers' watches with noLeader. A watch cache hides that; a server without one passes it on.
+const journalOutage = "failover"
+
+// ofJournal selects the outages in which the store may be without a leader for long.
+func ofJournal(outages []*outage) []*outage {
+	return slices.DeleteFunc(slices.Clone(outages), func(o *outage) bool { return o.name != journalOutage })
 }
 
 // incident is something that went wrong between two moments.
@@ -157,13 +167,14 @@ func (r *run) judgeOutage(o *outage, floor int64) {
 	for _, s := range r.servers() {
 		// Through a server without a watch cache the watch of an idle kind stays where it began, since only a cache asks for
 		// progress notices; when it is resumed after a compaction, the answer is 410 and a list, on any store.
-		var compacted findings
+		var compacted, leaderless findings
 		if s == r.plain {
 			compacted, _ = logged(s.process.Log, compactedWatch, nil).split([]*outage{o})
+			leaderless, _ = logged(s.process.Log, leaderlessWatch, nil).split(ofJournal([]*outage{o}))
 		}
 		lists := s.lists.Load() - s.listed
-		r.check(lists <= int64(len(compacted)), s.name+" informers resume without listing again",
-			"%d lists, %d explained by compaction", lists, len(compacted))
+		r.check(lists <= int64(len(compacted)+len(leaderless)), s.name+" informers resume without listing again",
+			"%d lists, %d explained by compaction, %d by the lack of a leader", lists, len(compacted), len(leaderless))
 	}
 	before, after := o.before[r.cached.name], o.after[r.cached.name]
 	r.sound(grown("apiserver_watch_cache_initializations_total", before, after),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,8 @@ type recording struct {
 	events   []seen
 	at       int64
 	problems findings
+	// leaderless are the ends of the watch because the store had no leader.
+	leaderless incidents
 }
 
 // follow watches until ctx ends.
@@ -52,6 +55,11 @@ func (r *recording) follow(ctx context.Context,
 func (r *recording) take(event watch.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if status, ok := event.Object.(*metav1.Status); ok && strings.HasSuffix(status.Message, noLeader) {
+		now := time.Now()
+		r.leaderless.add(now, now, status.Message)
+		return
+	}
 	object, ok := event.Object.(metav1.Object)
 	if !ok {
 		r.problems.add("%s %v", event.Type, event.Object)
@@ -82,12 +90,13 @@ func (r *recording) delivered() []seen {
 }
 
 // judge checks the events against the ledger: exactly one of the right type for each acknowledged write after from and for each
-// deletion, and no others.
-func (r *recording) judge(l *ledger, from int64) findings {
+// deletion, and no others. The watch may have ended for lack of a leader only while the journal was unavailable.
+func (r *recording) judge(l *ledger, from int64, outages []*outage) findings {
 	events := r.delivered()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	wrong := slices.Clone(r.problems)
+	_, unexplained := r.leaderless.split(ofJournal(outages))
+	wrong := slices.Concat(r.problems, unexplained)
 	found := map[int64]bool{}
 	deleted := map[string]int{}
 	for _, e := range events {

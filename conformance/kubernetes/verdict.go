@@ -21,7 +21,7 @@ func (r *run) judgeWatches() {
 				}
 				return nil
 			})
-		r.sound(s.watch.judge(r.ledger, r.from), s.name+" raw watch saw every write once and in order",
+		r.sound(s.watch.judge(r.ledger, r.from, r.outages), s.name+" raw watch saw every write once and in order",
 			"%d events, %d acknowledged writes", len(s.watch.delivered()), len(r.ledger.acked))
 	}
 	r.informersAgree()
