@@ -106,6 +106,20 @@ func (m *member) catchUp() error {
 	return err
 }
 
+// spreadRights waits until every member knows of a change to users or roles. As in etcd, a member identifies the caller of any
+// request from its own state, so one that lags would get "revision of auth store is old" for a write.
+func (s *Side) spreadRights() error {
+	if len(s.members) == 1 {
+		return nil
+	}
+	for _, each := range s.members {
+		if err := each.catchUp(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // local reports whether etcd serves a step from the member's local state.
 func local(step Step) bool {
 	switch request := step.Request.(type) {

@@ -83,6 +83,11 @@ func (s *Side) ask(step Step) Outcome {
 		}
 	}
 	outcome := s.send(ctx, step)
+	if changesRights(step) && outcome.Code == codes.OK {
+		if err := s.spreadRights(); err != nil {
+			outcome.Broken = append(outcome.Broken, "a member does not catch up: "+err.Error())
+		}
+	}
 	s.revokeChosen(ctx, step, &outcome)
 	s.asOne(outcome.Response)
 	s.learnToken(step, outcome)
