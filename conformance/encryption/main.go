@@ -43,7 +43,7 @@ func (r *run) on(journal string) {
 	r.dir = must.Get(os.MkdirTemp(process.TempDir(), "encryption-"))
 	switch journal {
 	case "file":
-		r.places["the data directory"] = inFiles(filepath.Join(r.dir, "members"), "")
+		r.places["the data directory"] = inFiles(r.dir, "/data/")
 		r.scenario("", 1)
 	case "postgres":
 		database := must.Get(postgres.Start(r.ctx, postgres.Options{Nodes: 1, Settings: map[string]string{"log_statement": "mod"}}))
