@@ -163,17 +163,19 @@ impl<'a> WatchChecker<'a> {
         Err(format!("{event} must show {prev} as prev_kv"))
     }
 
-    /// Only a fragment may end within a revision.
+    /// Only a fragment may end within a revision. Its rest must follow, unless the watcher is
+    /// cancelled because a value of the rest is damaged; etcd's client then drops the fragments.
     fn boundary(&mut self, response: &WatchResponse) -> Result<(), String> {
         let last = self.last;
         let announced = self.more;
+        let is_abandoned = response.canceled && response.compact_revision == Revision(0);
         let open = self.next().is_some_and(|next| next.kv.mod_revision == last);
         if !response.events.is_empty() {
             self.more = response.fragment;
             if open && !response.fragment {
                 return Err(format!("revision {last} is split, or not all of it came"));
             }
-        } else if announced && open {
+        } else if announced && open && !is_abandoned {
             return Err(format!("the rest of revision {last} was announced"));
         }
         Ok(())

@@ -347,6 +347,28 @@ fn watches() {
 }
 
 #[test]
+fn only_a_cancellation_may_take_the_place_of_a_fragment() {
+    let cut_short = |history: &mut History, canceled| {
+        let watch = &mut history.watches[0];
+        watch.fragment = true;
+        watch.responses.truncate(8);
+        let first_part = &mut watch.responses[7];
+        first_part.events.pop();
+        first_part.fragment = true;
+
+        let WatchResponse { time, revision, .. } = *first_part;
+        watch.responses.push(WatchResponse { time, revision, canceled, ..Default::default() });
+    };
+    let expected = "the rest of revision 8 was announced";
+    assert_detected(invariant::WATCHES, expected, |history, _| cut_short(history, false));
+
+    let (mut history, truth) = valid_history();
+    cut_short(&mut history, true);
+    let findings = check(&history, &truth);
+    assert!(findings.is_empty(), "{}", describe(&findings));
+}
+
+#[test]
 fn members() {
     assert_detected(invariant::AGREEMENT, "revision 7 is", |_, truth| {
         truth.logs[1]
