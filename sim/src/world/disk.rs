@@ -33,6 +33,8 @@ pub(crate) struct DiskFaults {
     pub(crate) sync: Option<u64>,
     /// The number of operations after which the process crashes.
     pub(crate) crash_after: Option<u64>,
+    /// Becomes `crash_after` when a sync fails.
+    pub(crate) crash_after_failed_sync: Option<u64>,
 }
 
 #[derive(Default)]
@@ -204,6 +206,9 @@ impl SimDisk {
         self.effect()?;
         if count_down(&mut self.inner.lock().faults.sync) {
             self.net.0.lock().counts.disk_sync_errors += 1;
+            self.set_faults(|faults| {
+                faults.crash_after = faults.crash_after_failed_sync.take().or(faults.crash_after);
+            });
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
         Ok(())

@@ -68,9 +68,16 @@ fn inject_disk_fault(world: &mut World) {
     let some = rng.below(40);
     let slowest = rng.between(50 * MILLISECOND, 5 * SECOND);
     let kind = rng.below(6);
+    // What a failed sync has dropped is soon written again with the rest of its block. So a server
+    // that ignores the failure loses data only if the power goes first.
+    let loses_power = kind == 3 && rng.chance(500);
+    if loses_power {
+        single.crashes_machine.store(true, Ordering::Relaxed);
+    }
     let what = match kind {
         0 | 1 => "is full",
         2 => "is slow",
+        3 if loses_power => "fails a sync soon, and then loses power",
         3 => "fails a sync soon",
         4 => "fails a write soon",
         _ => "fails reads",
@@ -81,7 +88,10 @@ fn inject_disk_fault(world: &mut World) {
     single.disk.set_faults(|faults| match kind {
         0 | 1 => faults.full = until,
         2 => faults.slow = (until, slowest),
-        3 => faults.sync = Some(some),
+        3 => {
+            faults.sync = Some(some);
+            faults.crash_after_failed_sync = loses_power.then_some(1);
+        }
         4 => faults.write = Some(some),
         _ => faults.reads = until,
     });
