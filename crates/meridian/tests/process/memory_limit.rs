@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -85,15 +86,24 @@ fn key(number: usize) -> Bytes {
     format!("/big/{number:05}").into()
 }
 
+/// Puts the keys in one transaction. A server whose disk lags tells its writers to come back, which
+/// depends on the machine, so only a refusal that lasts is a result.
 async fn put_all(
     client: &mut Client,
     keys: impl Iterator<Item = Bytes>,
     like: pb::PutRequest,
 ) -> Result<pb::TxnResponse, tonic::Status> {
     let put = |key| op(Request::RequestPut(pb::PutRequest { key, ..like.clone() }));
-    client
-        .call(TXN, pb::TxnRequest { success: keys.map(put).collect(), ..Default::default() })
-        .await
+    let txn = pb::TxnRequest { success: keys.map(put).collect(), ..Default::default() };
+    let is_passing = |refusal: &tonic::Status| refusal.message() == "etcdserver: too many requests";
+
+    let deadline = Instant::now() + Duration::from_secs(300);
+    loop {
+        match client.call(TXN, txn.clone()).await {
+            Err(refusal) if is_passing(&refusal) && Instant::now() < deadline => {}
+            result => return result,
+        }
+    }
 }
 
 /// Writes four large values from `first` on.
@@ -341,9 +351,7 @@ async fn puts_that_keep_their_values_copy_them_within_the_limit() {
     let parts = (0..KEYS).step_by(16).map(async |first| {
         let mut client = process.client().await;
         let keys = (first..first + 16).map(key);
-        while let Err(refusal) = put_all(&mut client, keys.clone(), keep.clone()).await {
-            assert_eq!(refusal.message(), "etcdserver: too many requests");
-        }
+        put_all(&mut client, keys, keep.clone()).await.unwrap();
     });
     futures::future::join_all(parts).await;
     let peak = memory.peak();
@@ -375,7 +383,7 @@ async fn large_campaigns_that_wait_leave_room_for_other_writes() {
         if client.range(count.clone()).await.unwrap().count == 6 {
             return;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     panic!("some campaigns never got their keys");
 }
@@ -416,7 +424,7 @@ async fn until_a_put_succeeds(client: &mut Client) {
         if put_all(client, [key(0)].into_iter(), pb::PutRequest::default()).await.is_ok() {
             return;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     panic!("writes stay refused");
 }
