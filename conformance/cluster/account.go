@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"conformance/hosts"
@@ -19,9 +20,9 @@ import (
 
 // account is that form of a server.
 type account struct {
-	// id is known once it has been launched.
+	// id is known once a host has been launched.
 	id string
-	// endpoint is the host's client listener.
+	// endpoint is the client listener of the process.
 	endpoint  string
 	admin     hosts.Admin
 	authority *pki.Authority
@@ -45,8 +46,8 @@ func (s *Server) newAccount() *account {
 		authority: authority}
 }
 
-// launchAccount runs a host, declares the account and opens the tunnel, which closes when the host ends.
-func (s *Server) launchAccount() (err error) {
+// launchBehindTunnel runs a host or an etcd and opens the tunnel, which closes when the process ends.
+func (s *Server) launchBehindTunnel() (err error) {
 	defer must.Return(&err)
 	if s.account == nil {
 		s.account = s.newAccount()
@@ -56,32 +57,43 @@ func (s *Server) launchAccount() (err error) {
 		a.tunnel.Close()
 	}
 
-	flags, document := a.translate(s.flags())
-	host := must.Get(s.launch(flags))
-	must.Do(a.admin.AwaitReady(context.Background(), host))
-	must.Do(a.admin.Apply(context.Background(), document))
-	a.id = must.Get(a.admin.Show(context.Background(), accountName)).ID
+	var launched *process.Process
+	if !s.isAccount() {
+		trust := []string{"--client-cert-auth", "--trusted-ca-file=" + a.authority.Path("ca.crt")}
+		launched = must.Get(s.launch(slices.Concat(s.flags(), a.listener(), trust)))
+	} else {
+		flags, document := a.translate(s.flags())
+		launched = must.Get(s.launch(flags))
+		must.Do(a.admin.AwaitReady(context.Background(), launched))
+		must.Do(a.admin.Apply(context.Background(), document))
+		a.id = must.Get(a.admin.Show(context.Background(), accountName)).ID
+	}
 
 	tunnel := must.Get(hosts.Tunnel(s.Endpoint, a.endpoint, must.Get(a.authority.Client("client"))))
 	a.tunnel = tunnel
 	go func() {
-		<-host.Done()
+		<-launched.Done()
 		tunnel.Close()
 	}()
 	return nil
 }
 
+// listener returns the flags with which a process takes the connections of the tunnel.
+func (a *account) listener() []string {
+	return []string{"--listen-client-urls=https://" + a.endpoint,
+		"--cert-file=" + a.authority.Path("host.crt"), "--key-file=" + a.authority.Path("host.key")}
+}
+
 // translate divides the flags of a server between a host and the document of its account.
 func (a *account) translate(server []string) (host []string, document hosts.Document) {
-	host = []string{"host", "--listen-admin-urls=" + string(a.admin),
-		"--cert-file=" + a.authority.Path("host.crt"), "--key-file=" + a.authority.Path("host.key")}
+	host = append([]string{"host", "--listen-admin-urls=" + string(a.admin)}, a.listener()...)
 	document = hosts.Document{Name: accountName, Retention: hosts.Retention{History: "0s"},
 		Clients: hosts.Clients{CA: string(must.Get(os.ReadFile(a.authority.Path("ca.crt"))))}}
 
 	for _, flag := range server {
 		switch name, value, _ := strings.Cut(flag, "="); name {
 		case "--listen-client-urls":
-			host = append(host, name+"=https://"+a.endpoint)
+			// The tunnel has that address.
 		case "--advertise-client-urls":
 			host = append(host, name+"="+secure(value))
 		case "--quota-backend-bytes":
@@ -100,7 +112,7 @@ func secure(url string) string { return strings.Replace(url, "http://", "https:/
 // Twin returns the flags that give an etcd the member id and URLs of this account, if both have SameIdentity. It is nil for a
 // server. The cluster id still differs: an account's follows from its token alone, so that it is the same on every host.
 func (s *Server) Twin() []string {
-	if s.account == nil {
+	if s.account == nil || s.account.id == "" {
 		return nil
 	}
 	return []string{"--initial-cluster-token=meridian." + s.account.id, "--advertise-client-urls=" + secure(identityClients)}

@@ -40,6 +40,8 @@ type ServerOptions struct {
 	SameIdentity bool
 	// Secure makes the client URL https; the certificates are in Args, and this is how to dial.
 	Secure *tls.Config
+	// BehindTunnel gives an etcd the mutual TLS of an account, so that its clients have a certificate too.
+	BehindTunnel bool
 	// Cores are those on which the server runs, as taskset takes them; all if empty.
 	Cores string
 	// Env is added to the server's environment.
@@ -58,7 +60,7 @@ type Server struct {
 	options ServerOptions
 	own     []string
 	peer    string
-	// account is set if the server is one of a host.
+	// account is set if the server stands behind a tunnel.
 	account *account
 	// mu guards which process it is: one may be started while others ask how it is.
 	mu      sync.Mutex
@@ -125,8 +127,8 @@ func (s *Server) Restart() error {
 
 // Launch runs the process without waiting for it to be ready.
 func (s *Server) Launch() error {
-	if s.isAccount() {
-		return s.launchAccount()
+	if s.isAccount() || s.options.BehindTunnel {
+		return s.launchBehindTunnel()
 	}
 	_, err := s.launch(s.flags())
 	return err

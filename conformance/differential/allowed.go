@@ -13,8 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"conformance/options"
 )
 
 // allowance is an intended difference and its reason. Any other difference fails the run.
@@ -97,12 +95,6 @@ var allowed = []allowance{
 		func(_ *Pair, step Step, want, got *Outcome) bool {
 			return step.Request == nil && strings.Contains(want.Text, "unmarshal") && mayNotCall.MatchString(got.Text) &&
 				otherCode(want, got)
-		}},
-	{"an account's client without a token", "it has a certificate without a common name, unlike the client of this etcd; etcd " +
-		"too takes that for a user who does not exist, and not for none",
-		func(p *Pair, step Step, want, got *Outcome) bool {
-			return options.InAccount() && p.sides[1].tokens[step.As] == "" && want.Text == "etcdserver: user name is empty" &&
-				got.Text == "etcdserver: permission denied" && otherCode(want, got)
 		}},
 	{"text for a malformed message", "it is the Go protobuf parser's own, with random spacing; the code is compared",
 		func(_ *Pair, step Step, want, got *Outcome) bool {

@@ -42,7 +42,8 @@ func (s *Side) sendJSON(ctx context.Context, step Step) Outcome {
 	if err != nil {
 		return gaveUp(err)
 	}
-	var headers []string
+	// Without this header, etcd takes the common name of its own certificate for the user of a request that has no token.
+	headers := []string{"Accept: */*"}
 	if step.HasLeader > 0 {
 		headers = append(headers, "Grpc-Metadata-hasleader: true")
 	}

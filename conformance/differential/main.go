@@ -68,6 +68,8 @@ type judge struct {
 func newJudge(common options.Common, requests int) *judge {
 	programs := beside.Programs(common.Meridian)
 	programs[0].Args = []string{"--unsafe-no-fsync"}
+	// Without a token, a client with a certificate gets other answers than one without.
+	programs[0].BehindTunnel = options.InAccount()
 	return &judge{Targets: Targets{Programs: programs, Mix: Mix{Services: 5, Gateway: 10}}, Common: common, requests: requests,
 		allowed: map[string]int{}, responses: map[codes.Code]int{}, seen: map[string]bool{}, started: time.Now()}
 }
