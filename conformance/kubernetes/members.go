@@ -106,8 +106,9 @@ func (r *run) databaseFails() {
 	}
 	r.endure(journalOutage, func(*writers) {
 		if m.bucket != nil {
+			// SeaweedFS takes writes only some seconds after its start, and an API server gives up its watch caches after 30 s.
 			m.bucket.Kill()
-			process.Pause(r.ctx, r.away)
+			process.Pause(r.ctx, restartDelay)
 			must.Do(m.bucket.Restart())
 			return
 		}

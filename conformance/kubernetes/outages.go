@@ -32,7 +32,7 @@ func covered(outages []*outage, t time.Time) bool {
 }
 
 // journalOutage names the outage in which no member reaches the journal. If it lasts some seconds, they are like an etcd without a
-// quorum, and end the API servers' watches with noLeader. A watch cache hides that; a server without one passes it on.
+// quorum, and end the API servers' watches with noLeader. A watch cache hides that for 30 s; a server without one passes it on.
 const journalOutage = "failover"
 
 // ofJournal selects the outages in which the store may be without a leader for long.
