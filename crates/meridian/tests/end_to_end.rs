@@ -2,6 +2,8 @@
 //! with the others.
 
 mod auth;
+#[path = "../../basics/tests/capture/mod.rs"]
+mod capture;
 mod flags;
 mod gateway;
 mod hosts;

@@ -30,7 +30,7 @@ impl<S: tracing::Subscriber> Layer<S> for CapturedLog {
 async fn no_password_and_no_token_is_ever_logged() {
     let log = CapturedLog::default();
     let subscriber = Registry::default().with(log.clone());
-    let _here = tracing::subscriber::set_default(subscriber);
+    let _here = crate::capture::logs(subscriber);
     let mut fixture = AuthServer::start().await;
     fixture.user("alice", &[(READ_WRITE, "a", "")]).await;
     let secret = "correct-horse-battery";
@@ -63,7 +63,7 @@ async fn no_password_and_no_token_is_ever_logged() {
 async fn login_is_not_logged_while_auth_is_disabled() {
     let log = CapturedLog::default();
     let subscriber = Registry::default().with(log.clone());
-    let _here = tracing::subscriber::set_default(subscriber);
+    let _here = crate::capture::logs(subscriber);
     let mut fixture = AuthServer::start().await;
     token(&fixture.anonymous, "root", "wrong").await.unwrap_err();
     let failures = || {

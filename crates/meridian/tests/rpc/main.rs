@@ -2,6 +2,8 @@
 //! Error messages are compared exactly.
 
 mod caller;
+#[path = "../../../basics/tests/capture/mod.rs"]
+mod capture;
 mod clients;
 mod cluster;
 mod collector;

@@ -35,7 +35,7 @@ impl Write for LogBuffer {
 async fn slow_log(warn_apply_after: Duration) -> (Vec<Value>, String) {
     let buffer = LogBuffer::default();
     let lines = LogLines::to(&LogSettings::default(), vec![Box::new(buffer.clone())]);
-    let _guard = tracing::subscriber::set_default(Registry::default().with(lines));
+    let _guard = crate::capture::logs(Registry::default().with(lines));
     let measured = MetricsSettings { warn_apply_after, ..MetricsSettings::default() };
     let metrics = Services::metrics(measured);
     let server = Server::set(Settings::default(), metrics, Access::default()).await;
@@ -61,6 +61,20 @@ async fn slow_requests_are_logged() {
     assert_eq!(list["request"], "key:\"\\x00\" range_end:\"\\x00\"");
     assert!(list["response"].as_str().unwrap().starts_with("range_response_count:1 size:"));
     assert!(page.contains("\netcd_server_slow_apply_total 2\n"));
+}
+
+#[test]
+fn a_statement_that_another_test_reaches_first_is_still_captured() {
+    let log = || tracing::warn!("logged twice");
+    let buffer = LogBuffer::default();
+    let lines = LogLines::to(&LogSettings::default(), vec![Box::new(buffer.clone())]);
+    let _guard = crate::capture::logs(Registry::default().with(lines));
+
+    std::thread::spawn(log).join().unwrap();
+    log();
+
+    let text = String::from_utf8(buffer.0.lock().clone()).unwrap();
+    assert_eq!(text.matches("logged twice").count(), 1, "{text}");
 }
 
 #[tokio::test]

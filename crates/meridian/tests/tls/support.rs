@@ -379,7 +379,8 @@ pub(crate) fn fixture(name: &str) -> String {
 pub(crate) fn warnings(work: impl FnOnce()) -> Vec<String> {
     let layer = Warnings::default();
     let logged = Arc::clone(&layer.0);
-    tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), work);
+    let _here = crate::capture::logs(tracing_subscriber::registry().with(layer));
+    work();
     let logged = logged.lock();
     logged.clone()
 }

@@ -2,6 +2,8 @@
 //! bucket instead, which is how `conformance/judge bucket` runs them on real servers.
 
 mod answers;
+#[path = "../../../basics/tests/capture/mod.rs"]
+mod capture;
 mod contract;
 mod credentials;
 mod fake;

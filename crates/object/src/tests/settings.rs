@@ -114,7 +114,7 @@ async fn versions_and_expiry_rules_are_reported_once() {
 
 async fn warnings_of_two_writes(fake: &Fake, url: &str) -> Vec<String> {
     let warnings = Warnings::default();
-    let _collecting = tracing::subscriber::set_default(warnings.clone());
+    let _collecting = super::capture::logs(warnings.clone());
     let archive = fake.archive(url);
     for _ in 0..2 {
         put(&archive, "x", "content").await.unwrap();
