@@ -466,6 +466,9 @@ components:
               type: array
               maxItems: 64
               items: {type: string}
+            of:
+              description: Another account, whose clients may use this one too.
+              type: [string, "null"]
         quota: {type: string, default: 2GiB, description: A size from 64KiB to 100TiB.}
         throughput:
           description: In small requests a second.
