@@ -84,7 +84,7 @@ pub(super) fn file(config: &Config, context: Context) -> Result<Opened, StartErr
     file_from(Slot(1), config, context)
 }
 
-/// As [`file`], with the first slot of a journal that has to be created.
+/// As [`file()`], with the first slot of a journal that has to be created.
 pub(super) fn file_from(
     first: Slot,
     config: &Config,
