@@ -444,7 +444,7 @@ components:
         account: {type: string, description: The account whose document is refused.}
 
     Document:
-      description: What an operator declares. In an answer, every field is filled in.
+      description: What an operator declares. In an answer, every field but clients.of is filled in.
       type: object
       additionalProperties: false
       required: [name]
