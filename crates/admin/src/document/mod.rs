@@ -1,7 +1,7 @@
 //! An account's document as people write it: YAML or JSON, with units.
 //!
 //! Files, the flags of `account create` and the bodies of requests all go through [`read_all`] or
-//! [`read`], so they have the same rules and the same errors. [`Written`] is the way back.
+//! [`read()`], so they have the same rules and the same errors. [`Written`] is the way back.
 
 mod certificates;
 mod changes;

@@ -30,7 +30,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
     check_differences(contents, answers, out);
 }
 
-/// The words of [`state`] for a host that was not asked.
+/// The words of [`state()`] for a host that was not asked.
 pub(crate) const STATES: [&str; 5] = ["up", "drained", "suspected", "leaving", "down"];
 
 /// The word for the table of hosts.

@@ -1,5 +1,5 @@
 //! Shares an incremental checkpoint: a [pack](super::packs) with the value files that are not
-//! shared yet, and then a [bundle](super::bundle) that names all of them.
+//! shared yet, and then a [bundle] that names all of them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

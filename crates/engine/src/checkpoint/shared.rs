@@ -8,7 +8,7 @@
 //! whole. [`replace`] deletes before it trims, which is as safe: the journal reaches back to its
 //! upload either way.
 //!
-//! A store with value files shares a [bundle](super::bundle), which names [packs](super::packs) of
+//! A store with value files shares a [bundle](super::bundle), which names [packs] of
 //! those files. Any other shared checkpoint is a full one.
 //!
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
