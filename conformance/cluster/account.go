@@ -112,7 +112,7 @@ func secure(url string) string { return strings.Replace(url, "http://", "https:/
 // Twin returns the flags that give an etcd the member id and URLs of this account, if both have SameIdentity. It is nil for a
 // server. The cluster id still differs: an account's follows from its token alone, so that it is the same on every host.
 func (s *Server) Twin() []string {
-	if s.account == nil || s.account.id == "" {
+	if s.account == nil {
 		return nil
 	}
 	return []string{"--initial-cluster-token=meridian." + s.account.id, "--advertise-client-urls=" + secure(identityClients)}
