@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use state::{Command, Entry, MemberId};
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, broadcast, mpsc, watch};
 use tokio::time::timeout_at;
 
@@ -50,6 +51,7 @@ pub(super) async fn serve(
     // This goes first, so that an observer is never taken for a follower that could lead.
     introduce(driver, hello).await;
     driver.send(Input::Event(Event::FollowerConnected { connection, member })).await?;
+    let _open = OpenConnection { driver, connection };
 
     let (wish, wishes) = watch::channel(Wants::NewEntries);
     if let Some(Reach::Leader { wants, .. }) = hello.reach {
@@ -60,8 +62,25 @@ pub(super) async fn serve(
         () = receive(driver, hello, from_follower, &to_follower, &wish) => {}
         () = send(driver, hello, outgoing, feed, wishes) => {}
     }
-    drop(driver.send(Input::Event(Event::FollowerDisconnected { connection })).await);
     Ok(())
+}
+
+/// A connection that the driver counts. Dropping it tells the driver that it has closed.
+///
+/// The network may drop the future of [`serve`] at any await. A follower that went on counting as
+/// connected would never be retired, and could be handed the leadership.
+struct OpenConnection<'a> {
+    driver: &'a DriverHandle,
+    connection: u64,
+}
+
+impl Drop for OpenConnection<'_> {
+    fn drop(&mut self) {
+        let closed = Input::Event(Event::FollowerDisconnected { connection: self.connection });
+        if let Err(TrySendError::Full(closed)) = self.driver.inputs.try_send(closed) {
+            self.driver.spawn(async { closed });
+        }
+    }
 }
 
 /// Has the protocol note a follower that knows of regions, and send it the first overview.

@@ -140,6 +140,19 @@ impl TestMember {
         self.network.engines.lock().remove(&self.member);
     }
 
+    /// What this member would say to its leader now.
+    pub(crate) fn hello(&self) -> Hello {
+        let status = self.engine.status();
+        Hello {
+            member: self.member,
+            session: 1,
+            epoch: status.epoch,
+            applied: status.applied,
+            proof: None,
+            reach: None,
+        }
+    }
+
     pub(crate) async fn digest(&self) -> (Slot, Digest) {
         self.engine.inspect(|state| (state.slot(), state.digest())).await.unwrap()
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::StopReason;
-use engine::replication::{Hello, LeaderMessage, Role};
+use engine::replication::{LeaderMessage, Role};
 use journal::{MemoryJournal, Objects};
 use state::{Command, Epoch, Level, MemberId, Refusal};
 use tokio::sync::mpsc;
@@ -211,16 +211,8 @@ async fn a_member_that_added_itself_through_the_journal_is_admitted_at_once() {
     cluster.network.cut(first.member, MemberId(4), true);
     let fourth = cluster.start(4).await;
 
-    let status = fourth.engine.status();
-    assert!(first.engine.status().applied < status.applied, "the leader has not seen it yet");
-    let hello = Hello {
-        member: fourth.member,
-        session: 1,
-        epoch: status.epoch,
-        applied: status.applied,
-        proof: None,
-        reach: None,
-    };
+    let hello = fourth.hello();
+    assert!(first.engine.status().applied < hello.applied, "the leader has not seen it yet");
     assert!(first.engine.cluster().admits(hello).await);
 }
 
@@ -230,15 +222,7 @@ async fn an_idle_leader_sends_heartbeats_at_the_given_interval() {
     let [first, second, _third] = cluster.three().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
 
-    let status = second.engine.status();
-    let hello = Hello {
-        member: second.member,
-        session: 1,
-        epoch: status.epoch,
-        applied: status.applied,
-        proof: None,
-        reach: None,
-    };
+    let hello = second.hello();
     for (millis, expected) in [(20, 50), (500, 2)] {
         let (_to_leader, from_follower) = mpsc::channel(1);
         let (to_follower, mut from_leader) = mpsc::channel(100);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use engine::StopReason;
 use engine::replication::Role;
+use futures::FutureExt;
 use state::{Command, Level, MemberId};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::cluster::local_member;
@@ -33,6 +35,23 @@ async fn a_silent_member_is_retired_and_returns_with_its_id() {
     let returned = Pod::new("c", 3).with_directory(id).start(&cluster).await;
     assert_eq!(returned.member, id);
     returned.engine.commit(put("key", "value")).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_is_retired_whose_last_connection_was_dropped_as_it_opened() {
+    let cluster = cluster();
+    let leader = Pod::new("a", 1).start(&cluster).await;
+    let gone = Pod::new("b", 2).start(&cluster).await;
+    let hello = gone.hello();
+    gone.kill().await;
+
+    let (_to_leader, from_follower) = mpsc::channel(1);
+    let (to_follower, _from_leader) = mpsc::channel(1);
+    let serving = leader.engine.cluster().serve_follower(hello, MARGIN, from_follower, to_follower);
+    assert!(serving.now_or_never().is_none());
+
+    sleep(RETIRE_AFTER + MARGIN).await;
+    assert_eq!(listed(&leader).await, [at("a", 1)]);
 }
 
 #[tokio::test(start_paused = true)]
