@@ -1,0 +1,1 @@
+"""A seeded test that plays the operator on the real program. See ../README.md."""

@@ -1,0 +1,34 @@
+"""A build of Meridian, and the thresholds with which it is run."""
+
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from .failure import SetupError
+from .processes import environment
+
+CHECKPOINT_FLAG = "--checkpoint-bytes"
+CHECKPOINT_BYTES = 16 << 10
+
+
+@dataclass(frozen=True)
+class Program:
+    """`path` is a link with the name `meridian`, so that its folder can head a shell's PATH."""
+
+    path: Path
+    checkpoints_early: bool
+
+    @staticmethod
+    def install(binary: Path, folder: Path) -> "Program":
+        if not binary.is_file():
+            raise SetupError(f"{binary} does not exist")
+
+        folder.mkdir()
+        path = folder / "meridian"
+        path.symlink_to(binary.resolve())
+
+        flags = subprocess.check_output([path, "--help-all"], text=True, env=environment())
+        return Program(path, checkpoints_early=CHECKPOINT_FLAG in flags)
+
+    def thresholds(self) -> list[str]:
+        return [CHECKPOINT_FLAG, f"{CHECKPOINT_BYTES >> 10}KiB"] if self.checkpoints_early else []

@@ -1,0 +1,182 @@
+"""Reads a refusal as an operator would, does what it says, and records what that agrees to lose."""
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from . import backups, commands
+from .failure import Invariant, ViolationError
+from .processes import Process
+from .site import CATALOGUE, STORE, Node, Preference, Site
+
+# The commands in backticks that are complete, unlike a mere mention such as `meridian restore`.
+RESTORE = re.compile(r"`((?:mv [^`]+ && )?meridian restore \S+ [^`]*--[^`]+)`")
+RESTORE_ACCOUNT = re.compile(r"`(meridian account restore [^`]+)`")
+ABANDON = re.compile(r"`(meridian backup abandon \S+ [^`]*--timeline [^`]+)`")
+# A host's record that it has had an archive, which it may ask the operator to delete.
+LAST_ARCHIVE = "last-archive"
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """Why a process has ended, or why an account has failed."""
+
+    store: str
+    message: str
+    node: Node | None = None
+
+
+def follow(site: Site, refusal: Refusal) -> None:
+    """Carries out one remedy. It is a violation if none is offered, or if there was no cause."""
+    if _tend_archive(site, refusal):
+        return
+
+    subject = refusal.node.name if refusal.node else f"the account {refusal.store}"
+    if not site.disaster:
+        detail = f"{subject} of the {site.label} is refused without a cause: {refusal.message}"
+        raise ViolationError(Invariant.WORKS, detail)
+
+    newest = [_printed_restore, _keep_member, _described_restore]
+    present = [_abandon, _keep_database]
+    ways = newest + present if site.disaster is Preference.NEWEST else present + newest
+
+    site.generation += 1
+    if not any(way(site, refusal) for way in [_start_afresh, *ways]):
+        detail = f"{subject} is refused with no remedy that can be followed: {refusal.message}"
+        raise ViolationError(Invariant.REMEDY, detail)
+
+
+def _tend_archive(site: Site, refusal: Refusal) -> bool:
+    """The remedies for an archive that is unmounted, replaced or given up. They lose nothing."""
+    archive = site.archive
+    if archive and not archive.is_mounted and "mount" in refusal.message:
+        archive.mount(site.bench)
+        return True
+
+    if archive and archive.is_replaced and (printed := backups.MKDIR.search(refusal.message)):
+        _require(commands.run_printed(site, printed[1]))
+        return True
+
+    if not archive and refusal.node and LAST_ARCHIVE in refusal.message:
+        (refusal.node.directory / LAST_ARCHIVE).unlink(missing_ok=True)
+        return True
+    return False
+
+
+def _start_afresh(site: Site, refusal: Refusal) -> bool:
+    """A directory from before the database was filled again may belong to another store."""
+    is_filled = site.database and all(ledger.held for ledger in site.ledgers.values())
+    if not refusal.node or not is_filled or "start with an empty --data-dir" not in refusal.message:
+        return False
+
+    site.empty_directory(refusal.node)
+    return True
+
+
+def _printed_restore(site: Site, refusal: Refusal) -> bool:
+    printed = RESTORE.search(refusal.message) or RESTORE_ACCOUNT.search(refusal.message)
+    if not printed or not site.is_backed_up:
+        return False
+
+    # What an earlier `mv DIR DIR.old` has left would be in the way of this one.
+    for leftover in [*site.bench.data.glob("*.old"), *site.bench.data.glob("original-*/*.old")]:
+        site.bench.set_aside(leftover)
+
+    command = printed[1]
+    if "--journal" in command and "--replace" not in command:
+        backups.clear_directories(site)
+
+    def run(more: Sequence[str]) -> Process:
+        # The second attempt, which names a timeline, finds the directory moved already.
+        line = command.rpartition(" && ")[2] if more else command
+        return commands.run_printed(site, " ".join([line, *more]))
+
+    _restore(site, refusal.store, run)
+    return True
+
+
+def _described_restore(site: Site, refusal: Refusal) -> bool:
+    """Follows the manual where the message only says to restore."""
+    if not site.archive or not site.is_backed_up:
+        return False
+    if not re.search(r"restore|meridian repair", refusal.message):
+        return False
+
+    if refusal.store not in (STORE, CATALOGUE):
+        words = ["account", "restore", refusal.store]
+    elif site.database and all(ledger.held for ledger in site.ledgers.values()):
+        words = backups.restore_command(site, site.archive)
+        words += ["--replace", "--archive", site.archive.url]
+    else:
+        backups.clear_directories(site)
+        words = backups.restore_command(site, site.archive)
+
+    _restore(site, refusal.store, lambda more: commands.run(site, [*words, *more]))
+    return True
+
+
+def _restore(site: Site, store: str, command: Callable[[Sequence[str]], Process]) -> None:
+    assert site.archive
+    _require(backups.naming_timeline(site, site.archive, store, command))
+
+    if ledger := site.ledgers.get(store):
+        ledger.agree_to(ledger.since(site.archive.marks[store].version))
+
+
+def _abandon(site: Site, refusal: Refusal) -> bool:
+    printed = ABANDON.search(refusal.message)
+    if not printed or not all(ledger.held for ledger in site.ledgers.values()):
+        return False
+
+    _require(commands.run_printed(site, printed[1]))
+    if ledger := site.ledgers.get(refusal.store):
+        ledger.agree_to(ledger.held)
+    return True
+
+
+def _keep_database(site: Site, refusal: Refusal) -> bool:
+    if not _offers_repair(site, refusal) or not site.ledgers[STORE].held:
+        return False
+
+    _require(_repair(site, refusal, "database"))
+    ledger = site.ledgers[STORE]
+    ledger.agree_to(ledger.held)
+    return True
+
+
+def _keep_member(site: Site, refusal: Refusal) -> bool:
+    if not _offers_repair(site, refusal):
+        return False
+
+    # Only a member that was running when the entries were lost has saved its state.
+    assert refusal.node
+    repair = _repair(site, refusal, "member")
+    if repair.code != 0 and not refusal.node.has_saved_state:
+        return False
+
+    _require(repair)
+    ledger = site.ledgers[STORE]
+    ledger.agree_to(ledger.since(max(refusal.node.remembers, min(ledger.held, default=0))))
+    return True
+
+
+def _offers_repair(site: Site, refusal: Refusal) -> bool:
+    return refusal.store == STORE and bool(site.database) and "meridian repair" in refusal.message
+
+
+def _repair(site: Site, refusal: Refusal, side: str) -> Process:
+    assert refusal.node
+    flags = site.arguments(refusal.node, site.flags)
+    command = ["repair", f"--keep={side}", *flags]
+
+    # A running member may begin a timeline of its own while the command works.
+    repair = commands.run(site, command)
+    if repair.code != 0 and "run the command again" in repair.output():
+        return commands.run(site, command)
+    return repair
+
+
+def _require(process: Process) -> None:
+    if process.code != 0:
+        detail = f"the remedy of {process.log.name} fails: {process.last_words()}"
+        raise ViolationError(Invariant.REMEDY, detail)

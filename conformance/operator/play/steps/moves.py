@@ -1,0 +1,165 @@
+"""The store changes its backend, or goes back to etcd."""
+
+from .. import clients, commands, etcd, recovery
+from ..failure import Invariant, ViolationError, checking
+from ..ledger import Ledger
+from ..script import Kind, Trait
+from ..site import STORE, Site
+from ..stage import Stage
+from .action import Action, only_if
+
+# By how much the first of two moves is ahead. Every outcome is accepted, so any time will do.
+CONTESTS = ["contested 0ms", "contested 40ms", "contested 1000ms"]
+
+
+def move(stage: Stage, words: list[str]) -> None:
+    """`move file|database [killed TIME|contested TIME]` leaves --journal as it was.
+
+    An unmounted archive can hold a move up, so it is mounted again once the harm is done.
+    """
+    site = stage.original
+    stage.start()
+    target = stage.bench.new_database() if words[0] == "database" else None
+    command = ["move", "--to", stage.bench.postgres.url(target) if target else "file"]
+
+    match words[1:]:
+        case ["killed", time]:
+            with clients.traffic(site):
+                process = commands.spawn(site, command)
+                commands.let_run(process, time)
+                site.kill()
+                process.kill()
+            _mount(site)
+            stage.start()
+        case ["contested", time]:
+            _contest(stage, command, time)
+        case _:
+            with clients.traffic(site):
+                commands.require(commands.run(site, command))
+
+    clients.write(site, STORE)
+    site.generation += 1
+    if _database_in_use(site) == target:
+        stage.sealed_database = site.database
+        site.database = target
+    elif len(words) == 1:
+        raise ViolationError(Invariant.WORKS, "the move has succeeded, and status denies it")
+
+
+def move_choices(stage: Stage) -> list[str]:
+    site = stage.original
+    if site.is_service or site.disaster:
+        return []
+
+    targets = ["database", *only_if(site.database and site.kind is Kind.SERVER, "file")]
+    killed = [f"{target} {how}" for target in targets for how in commands.INTERRUPTIONS]
+    contested = only_if(site.kind is Kind.SERVER, *(f"database {how}" for how in CONTESTS))
+    whole = only_if(not site.archive or site.archive.is_mounted, *targets)
+
+    if stage.is_on_old_release:
+        return whole
+    return whole * len(commands.INTERRUPTIONS) + killed + contested
+
+
+def update_flag(stage: Stage, _: list[str]) -> None:
+    stage.original.journal_flag = stage.original.database
+
+
+def rename_database(stage: Stage, _: list[str]) -> None:
+    """Drops the database that the store has left, and gives its name to the present one."""
+    site = stage.original
+    assert stage.sealed_database and site.database
+    site.stop()
+
+    stage.bench.postgres.replace(stage.sealed_database, site.database)
+    site.database = site.journal_flag = stage.sealed_database
+    site.generation += 1
+    stage.sealed_database = None
+
+
+def rename_choices(stage: Stage) -> list[str]:
+    site = stage.original
+    return only_if(stage.sealed_database and site.database and not site.disaster)
+
+
+def revert(stage: Stage, _: list[str]) -> None:
+    """Unless that is refused, etcd serves the directory for a while, and it is converted again."""
+    site = stage.original
+    stage.discard_rival()
+    site.stop()
+
+    directory = str(site.nodes[0].directory)
+    if commands.run(site, ["revert", directory, *site.key_flag]).code != 0:
+        return
+
+    with checking(Invariant.ACKNOWLEDGED, "etcd after a revert"):
+        etcd.start(site)
+        etcd.write_and_stop(site)
+
+    site.database = site.journal_flag = None
+    site.generation += 1
+    if site.archive:
+        site.archive.forget()
+        site.archive.may_be_forked = True
+    stage.start()
+
+
+def revert_choices(stage: Stage) -> list[str]:
+    return only_if(Trait.CONVERTED in stage.world.traits and not stage.original.disaster)
+
+
+def _contest(stage: Stage, command: list[str], head_start: str) -> None:
+    """Another server moves to the same database. Each must keep its own data, whoever wins.
+
+    The two have the same name, peer URL and token, as all servers with default flags do.
+    """
+    site = stage.original
+    other = Site(stage.bench, "stranger", Kind.SERVER, site.program, None, None, None, site.keys)
+    other.ledgers[STORE] = Ledger(STORE)
+    other.add_node(site.nodes[0].name).advertised_peer_port = site.nodes[0].peer_port
+    recovery.serve(other)
+
+    # Its journal is the longer one, so that it could pass for a continuation of the original's.
+    while other.ledgers[STORE].newest < site.ledgers[STORE].newest + 20:
+        clients.write(other, STORE)
+
+    first = commands.spawn(site, command)
+    commands.let_run(first, head_start)
+    commands.run(other, command)
+    _mount(site)
+    first.wait()
+
+    with checking(Invariant.ACKNOWLEDGED, "after two moves into one database"):
+        for each in (other, site):
+            clients.write(each, STORE)
+            each.kill()
+            recovery.serve(each)
+    other.kill()
+
+
+def _mount(site: Site) -> None:
+    if site.archive:
+        site.archive.mount(site.bench)
+
+
+def _database_in_use(site: Site) -> str | None:
+    for _ in site.bench.patience.attempts("status names the journal"):
+        journal = commands.document(site, ["status"]).get("journal") or {}
+        if journal:
+            break
+
+    if journal["backend"] == "file":
+        return None
+    return str(journal["place"]).partition("?")[0].rpartition("/")[2]
+
+
+def _if_flag_is_outdated(stage: Stage) -> list[str]:
+    return only_if(stage.original.journal_flag != stage.original.database)
+
+
+ACTIONS = [
+    Action("move", move, move_choices, 4, is_safe_on_old_release=True),
+    Action("update flag", update_flag, _if_flag_is_outdated, 4),
+    Action("rename database", rename_database, rename_choices, 2),
+    Action("revert", revert, revert_choices, 4),
+]
