@@ -1,13 +1,15 @@
 //! What all handlers share: the host, and its view of the catalogue.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, Contents};
+use account::{Account, AccountId, Contents};
 use config::Config;
 use diagnosis::Cached;
 use host::Host;
 use observe::process::Started;
+use parking_lot::Mutex;
 use server::hosted::Site;
 use tokio::io::DuplexStream;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -34,6 +36,8 @@ pub(crate) struct Api {
     pub(crate) obstacles: Obstacles,
     /// The records of the accounts whose stores the last search has not found.
     pub(crate) missing: Cached<Vec<Arc<Account>>>,
+    /// Its accounts that the backend alone could not load.
+    pub(crate) stranded: Mutex<BTreeSet<AccountId>>,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.

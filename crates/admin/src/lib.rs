@@ -33,6 +33,7 @@ mod request;
 mod residents;
 mod routes;
 mod serve;
+mod stranded;
 mod views;
 
 pub use error::{ApiError, Code};

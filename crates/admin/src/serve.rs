@@ -26,6 +26,7 @@ use crate::erasure;
 use crate::guard::Transport;
 use crate::jobs::Jobs;
 use crate::obstacles::Obstacles;
+use crate::stranded;
 
 /// The open connections of one listener, and those from all hosts. Further ones wait.
 const MAX_CONNECTIONS: usize = 256;
@@ -93,13 +94,14 @@ impl Admin {
             jobs: Jobs::default(),
             obstacles: Obstacles::default(),
             missing: Cached::default(),
+            stranded: parking_lot::Mutex::default(),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });
         self.api.send_replace(Some(Arc::clone(&api)));
 
         let hosts = serve_hosts(self, &api, own_connections);
-        let (never, _) = tokio::join!(hosts, erasure::run(&api));
+        let (never, ..) = tokio::join!(hosts, erasure::run(&api), stranded::rescue(&api));
         never
     }
 

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use engine::StoreId;
 use journal::{Object, Slot};
 use state::{Revision, Timestamp};
 
 use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin, Proof, Sighting};
+use crate::succession::Succession;
 use crate::timestamp;
 
 /// An archived checkpoint of which all parts exist.
@@ -189,6 +191,7 @@ pub struct Catalog {
     sizes: BTreeMap<Name, u64>,
     timelines: BTreeMap<TimelineId, Timeline>,
     notes: BTreeSet<Note>,
+    succession: Succession,
 }
 
 impl Catalog {
@@ -213,7 +216,19 @@ impl Catalog {
         }
 
         let notes = objects.iter().filter_map(|object| Note::parse(&object.name)).collect();
-        Self { sizes, timelines, notes }
+        let spans = timelines.values().map(|timeline| timeline.start()..=timeline.end());
+        let succession = Succession::new(spans, &notes);
+        Self { sizes, timelines, notes, succession }
+    }
+
+    /// Which timeline has taken the place of which.
+    #[must_use]
+    pub const fn succession(&self) -> &Succession {
+        &self.succession
+    }
+
+    pub(crate) const fn succession_mut(&mut self) -> &mut Succession {
+        &mut self.succession
     }
 
     /// Checks that the archive has been used.
@@ -283,6 +298,19 @@ impl Catalog {
         })
     }
 
+    /// The numbers of all challenges, oldest first.
+    pub(crate) fn challenges(&self) -> impl DoubleEndedIterator<Item = u64> + '_ {
+        self.notes.iter().filter_map(|note| match note {
+            Note::Challenge(number) => Some(*number),
+            _ => None,
+        })
+    }
+
+    /// The number of the challenge that leaders wait for.
+    pub(crate) fn next_challenge(&self) -> u64 {
+        self.challenges().next_back().map_or(1, |last| last.saturating_add(1))
+    }
+
     /// The stored size of an object.
     pub(crate) fn size(&self, name: &Name) -> u64 {
         self.sizes.get(name).copied().unwrap_or_default()
@@ -301,11 +329,17 @@ impl Catalog {
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
-    /// The number for a new timeline. The sightings of a deleted one would make its objects look
-    /// old, so they count too.
-    pub(crate) fn next_id(&self) -> TimelineId {
-        let sighted = self.sightings().map(|sighting| sighting.timeline);
-        TimelineId(sighted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
+    /// The number for a new timeline of `writer`. The notes about a deleted timeline would be taken
+    /// for its own, so they count too. Only the writer's own unfinished attempt is repeated.
+    pub(crate) fn next_id(&self, writer: Option<StoreId>) -> TimelineId {
+        let noted = self.notes.iter().filter_map(|note| match *note {
+            Note::Sighting(sighting) => Some(sighting.timeline),
+            Note::Writer(timeline, store) if Some(store) != writer => Some(timeline),
+            Note::Ending(ending) => Some(ending.by),
+            Note::Abandoned(timeline, _) => Some(timeline),
+            _ => None,
+        });
+        TimelineId(noted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
     }
 
     /// The parts of checkpoints whose upload is in progress or was interrupted.

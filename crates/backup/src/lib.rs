@@ -7,18 +7,21 @@
 //!
 //! `write` runs on the leader; `read` is behind `meridian restore` and `meridian backup`.
 //!
-//! Four things make an archive worth relying on, and each is argued where it is kept:
+//! These things make an archive worth relying on, and each is argued where it is kept:
 //!
 //! * It is **complete**: the journal is not trimmed past it, and it skips no entry (`write`).
 //! * It is **this store's**, and a timeline never mixes two histories ([`owner`],
-//!   `write::lineage`).
+//!   `write::lineage`). A copy of the store does not write to it (`write::applicant`), and where
+//!   history has forked, no side wins by itself ([`Succession`]).
 //! * **Retention** never deletes what a retained moment needs, whatever the clocks show
 //!   (`write::expiry`).
 //! * A **restore** gives the state that was asked for, or says why it may not have (`read`).
 
 mod catalog;
+mod challenge;
 mod envelope;
 mod error;
+mod heritage;
 mod keys;
 mod name;
 mod note;
@@ -26,6 +29,7 @@ pub mod owner;
 mod read;
 mod segment;
 mod store;
+mod succession;
 #[cfg(test)]
 mod tests;
 pub mod timestamp;
@@ -33,7 +37,9 @@ mod write;
 
 pub use basics::Retention;
 pub use catalog::{Catalog, Checkpoint, Segment, Timeline};
+pub use challenge::abandon;
 pub use error::Error;
+pub use heritage::{Ends, Heritage};
 pub use keys::KeyInventory;
 pub use name::{Link, Point, TimelineId};
 pub use note::{Origin, Proof};
@@ -42,4 +48,7 @@ pub use read::{
     verify,
 };
 pub use store::Store;
-pub use write::{Archiver, HeldJournal, Options, Prover, Stats, Turns, lost_revision};
+pub use succession::Succession;
+pub use write::{
+    Archiver, Binding, Clearance, HeldJournal, Options, Prover, Refusal, Stats, Turns,
+};

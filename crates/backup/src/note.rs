@@ -6,6 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use basics::Retention;
+use engine::StoreId;
 use journal::Slot;
 use state::{Revision, Timestamp};
 
@@ -62,12 +63,29 @@ pub struct Proof {
     pub revision: Revision,
 }
 
+/// Records that a timeline was begun to take the place of an earlier one. That holds only for as
+/// long as the earlier one does not go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Ending {
+    pub(crate) timeline: TimelineId,
+    /// Its last slot at that time. Zero if the later timeline was begun beside it.
+    pub(crate) at: Slot,
+    pub(crate) by: TimelineId,
+}
+
 /// The parsed name of a note.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Note {
     Origin(Origin),
     Sighting(Sighting),
     Proof(Proof),
+    /// The store that writes a timeline. For an account it is the service's catalogue.
+    Writer(TimelineId, StoreId),
+    Ending(Ending),
+    /// The operator has given a timeline up, when it ended with this slot.
+    Abandoned(TimelineId, Slot),
+    /// Asks whoever writes to the archive to add an entry. They are numbered from 1.
+    Challenge(u64),
 }
 
 impl Note {
@@ -93,6 +111,18 @@ impl Note {
                 timeline: TimelineId(timeline.parse().ok()?),
                 revision: Revision(revision.parse().ok()?),
             }),
+            ["writer", timeline, store] => {
+                Self::Writer(TimelineId(timeline.parse().ok()?), StoreId::parse(store)?)
+            }
+            ["ended", timeline, at, "by", by] => Self::Ending(Ending {
+                timeline: TimelineId(timeline.parse().ok()?),
+                at: Slot(at.parse().ok()?),
+                by: TimelineId(by.parse().ok()?),
+            }),
+            ["abandoned", timeline, at] => {
+                Self::Abandoned(TimelineId(timeline.parse().ok()?), Slot(at.parse().ok()?))
+            }
+            ["challenge", number] => Self::Challenge(number.parse().ok()?),
             _ => return None,
         };
         (note.to_string() == text).then_some(note)
@@ -111,6 +141,12 @@ impl fmt::Display for Note {
             Self::Proof(Proof { time, timeline, revision }) => {
                 write!(f, "proof-{}-{timeline}-{}", time.0, revision.0)
             }
+            Self::Writer(timeline, store) => write!(f, "writer-{timeline}-{store}"),
+            Self::Ending(Ending { timeline, at, by }) => {
+                write!(f, "ended-{timeline}-{}-by-{by}", at.0)
+            }
+            Self::Abandoned(timeline, at) => write!(f, "abandoned-{timeline}-{}", at.0),
+            Self::Challenge(number) => write!(f, "challenge-{number}"),
         }
     }
 }

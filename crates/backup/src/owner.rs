@@ -5,15 +5,20 @@
 //! the archive and in `local`, the objects that are kept with the journal. A restore from the
 //! archive copies it to the new journal. Members of a cluster also note it in their data
 //! directories, from which a repair gives it back to a database that has lost it.
+//!
+//! The owner keeps unrelated stores out. Copies and restores of a store share it, and
+//! `write::applicant` decides among those.
 
 use boxed::boxed;
 use bytes::Bytes;
-use journal::{INLINE_PREFIX, Object, Objects};
+use journal::{Object, Objects};
 
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::store::{Store, get, put};
 
+/// The beginning of the names of the objects beside a journal that bind it to its archive.
+pub const LOCAL_PREFIX: &str = "archive.";
 /// The name of the object with the id.
 const OWNER: &str = "owner";
 /// The beginning of the name of a second object, which has the id in its name.
@@ -33,45 +38,46 @@ impl Owner {
     /// # Errors
     /// The archive cannot be read.
     pub async fn of(store: &Store) -> Result<Option<Self>, Error> {
-        let unreadable = match get(store.objects(), OWNER).await {
-            Err(error @ (Error::Unavailable(_) | Error::Refused(_))) => error,
-            found => return Ok(found?.map(Self)),
-        };
-
-        // The object is never written again, so a lifecycle rule moves it to a cold storage class
-        // sooner or later. It can then still be listed, which is why a second object has the id in
-        // its name.
-        let unreadable = Error::Unavailable(unreadable.to_string());
-        let Ok(objects) = store.list().await else { return Err(unreadable) };
-        let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
-        match (ids.next(), ids.next()) {
-            (Some(id), None) => Ok(Some(Self::from_word(id))),
-            _ => Err(unreadable),
+        match Self::stored(store).await? {
+            Some(owner) => Ok(Some(owner)),
+            None => Ok(Self::listed(store).await),
         }
     }
 
-    /// Stores the id with a restored journal, which may then use the archive.
-    ///
-    /// # Errors
-    /// `local` cannot be written.
-    pub async fn copy_to(&self, local: &dyn Objects) -> Result<(), Error> {
-        local.delete(&local_name()).await?;
-        put(local, &local_name(), self.0.clone()).await
+    /// The owner that the archive's object [`OWNER`] names.
+    async fn stored(store: &Store) -> Result<Option<Self>, Error> {
+        match get(store.objects(), OWNER).await {
+            // The object is never written again, so a lifecycle rule moves it to a cold storage
+            // class sooner or later.
+            Err(error @ (Error::Unavailable(_) | Error::Refused(_))) => {
+                let listed = Self::listed(store).await;
+                listed.map(Some).ok_or_else(|| Error::Unavailable(error.to_string()))
+            }
+            found => Ok(found?.map(Self)),
+        }
     }
 
-    /// Gives the id back to a journal whose database has lost it. Changes nothing if the journal
-    /// has used an archive since, because its id is then the newer one.
+    /// The owner that a listing shows, for when [`OWNER`] is unreadable or lost.
+    async fn listed(store: &Store) -> Option<Self> {
+        let objects = store.list().await.ok()?;
+        let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
+        ids.next().filter(|_| ids.next().is_none()).map(Self::from_word)
+    }
+
+    /// Gives the id to a journal that was restored, or whose database has lost it. Changes nothing
+    /// if the journal has used an archive since, because its id is then the newer one.
     ///
     /// # Errors
     /// `local` cannot be read or written.
     pub async fn return_to(&self, local: &dyn Objects) -> Result<(), Error> {
-        let bound = format!("{INLINE_PREFIX}{BOUND}");
+        let bound = format!("{LOCAL_PREFIX}{BOUND}");
         if local.list().await?.iter().any(|object| object.name.starts_with(&bound)) {
             return Ok(());
         }
 
         // This replaces the random id that a refused start may have left, which no archive knows.
-        self.copy_to(local).await
+        local.delete(&local_name()).await?;
+        put(local, &local_name(), self.0.clone()).await
     }
 
     /// The id as one word, for a data directory.
@@ -102,7 +108,7 @@ impl Owner {
     /// # Errors
     /// [`Error::Refused`] if it has another.
     pub(crate) async fn is_in(&self, store: &Store) -> Result<bool, Error> {
-        match Self::of(store).await? {
+        match Self::stored(store).await? {
             Some(found) if found != *self => Err(foreign()),
             found => Ok(found.is_some()),
         }
@@ -116,6 +122,9 @@ impl Owner {
     pub(crate) async fn claim(&self, store: &Store) -> Result<(), Error> {
         if self.is_in(store).await? {
             return Ok(());
+        }
+        if Self::listed(store).await.is_some_and(|listed| listed != *self) {
+            return Err(foreign());
         }
 
         // A write to a name that exists counts as a success, so only reading tells who has won.
@@ -131,31 +140,44 @@ impl Owner {
         }
         put(store.objects(), &name, self.0.clone()).await
     }
-}
 
-/// Returns the cluster's id. The first time that the cluster uses `url`, also tests and claims the
-/// archive. Later calls make no request to the archive, so that members can start during an outage.
-///
-/// # Errors
-/// The archive is unusable or belongs to another cluster.
-#[boxed]
-pub async fn bind(store: &Store, local: &dyn Objects, url: &str) -> Result<Owner, Error> {
-    // Members that start together all offer an id. The first one stored counts for all of them.
-    let random = format!("{:032x}\n", rand::random::<u128>()).into();
-    let owner = Owner(get_or_put(local, &local_name(), &random).await?);
-    if !is_bound(local, url).await? {
+    /// The id among a cluster's `local` objects; `None` if it has never had an archive.
+    ///
+    /// # Errors
+    /// `local` cannot be read.
+    pub async fn known_to(local: &dyn Objects) -> Result<Option<Self>, Error> {
+        Ok(get(local, &local_name()).await?.map(Self))
+    }
+
+    /// The id of the cluster whose objects are `local`. It gets one if it has none.
+    ///
+    /// # Errors
+    /// `local` cannot be read or written.
+    #[boxed]
+    pub async fn of_cluster(local: &dyn Objects) -> Result<Self, Error> {
+        // Members that start together all offer an id. The first one stored counts for all of them.
+        let random = format!("{:032x}\n", rand::random::<u128>()).into();
+        Ok(Self(get_or_put(local, &local_name(), &random).await?))
+    }
+
+    /// Tests and claims an archive that the cluster has not used under this `url`. Later starts
+    /// leave that out, so that members can start during an outage.
+    ///
+    /// # Errors
+    /// The archive is unusable or belongs to another cluster.
+    #[boxed]
+    pub async fn bind(&self, store: &Store, local: &dyn Objects, url: &str) -> Result<(), Error> {
         // Another cluster's archive is refused before the probe writes to it.
-        owner.is_in(store).await?;
+        self.is_in(store).await?;
         store.probe().await?;
-        owner.claim(store).await?;
+        self.claim(store).await?;
 
         // This comes last, so that a start that has failed on the way repeats all of it.
-        put(local, &bound_name(url), url.to_owned().into()).await?;
+        put(local, &bound_name(url), url.to_owned().into()).await
     }
-    Ok(owner)
 }
 
-/// True if [`bind`] has succeeded for `url` before.
+/// True if [`Owner::bind`] has succeeded for `url` before.
 ///
 /// # Errors
 /// `local` cannot be read.
@@ -163,34 +185,38 @@ pub async fn is_bound(local: &dyn Objects, url: &str) -> Result<bool, Error> {
     Ok(get(local, &bound_name(url)).await?.is_some())
 }
 
-/// Tests that a cluster without an id could bind the archive. Leaves nothing behind.
+/// All URLs for which it has.
 ///
 /// # Errors
-/// As [`bind`].
-pub async fn check_unused(store: &Store) -> Result<(), Error> {
-    check_unowned(store).await?;
-    store.probe().await
+/// `local` cannot be read.
+#[boxed]
+pub async fn bound_urls(local: &dyn Objects) -> Result<Vec<String>, Error> {
+    let bound = format!("{LOCAL_PREFIX}{BOUND}");
+    let mut urls = Vec::new();
+    for name in local.names().await?.iter().filter(|name| name.starts_with(&bound)) {
+        urls.extend(get(local, name).await?.map(|url| String::from_utf8_lossy(&url).into_owned()));
+    }
+    Ok(urls)
 }
 
-/// The part of [`check_unused`] that only reads.
+/// True if some cluster has claimed the archive or written to it. It only reads.
 ///
 /// # Errors
-/// The archive cannot be read, or has an owner.
-pub async fn check_unowned(store: &Store) -> Result<(), Error> {
-    match Owner::of(store).await? {
-        Some(_) => Err(foreign()),
-        None => Ok(()),
-    }
+/// The archive cannot be read.
+#[boxed]
+pub async fn is_used(store: &Store) -> Result<bool, Error> {
+    let has_backup = async { store.catalog().await.is_ok_and(|it| it.require_backup().is_ok()) };
+    Ok(Owner::of(store).await?.is_some() || has_backup.await)
 }
 
 fn local_name() -> String {
-    format!("{INLINE_PREFIX}{OWNER}")
+    format!("{LOCAL_PREFIX}{OWNER}")
 }
 
 /// The object beside the journal whose presence [`is_bound`] tests.
 #[must_use]
 pub fn bound_name(url: &str) -> String {
-    format!("{INLINE_PREFIX}{BOUND}{:08x}", crc32c::crc32c(url.as_bytes()))
+    format!("{LOCAL_PREFIX}{BOUND}{:08x}", crc32c::crc32c(url.as_bytes()))
 }
 
 async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<Bytes, Error> {

@@ -3,12 +3,13 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use boxed::boxed;
 use bytes::Bytes;
 use encryption::{Encryption, WriteKey};
+use engine::StoreId;
 use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use journal::{JournalError, Object, Objects};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use crate::catalog::Catalog;
 use crate::envelope;
 use crate::error::Error;
-use crate::name::{KeyId, Name};
+use crate::name::{Content, KeyId, Name};
 use crate::note::Note;
 
 /// The limit for a listing or a deletion.
@@ -53,13 +54,37 @@ pub struct Store {
     cache: Option<Arc<dyn Objects>>,
     /// The most bytes that are downloaded side by side. One object may be larger.
     max_read_ahead: u64,
+    /// The store on whose behalf the archive is used. A new one gets its id during its start.
+    writer: Arc<OnceLock<StoreId>>,
+    /// For an account, the archive of its service's catalogue.
+    catalogue: Option<Arc<Self>>,
 }
 
 impl Store {
     /// Makes no request.
     #[must_use]
     pub fn new(objects: Arc<dyn Objects>, encryption: Encryption) -> Self {
-        Self { objects, encryption, cache: None, max_read_ahead: u64::MAX }
+        let writer = Arc::default();
+        Self { objects, encryption, cache: None, max_read_ahead: u64::MAX, writer, catalogue: None }
+    }
+
+    /// Makes this the archive of an account. The writer of its timelines is the service, which the
+    /// id of its catalogue stands for.
+    #[must_use]
+    pub fn of_service(self, catalogue: &Self) -> Self {
+        let writer = Arc::clone(&catalogue.writer);
+        Self { writer, catalogue: Some(Arc::new(catalogue.clone())), ..self }
+    }
+
+    /// Names the store on whose behalf this handle and its clones work, unless they have one.
+    pub fn set_writer(&self, writer: StoreId) {
+        self.writer.get_or_init(|| writer);
+    }
+
+    /// The store on whose behalf this handle works.
+    #[must_use]
+    pub fn writer(&self) -> Option<StoreId> {
+        self.writer.get().copied()
     }
 
     /// Keeps each downloaded object in `cache`, as it is stored, and does not download those that
@@ -81,7 +106,45 @@ impl Store {
     /// The archive does not respond or denies the request.
     #[boxed]
     pub async fn catalog(&self) -> Result<Catalog, Error> {
-        Ok(Catalog::new(&self.list().await?))
+        self.catalog_of(&self.list().await?).await
+    }
+
+    pub(crate) async fn catalog_of(&self, objects: &[Object]) -> Result<Catalog, Error> {
+        let mut catalog = Catalog::new(objects);
+        if let Some(catalogue) = &self.catalogue
+            && catalog.succession().has_several_writers()
+        {
+            let of_service = Catalog::new(&catalogue.list().await?);
+            catalog.succession_mut().follow(of_service.succession());
+        }
+        Ok(catalog)
+    }
+
+    /// Deletes the timelines of this handle's writer. Returns true if there are others.
+    ///
+    /// # Errors
+    /// The archive does not respond, or refuses.
+    #[boxed]
+    pub async fn erase_own_timelines(&self) -> Result<bool, Error> {
+        let catalog = self.catalog().await?;
+        let is_own = |name: &Name| {
+            catalog
+                .succession()
+                .writer(name.end.timeline)
+                .is_some_and(|it| Some(it) == self.writer())
+        };
+        self.delete_history(catalog.names().filter(is_own).collect()).await?;
+        Ok(!catalog.names().all(|name| is_own(&name)))
+    }
+
+    /// Deletes objects in an order in which an interruption leaves no checkpoint without its parts
+    /// and segments.
+    pub(crate) async fn delete_history(&self, names: Vec<Name>) -> Result<(), Error> {
+        let is_checkpoint = |name: &Name| matches!(name.content, Content::Checkpoint { .. });
+        let (checkpoints, rest): (Vec<Name>, Vec<Name>) =
+            names.into_iter().partition(is_checkpoint);
+        self.delete_all(checkpoints).await?;
+        self.delete_all(rest).await
     }
 
     pub(crate) async fn list(&self) -> Result<Vec<Object>, Error> {

@@ -21,7 +21,7 @@ const MAX_PERIOD: Duration = Duration::from_secs(24 * 3600 * u32::MAX as u64);
 /// The location of an archive. It is displayed without parameters and secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ArchiveUrl {
-    /// A folder that all members mount. It also holds the contents of their shared checkpoints.
+    /// A folder that all members mount.
     Folder(PathBuf),
     /// A prefix in an object store.
     Bucket(Box<Address>),
@@ -63,6 +63,8 @@ impl fmt::Display for ArchiveUrl {
 pub struct ArchiveSettings {
     /// `--archive`
     pub url: ArchiveUrl,
+    /// The parameters of a bucket's URL with their `?`, for the commands that messages print.
+    pub query: String,
     /// `--archive-retention`
     pub retention: Retention,
     /// `--archive-proof-interval`; `None` if it is 0.
@@ -95,8 +97,9 @@ impl ArchiveSettings {
         if url.is_empty() {
             return Ok(None);
         }
+        let query = super::url::query_of(url);
         let url = ArchiveUrl::parse(url).map_err(|error| format!("--archive: {error}"))?;
-        Ok(Some(Self { url, retention, proof_interval }))
+        Ok(Some(Self { url, query, retention, proof_interval }))
     }
 }
 

@@ -74,7 +74,7 @@ use state::Level;
 pub use table::FlagValues;
 pub use tls::{AllowedClients, SelfSigned, Side, Tls, TlsVersions};
 pub use tracing::Tracing;
-pub use url::{ListenAddress, Scheme, Url};
+pub use url::{ListenAddress, Scheme, Url, query_of};
 
 /// A number of bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -157,6 +157,12 @@ pub struct Config {
     pub quota_backend_bytes: Option<ByteSize>,
     /// The place of values, and the memory limit.
     pub values: Values,
+    /// The parameters of the journal's URL with their `?`, for the commands that messages print.
+    pub journal_query: String,
+    /// The journal that `--journal` names, if the store has moved from there to `journal`.
+    pub moved_from: Option<JournalPlace>,
+    /// The least growth of the journal between two checkpoints; `None` is the default.
+    pub checkpoint_bytes: Option<u64>,
     /// Maximum size of a request.
     pub max_request_bytes: ByteSize,
     /// Maximum number of learners.

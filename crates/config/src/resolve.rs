@@ -105,6 +105,9 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),
         quota_backend_bytes: quota(flags),
         values: super::memory::resolve(flags)?,
+        journal_query: super::url::query_of(&flags.text("journal")),
+        moved_from: None,
+        checkpoint_bytes: checkpoint_bytes(flags)?,
         max_request_bytes: ByteSize(flags.uint("max-request-bytes")),
         max_learners: u64::try_from(flags.int("max-learners")).unwrap_or(0),
         max_concurrent_streams: streams(flags),
@@ -206,6 +209,20 @@ fn check_advertised(flags: &Flags, from_file: bool) -> Result<(), String> {
             .to_owned());
     }
     Ok(())
+}
+
+fn checkpoint_bytes(flags: &Flags) -> Result<Option<u64>, String> {
+    const LEAST: u64 = 4 << 10;
+
+    let text = flags.text("checkpoint-bytes");
+    if text.is_empty() {
+        return Ok(None);
+    }
+    match super::size::parse(&text) {
+        Ok(bytes @ LEAST..) => Ok(Some(bytes)),
+        Ok(_) => Err(format!("--checkpoint-bytes {text} is too small: give at least 4KiB")),
+        Err(why) => Err(format!("--checkpoint-bytes {text:?} is {why}")),
+    }
 }
 
 /// Rejects values that Meridian could tolerate but etcd does not start with.

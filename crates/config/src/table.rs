@@ -138,6 +138,12 @@ declare_flags! {
             "",
             "Memory for keys and recent values, such as 4GiB; in a container, 4/5 of its limit.",
         ),
+        used(
+            "checkpoint-bytes",
+            Text,
+            "",
+            "Journal growth between checkpoints, at the least; 64MiB, and 1MiB for an account.",
+        ),
         used("values-in-memory", Bool, "false", "Write no value files, to allow a rollback."),
         used(
             "encryption-config",

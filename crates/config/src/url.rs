@@ -196,6 +196,12 @@ pub(crate) fn parse_list(text: &str) -> Result<Vec<Url>, String> {
     Ok(urls)
 }
 
+/// The parameters of a journal's or an archive's URL, with their `?`. Those URLs hold no secret.
+#[must_use]
+pub fn query_of(url: &str) -> String {
+    url.find('?').map(|at| url[at..].to_owned()).unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{ListenAddress, parse_list};

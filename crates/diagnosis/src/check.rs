@@ -48,6 +48,10 @@ checks! {
     Stalled "stalled" "A write has been waiting for the journal for five seconds or more."
     Latency "latency" "Appends to the journal are slow."
     Durability "durability" "Acknowledged writes are not safely stored."
+    SharedCheckpoint "shared-checkpoint"
+        "A member with an empty disk could not start from the journal's backend alone."
+    JournalFlagOutdated "journal-flag-outdated"
+        "The store has moved, and `--journal` still names the journal that it has left."
     NotExamined "not-examined" "The database or bucket was not examined."
 
     // The members.
@@ -105,6 +109,7 @@ checks! {
     ArchiveLag "archive-lag"
         "The archive is behind, so new writes have no backup and the journal is not trimmed."
     ArchiveProof "archive-proof" "The backup could not be restored as a test."
+    ArchiveForked "archive-forked" "Another store has written a timeline of its own to the archive."
     Encryption "encryption" "The KMS, the key file or the key rotation is failing."
     Rotation "rotation" "A key rotation is in progress, or makes no progress."
 

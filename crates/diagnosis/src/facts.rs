@@ -38,6 +38,8 @@ pub(super) struct Settings {
     pub(super) backend: Backend,
     /// The data directory, or the URL of `--journal` without credentials.
     pub(super) journal: String,
+    /// What `--journal` names, if the store has moved from there.
+    pub(super) moved_from: Option<String>,
     /// The URL of `--archive` without credentials.
     pub(super) archive: Option<String>,
     pub(super) unsafe_no_fsync: bool,

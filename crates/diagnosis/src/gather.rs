@@ -77,6 +77,7 @@ pub(super) fn settings(config: &Config) -> Settings {
     Settings {
         backend,
         journal,
+        moved_from: config.moved_from.as_ref().map(ToString::to_string),
         archive: config.archive.as_ref().map(|archive| archive.url.to_string()),
         unsafe_no_fsync: config.flags.unsafe_no_fsync,
         peer_urls: peer_urls.collect(),

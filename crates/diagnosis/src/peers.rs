@@ -61,6 +61,8 @@ pub struct ArchiveProgress {
     pub proven_revision: Revision,
     /// A proof is overdue, and attempts at one have failed.
     pub is_proof_failing: bool,
+    /// The leader's timeline and another that is current too, if the archive has forked.
+    pub fork: Option<[u32; 2]>,
 }
 
 impl Position {
@@ -103,6 +105,7 @@ fn archive_progress(archiver: &Archiver) -> ArchiveProgress {
         proven_ms,
         proven_revision: stats.proof.map(|proof| proof.revision).unwrap_or_default(),
         is_proof_failing: is_overdue && stats.proof_failures > 0,
+        fork: stats.rival.map(|rival| [stats.archived.timeline.0, rival.0]),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use journal::{FailureSignal, Objects};
+use journal::FailureSignal;
 use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
 use tokio::sync::{mpsc, watch};
 
@@ -31,8 +31,6 @@ pub struct Engine {
     /// The way to make a standalone member one of a cluster, and back.
     pub(crate) changes: mpsc::Sender<Change>,
     pub(crate) hub: Hub,
-    /// Holds the shared checkpoints; `None` for a standalone member.
-    pub(crate) objects: Option<Arc<dyn Objects>>,
     pub(crate) spawner: Arc<dyn Spawner>,
 }
 
@@ -288,14 +286,5 @@ impl Engine {
     #[must_use]
     pub fn stopping(&self) -> bool {
         self.shared.inbox.is_closed()
-    }
-
-    /// Has the leader share a new checkpoint if the newest one is listed but cannot be read, as
-    /// after the loss of the folder that held it. The journal may be trimmed up to that checkpoint,
-    /// so no empty member can start until there is another. Does not wait for the upload.
-    pub async fn replace_lost_checkpoint(&self) {
-        if let Some(objects) = &journal::if_shared(self.objects.as_ref()) {
-            crate::replication::replace_lost_checkpoint(&self.shared, &**objects).await;
-        }
     }
 }

@@ -30,6 +30,8 @@ pub enum OpenError {
     /// The entry at this slot has begun a timeline with a base, which only a member's recovery
     /// loads.
     Superseded(state::Slot),
+    /// The [`StartCheck`](crate::StartCheck) knows of a later state of the store.
+    Outdated(String),
     /// A file could not be read or written.
     Io(String),
     /// The journal's disk failed during the start, or a part of the store panicked.
@@ -57,9 +59,11 @@ impl fmt::Display for OpenError {
                 "a new timeline begins at slot {slot}, and its state has not been loaded yet: \
                  start the server once, which does that"
             ),
-            Self::Checkpoint(what) | Self::Newer(what) | Self::Entry(what) | Self::Io(what) => {
-                f.write_str(what)
-            }
+            Self::Checkpoint(what)
+            | Self::Newer(what)
+            | Self::Entry(what)
+            | Self::Outdated(what)
+            | Self::Io(what) => f.write_str(what),
         }
     }
 }

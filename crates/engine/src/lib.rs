@@ -66,7 +66,7 @@ pub use leader_history::{LeaderChange, LeaderHistory};
 pub use leases::{LeaseKeys, LeaseStatus, Leases};
 pub use observer::{Applied, Checkpointed, CommitTimes, Observer};
 pub use open::{Parts, Tasks, run};
-pub use options::{AutoCompaction, Options};
+pub use options::{AutoCompaction, Options, StartCheck};
 pub use readers::Readers;
 pub use refusal::WritesRefused;
 pub use space::limit_open_value_files;

@@ -1,10 +1,11 @@
 //! The start of an engine: from a journal and a directory to a member that is ready to serve.
 //!
 //! 1. Recover the state up to the end of the journal (`recover.rs`).
-//! 2. In a cluster, find out which member this is, and join (`replication/join.rs`).
-//! 3. Read which incarnation of the database the store has accounted for (`incarnation.rs`).
-//! 4. Claim an epoch, unless another member leads or this one is an observer.
-//! 5. Build the commit loop around the state, and hand it to the caller to run.
+//! 2. Let the owner refuse that state, before anything is appended ([`StartCheck`]).
+//! 3. In a cluster, find out which member this is, and join (`replication/join.rs`).
+//! 4. Read which incarnation of the database the store has accounted for (`incarnation.rs`).
+//! 5. Claim an epoch, unless another member leads or this one is an observer.
+//! 6. Build the commit loop around the state, and hand it to the caller to run.
 //!
 //! Until the last step the start applies entries by itself, and nothing is published.
 
@@ -13,8 +14,8 @@ use std::sync::Arc;
 
 use boxed::boxed;
 use futures::FutureExt;
-use futures::future::{BoxFuture, select};
-use journal::Journal;
+use futures::future::{self, BoxFuture, OptionFuture, select};
+use journal::{Journal, JournalError};
 use state::{MemberId, State};
 
 use crate::checkpoint::{self, Checkpointer, Written};
@@ -26,9 +27,11 @@ use crate::engine::Engine;
 use crate::error::OpenError;
 use crate::incarnation::{self, Witness};
 use crate::observer::Observer;
-use crate::options::Options;
+use crate::options::{Options, StartCheck};
 use crate::recover::{Recovered, RecoveredMember};
-use crate::replication::{ClusterOptions, DriverSlot, Joined, Regime, follow_damage_reports, join};
+use crate::replication::{
+    ClusterOptions, DriverSlot, Introduction, Joined, Regime, join, keep_shared_checkpoint,
+};
 use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
 use crate::values::Mover;
@@ -159,27 +162,35 @@ impl Engine {
             Arc::clone(&spawner),
         );
         let mut commit_loop = commit::run(node, regime).boxed();
-        if let Some(objects) = objects.clone() {
+        if let Some(objects) = objects {
             // These two never end by themselves, so they are dropped when the commit loop does.
-            let reports =
-                follow_damage_reports(Arc::clone(&shared), driver.clone(), objects.clone());
+            let keeping = keep_shared_checkpoint(
+                Arc::clone(&shared),
+                driver.clone(),
+                Arc::clone(&journal),
+                Arc::clone(&objects),
+            );
             let recording = commit::keep_incarnation_record(Arc::clone(&shared), journal, objects);
-            let chores = select(recording.boxed(), reports.boxed());
+            let chores = select(recording.boxed(), keeping.boxed());
             commit_loop = select(commit_loop, chores).map(drop).boxed();
         }
 
         let compactor = compactor::run(&shared, notebook).boxed();
         let tasks = Tasks { commit_loop, watches: watches.boxed(), compactor };
-        Ok((Self { shared, driver, changes, hub, objects, spawner }, tasks))
+        Ok((Self { shared, driver, changes, hub, spawner }, tasks))
     }
 }
 
 impl Parts {
-    /// Recovers, joins and claims. Begins again if a new timeline replaces the state meanwhile.
+    /// Recovers, joins and claims. Begins again if a new timeline replaces the state meanwhile, or
+    /// the leader trims the entries that this process has yet to read.
     async fn enter(&self) -> Result<Entered, OpenError> {
         loop {
             match self.try_to_enter().await {
                 Err(OpenError::Superseded(_)) if self.checkpoints.is_some() => {}
+                // The recovery deals with a trim by itself, so this is from a later step.
+                Err(OpenError::Journal(JournalError::Trimmed { .. })) if self.cluster.is_some() => {
+                }
                 entered => return entered,
             }
         }
@@ -194,23 +205,31 @@ impl Parts {
         let copies = folder.map(|folder| Copies::new(journal, any_objects, folder, options));
 
         checkpoint::recycle_unfinished(folder, &options.reserve);
-        let RecoveredMember { mut found, listed } = recover::recover_member(
+        let introduction = cluster.as_ref().map(Introduction::new);
+        let storing = OptionFuture::from(introduction.as_ref().map(Introduction::store));
+        let recovering = recover::recover_member(
             &**journal,
             folder,
             objects.as_ref(),
             copies.as_ref(),
             &**spawner,
             options,
-        )
-        .await?;
+        );
+        let RecoveredMember { mut found, listed } = future::join(recovering, storing).await.0?;
+        if let Some(check) = &options.start_check {
+            StartCheck::check(&**check, &found.state.view()).await?;
+        }
 
-        let Recovered { state, provenance, last, .. } = &mut found;
-        let Joined { member, has_claimed } = match cluster {
+        let Joined { member, has_claimed } = match cluster.as_ref().zip(introduction.as_ref()) {
             None => Joined { member: self.member, has_claimed: false },
-            Some(cluster) => {
-                join(state, provenance, *last, journal, &**clock, cluster, own_level).await?
+            Some((cluster, introduction)) => {
+                let joined =
+                    join(&mut found, journal, &**clock, cluster, introduction, own_level).await?;
+                introduction.tidy(found.state.cluster(), joined.member, &listed);
+                joined
             }
         };
+        let Recovered { state, provenance, .. } = &mut found;
 
         // If the member has a record of its last entry, the recovery has found that entry in the
         // journal. Whether this is witness enough is decided when the member leads.

@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use encryption::Encryption;
+use futures::future::BoxFuture;
 use journal::FailureSignal;
 use journal::file::Reserve;
-use state::Level;
+use state::{Level, View};
 use tokio::sync::watch;
 
 use crate::archive::Archive;
+use crate::error::OpenError;
 use crate::incarnation::Database;
 use crate::values::{MemoryPool, ValueOptions};
 
@@ -48,6 +50,8 @@ pub struct Options {
     pub memory_pool: Option<MemoryPool>,
     /// The archive, from which damaged values are healed.
     pub archive: Option<Arc<dyn Archive>>,
+    /// Decides whether the state that a start has recovered may be served.
+    pub start_check: Option<Arc<dyn StartCheck>>,
     /// The database below a shared journal, if it tells its incarnation.
     pub database: Option<Arc<dyn Database>>,
     /// For a standalone member whose journal can move: the objects that it will have once that is
@@ -56,7 +60,8 @@ pub struct Options {
     /// How often a member of a shared journal records its last applied entry. A member that is
     /// killed cannot notice the loss of a later entry.
     pub record_applied_every: Duration,
-    /// How often a leader looks for reports of damaged packs. Each look lists the objects.
+    /// How often a leader looks for reports of damaged packs, and how long it waits for a shared
+    /// checkpoint before it begins another. Each look lists the objects.
     pub look_for_reports_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,
@@ -88,6 +93,7 @@ impl Default for Options {
             values: ValueOptions::default(),
             memory_pool: None,
             archive: None,
+            start_check: None,
             database: None,
             later_objects: None,
             record_applied_every: Duration::from_secs(5),
@@ -98,6 +104,12 @@ impl Default for Options {
             may_rest: None,
         }
     }
+}
+
+/// The owner's test of a recovered state against what the engine cannot see, such as the archive.
+pub trait StartCheck: std::fmt::Debug + Send + Sync {
+    /// An error ends the start, which has appended nothing by then.
+    fn check<'a>(&'a self, recovered: &'a View) -> BoxFuture<'a, Result<(), OpenError>>;
 }
 
 /// The modes of `--auto-compaction-mode`.

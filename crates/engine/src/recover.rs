@@ -77,13 +77,14 @@ struct Opening {
     /// The end is fixed now, or a busy leader could keep the replay going for ever. What is
     /// appended meanwhile is applied later, like any entry of another member.
     tail: Slot,
-    /// The first entries, as far as they have come with the tail.
-    records: Vec<Record>,
+    /// The first entries, as far as they have come with the tail; or the journal's first slot, if
+    /// they are trimmed.
+    records: Result<Vec<Record>, Slot>,
 }
 
 impl Opening {
     async fn of(journal: &dyn Journal) -> Result<Self, OpenError> {
-        Ok(Self { tail: tail(journal).await?, records: Vec::new() })
+        Ok(Self { tail: tail(journal).await?, records: Ok(Vec::new()) })
     }
 
     /// Also reads from `next` on, in the same round trip.
@@ -91,11 +92,11 @@ impl Opening {
         let (tail, records) =
             join(tail(journal), async { journal.read(next, READ_BYTES).await }).await;
         let tail = tail?;
-        match records {
-            Err(error @ JournalError::Trimmed { .. }) => Err(error.into()),
+        Ok(match records {
+            Err(JournalError::Trimmed { first }) => Self { tail, records: Err(first) },
             // After any other error the replay reads again, with retries.
-            records => Ok(Self { tail, records: records.unwrap_or_default() }),
-        }
+            records => Self { tail, records: Ok(records.unwrap_or_default()) },
+        })
     }
 }
 
@@ -173,7 +174,9 @@ pub(crate) async fn recover_member(
         };
     }
 
-    let found = prepare_to_serve(result?, folder, objects.map(|_| &listed[..]), options)?;
+    let found = result?;
+    checkpoint::check_none_beyond_end(journal, &listed, found.state.slot()).await?;
+    let found = prepare_to_serve(found, folder, objects.map(|_| &listed[..]), options)?;
     Ok(RecoveredMember { found, listed })
 }
 
@@ -356,26 +359,19 @@ pub async fn recover(
             let listing = OptionFuture::from(is_new.then(|| checkpoint::shared_slots(objects)));
             let (opening, listed) =
                 join(Opening::with_records(journal, begun.next()), listing).await;
-            shared = listed.and_then(|slots| slots.ok()?.pop());
+            let opening = opening?;
+            let listed = listed.and_then(Result::ok).unwrap_or_default();
+            shared = listed.into_iter().rfind(|slot| *slot < opening.tail);
             opening
         } else {
-            Opening::of(journal).await
+            Opening::of(journal).await?
         };
 
         // The arms that do not return have left a newer checkpoint in the folder, so each round
         // gets further.
-        let replayed = match opening {
-            Ok(opening) => {
-                let applied = &mut |_: &Record, _: &Entry, _: &State| {};
-                replay_timeline(journal, opening, state, values, checkpoint, own_level, applied)
-                    .await
-            }
-            Err(error) => {
-                // The memory may not hold this state beside the next.
-                drop((state, values));
-                Err(error)
-            }
-        };
+        let applied = &mut |_: &Record, _: &Entry, _: &State| {};
+        let replayed =
+            replay_timeline(journal, opening, state, values, checkpoint, own_level, applied).await;
         match replayed {
             Ok(found) if let (Some(_), Some(folder)) = (found.state.superseded(), folder) => {
                 let superseded = Superseded::of(found.state).expect("the guard has checked it");
@@ -389,9 +385,12 @@ pub async fn recover(
             Err(OpenError::Journal(JournalError::Trimmed { first }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
                     && let listed = shared.filter(|slot| slot.next() >= first)
-                    && fetch(objects, folder, begun, listed, no_values.reserve()).await? => {}
-            Err(OpenError::Journal(JournalError::Trimmed { first })) if objects.is_some() => {
-                return Err(checkpoint::unreachable(first, begun));
+                    && fetch(journal, objects, folder, begun, listed, no_values.reserve())
+                        .await? => {}
+            Err(OpenError::Journal(JournalError::Trimmed { first }))
+                if let Some(objects) = objects =>
+            {
+                return Err(checkpoint::unreachable(objects, first, begun).await);
             }
             Err(OpenError::Journal(JournalError::Trimmed { first })) => {
                 return Err(OpenError::Checkpoint(format!(
@@ -410,8 +409,9 @@ pub async fn recover(
 }
 
 /// Downloads a shared checkpoint that is later than `after`: the one that is `listed` already, or
-/// else the newest. Returns false if there is none.
+/// else the newest that the journal reaches. Returns false if there is none.
 async fn fetch(
+    journal: &dyn Journal,
     objects: &dyn Objects,
     folder: &Path,
     after: Slot,
@@ -423,7 +423,19 @@ async fn fetch(
     {
         return Ok(true);
     }
-    checkpoint::fetch(objects, folder, after, reserve).await
+
+    // A checkpoint beyond the end is of lost entries. A busy leader may also replace all those
+    // before the end while they are listed, so the end is read again for as long as it moves.
+    let mut end = tail(journal).await?;
+    while !checkpoint::fetch(objects, folder, after.next()..end, reserve).await? {
+        if std::mem::replace(&mut end, tail(journal).await?) == end {
+            return Ok(false);
+        }
+        if checkpoint::shared_slots(objects).await?.last().is_none_or(|newest| *newest <= after) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The slot of the newest checkpoint in `folder`; 0 if there is none.
@@ -455,13 +467,14 @@ pub async fn replay(
 /// As [`replay`], but the result may be [superseded](State::superseded).
 async fn replay_timeline(
     journal: &dyn Journal,
-    Opening { tail, mut records }: Opening,
+    Opening { tail, records }: Opening,
     mut state: State,
     mut values: ValueFolder,
     checkpoint: Written,
     own_level: Level,
     applied: &mut impl FnMut(&Record, &Entry, &State),
 ) -> Result<Recovered, OpenError> {
+    let mut records = records.map_err(|first| JournalError::Trimmed { first })?;
     let started = Instant::now();
     let mut last = EntryId::default();
     let mut tail_bytes = 0;

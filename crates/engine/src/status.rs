@@ -108,6 +108,8 @@ pub struct Status {
     pub checkpoint_bytes: u64,
     /// Why the last checkpoint could not be written; `None` once another has been.
     pub checkpoint_error: Option<Arc<str>>,
+    /// A member with an empty disk could not start from the shared journal's backend alone.
+    pub lacks_shared_checkpoint: bool,
     /// The duration of the recovery at the start.
     pub recovery: Duration,
     /// Leases that expired while this member led, since the start.

@@ -1,7 +1,8 @@
-//! The random identity of a store with a shared journal.
+//! The random identity of a store.
 //!
 //! `--journal` and the token only select a journal. The identity, which is kept beside that journal
-//! and in the data directory of each member, confirms that it is the right one.
+//! and in the data directory of each member, confirms that it is the right one. A store that begins
+//! on a file has the random id of that file's log. A copy of a store has the same identity.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,8 +15,7 @@ use journal::{Journal, JournalError, Objects, Slot};
 use crate::entries::tail;
 use crate::error::OpenError;
 
-/// The object that holds the identity. Its prefix keeps it in the database when checkpoints go to a
-/// folder.
+/// The object that holds the identity.
 const OBJECT: &str = "store.id";
 /// The attempts to read or write the object while the backend is unavailable, and the pause between
 /// them.
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The identity of a store. It stays the same through repairs and rollbacks; a restore into an
 /// empty journal makes a store with a new one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoreId(pub u128);
 
 /// What a shared journal holds.

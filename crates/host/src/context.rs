@@ -179,6 +179,7 @@ impl Context {
     }
 
     pub(crate) async fn link(&self, host: &Host, purpose: Purpose) -> Result<Stream, LinkError> {
-        link::open(&*self.parts.network, &self.neighbours, host, purpose).await
+        let Parts { network, identity, .. } = &self.parts;
+        link::open(&**network, &self.neighbours, identity.process, host, purpose).await
     }
 }

@@ -3,13 +3,13 @@
 use std::io;
 use std::sync::Arc;
 
-use account::AccountId;
+use account::{AccountId, Contents};
 use server::hosted::Door;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 
 use crate::context::{Context, Stage};
-use crate::link::{self, Answer, Entrance, Purpose, Request, Stream};
+use crate::link::{self, Answer, Entrance, Processes, Purpose, Request, Stream};
 use crate::residents::Visit;
 use crate::{presence, residence, route};
 
@@ -80,6 +80,10 @@ async fn accept(context: &Arc<Context>, request: Request) -> Result<Accepted, St
         return Err(format!("the host at this address is {}, not {meant}", context.name()));
     }
 
+    if let Some(processes) = request.processes {
+        check_same_catalogue(context, processes).await?;
+    }
+
     let not_running = || "the store has no running member on that host".to_owned();
     match request.purpose {
         Purpose::Probe => Ok(Accepted::Probes),
@@ -111,6 +115,24 @@ async fn accept(context: &Arc<Context>, request: Request) -> Result<Accepted, St
             Ok(Accepted::Done)
         }
     }
+}
+
+/// Refuses a caller that does not read and write the same catalogue as this host.
+async fn check_same_catalogue(context: &Context, processes: Processes) -> Result<(), String> {
+    if processes.callee != context.parts.identity.process {
+        return Err("another process has that host's name and address now".to_owned());
+    }
+
+    let lists_caller =
+        |contents: &Contents| contents.hosts.values().any(|it| it.process == processes.caller);
+    if lists_caller(&context.catalogue.contents()) {
+        return Ok(());
+    }
+    // The caller may have registered a moment ago.
+    if lists_caller(&*context.catalogue.fresh().await.map_err(|error| error.to_string())?) {
+        return Ok(());
+    }
+    Err("its catalogue does not list this host, so one of the two runs on a copy".to_owned())
 }
 
 /// One of the two hosts may be behind in the catalogue. If it is this one, it catches up. If it is

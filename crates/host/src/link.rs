@@ -3,6 +3,10 @@
 //! A link begins with one request and its answer, each a length of four bytes and JSON. If the
 //! request is accepted, the rest of the stream belongs to its purpose. The transport has
 //! authenticated the other end as a host of this service, so what it says is believed.
+//!
+//! A host on a copy of the catalogue has that certificate too. So a request also names the
+//! processes at both ends, and is accepted only if the catalogue of the called host lists both.
+//! The id of a process is random, and only its own catalogue has got it since the copy was made.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,6 +47,17 @@ pub(crate) struct Request {
     /// The host that is meant, because another may have its address by now.
     pub(crate) to: Option<String>,
     pub(crate) purpose: Purpose,
+    /// `None` from an earlier release, and for a peer connection of the catalogue, which has such a
+    /// check of its own.
+    #[serde(default)]
+    pub(crate) processes: Option<Processes>,
+}
+
+/// The processes at the two ends of a link, as the caller's catalogue lists them.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Processes {
+    pub(crate) caller: u64,
+    pub(crate) callee: u64,
 }
 
 /// What a link is for.
@@ -149,15 +164,18 @@ impl From<LinkError> for io::Error {
     }
 }
 
-/// Opens a link to `host`. The answer takes as long as the purpose needs, so the caller limits it.
+/// Opens a link from the process `caller` to `host`. The answer takes as long as the purpose needs,
+/// so the caller limits it.
 pub(crate) async fn open(
     network: &dyn Network,
     neighbours: &Neighbours,
+    caller: u64,
     host: &Host,
     purpose: Purpose,
 ) -> Result<Stream, LinkError> {
     let url = Url::parse(&host.peer_url).map_err(|error| LinkError::Refused(error.to_string()))?;
-    let request = Request { to: Some(host.name.clone()), purpose };
+    let processes = Some(Processes { caller, callee: host.process });
+    let request = Request { to: Some(host.name.clone()), purpose, processes };
     dial(network, url.host(), url.port(), neighbours.round_trip(host), &request).await
 }
 
@@ -209,6 +227,8 @@ pub(crate) struct StoreNetwork {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) neighbours: Arc<Neighbours>,
+    /// The id of this host's process.
+    pub(crate) process: u64,
     /// `None` for the catalogue.
     pub(crate) account: Option<AccountId>,
 }
@@ -217,7 +237,7 @@ impl StoreNetwork {
     async fn open(self, address: String, port: u16) -> io::Result<Stream> {
         // The catalogue's members must find each other whatever the catalogue says.
         let Some(account) = self.account else {
-            let request = Request { to: None, purpose: Purpose::CataloguePeer };
+            let request = Request { to: None, purpose: Purpose::CataloguePeer, processes: None };
             let round_trip = self.round_trip(&address, port);
             return Ok(dial(&*self.network, &address, port, round_trip, &request).await?);
         };
@@ -226,7 +246,8 @@ impl StoreNetwork {
         // that a member which takes over waits for no time-out.
         let host = self.host_at(&address, port);
         let host = host.ok_or_else(|| LinkError::Refused("its host is down".to_owned()))?;
-        Ok(open(&*self.network, &self.neighbours, &host, Purpose::AccountPeer(account)).await?)
+        let purpose = Purpose::AccountPeer(account);
+        Ok(open(&*self.network, &self.neighbours, self.process, &host, purpose).await?)
     }
 
     /// The host that has this peer address and is not down.
@@ -276,7 +297,7 @@ mod tests {
         one.write_all(&[&json[..], b"!"].concat()).await.unwrap();
 
         let mut stream: Stream = Box::new(other);
-        let Request { to, purpose } = request(&mut stream).await.unwrap();
+        let Request { to, purpose, .. } = request(&mut stream).await.unwrap();
         assert_eq!(to.as_deref(), Some("h2"));
         assert!(matches!(purpose, Purpose::Load(AccountId(255))));
         assert_eq!(stream.read_u8().await.unwrap(), b'!');

@@ -16,6 +16,11 @@ pub trait Members: Send + Sync + 'static {
     /// See [`Site::forget`].
     fn forget(&self, store: StoreName) -> BoxFuture<'_, Result<(), MemberError>>;
 
+    /// See [`Site::forget_erased`].
+    fn forget_erased(&self, store: StoreName) -> BoxFuture<'_, Result<(), MemberError>> {
+        self.forget(store)
+    }
+
     /// The stores that have a folder on this host.
     fn local_stores(&self) -> Vec<StoreName>;
 
@@ -32,6 +37,10 @@ impl Members for Site {
 
     fn forget(&self, store: StoreName) -> BoxFuture<'_, Result<(), MemberError>> {
         Site::forget(self, store).boxed()
+    }
+
+    fn forget_erased(&self, store: StoreName) -> BoxFuture<'_, Result<(), MemberError>> {
+        Site::forget_erased(self, store).boxed()
     }
 
     fn local_stores(&self) -> Vec<StoreName> {

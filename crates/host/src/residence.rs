@@ -419,7 +419,13 @@ impl Residence {
 
     async fn forget_folder(&self) {
         let id = self.entry.id;
-        if let Err(error) = self.context.parts.members.forget(StoreName::Account(id.0)).await {
+        let members = &self.context.parts.members;
+        let forgetting = if self.context.catalogue.contents().is_erased(id) {
+            members.forget_erased(StoreName::Account(id.0))
+        } else {
+            members.forget(StoreName::Account(id.0))
+        };
+        if let Err(error) = forgetting.await {
             tracing::warn!(%id, %error, "cannot remove the folder of an account that has left");
         }
     }

@@ -76,6 +76,7 @@ fn network(context: &Context, account: Option<AccountId>) -> Arc<StoreNetwork> {
         network: Arc::clone(&context.parts.network),
         catalogue: Arc::clone(&context.catalogue),
         neighbours: Arc::clone(&context.neighbours),
+        process: context.parts.identity.process,
         account,
     })
 }

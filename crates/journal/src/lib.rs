@@ -4,7 +4,6 @@
 //! A backend knows nothing of what the bytes mean. [`Journal`] is the contract, and the suite in
 //! `tests/contract` is what "implements" means.
 
-mod archive;
 mod contract;
 mod failure;
 pub mod faulty;
@@ -13,9 +12,9 @@ mod folder;
 mod memory;
 mod objects;
 mod on_demand;
+mod pointers;
 pub mod remote;
 
-pub use archive::{Archive, INLINE_PREFIX, REPLACED};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 pub use failure::{FailureSignal, StoreFailure};
 pub use faulty::Faulty;
@@ -24,3 +23,4 @@ pub use folder::FolderObjects;
 pub use memory::MemoryJournal;
 pub use objects::{MemoryObjects, Object, Objects, Pieces, cut_to, if_shared};
 pub use on_demand::OnDemand;
+pub use pointers::FollowingPointers;

@@ -47,6 +47,11 @@ pub trait Objects: Send + Sync + 'static {
         range: Range<u64>,
     ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>>;
 
+    /// True if the object exists, and reading it needs nothing but this store.
+    fn holds(&self, name: &str) -> BoxFuture<'_, Result<bool, JournalError>> {
+        self.get_range(name, 0..0).map(|found| Ok(found?.is_some())).boxed()
+    }
+
     /// All objects, by name. May lag a moment behind another member's `put` or `delete`.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>>;
 

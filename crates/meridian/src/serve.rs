@@ -7,7 +7,7 @@ use config::{Config, Notice};
 use observe::logs::Terminals;
 use observe::supervisor::Supervisor;
 use server::member::{Member, MemberError, Stopped};
-use server::start::{after_moves, start_with_keys};
+use server::start::{Kept, after_moves, start_keeping};
 
 use crate::process::{self, Program};
 use crate::signals::Shutdown;
@@ -52,13 +52,12 @@ async fn run_until_stopped(
     terminals: &Terminals,
     mut shutdown: Shutdown,
 ) -> Result<&'static str, MemberError> {
-    // The keys outlive a restart of the member, which therefore does not depend on the KMS.
-    let mut keys = None;
+    let mut kept = Kept::default();
     loop {
         let notified = shutdown.clone();
         let on_recovery = move || notified.begin_recovery();
         let member = tokio::select! {
-            member = start_with_keys(config, &mut keys, on_recovery) => member?,
+            member = start_keeping(config, &mut kept, on_recovery) => member?,
             // The start can wait a long time for the database.
             signal = shutdown.requested() => return Ok(signal),
         };

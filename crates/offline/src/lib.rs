@@ -1,10 +1,13 @@
-//! The work on a store at rest: check, restore, repair, salvage, and the conversion from etcd.
+//! A store at rest: its data directory, and check, restore, repair, salvage and the conversion from
+//! etcd.
 //!
 //! Nothing here runs a commit loop. It reads checkpoints and entries with the engine's own code, so
 //! that it sees exactly the state that a member would start with.
 
 pub mod check;
 pub mod conversion;
+pub mod data_dir;
+mod error;
 pub mod repair;
 pub mod restore;
 pub mod salvage;

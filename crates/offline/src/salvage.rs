@@ -32,10 +32,10 @@ use state::{
     Revision, State, StoredValues, Txn, Undecided,
 };
 
-use crate::restore::{StoreError, is_directory_of_ours};
+use crate::data_dir::DataDir;
+use crate::data_dir::names::CHECKPOINTS;
+use crate::restore::StoreError;
 
-/// Where a data directory has its checkpoints.
-const CHECKPOINTS: &str = "checkpoints";
 /// The keys that one entry deletes. So many keys of the greatest usual length still fit into it.
 const KEYS_PER_ENTRY: usize = 32;
 
@@ -83,7 +83,9 @@ impl Salvage {
         encryption: &Encryption,
         comparisons_hold: Option<bool>,
     ) -> Result<Self, StoreError> {
-        if !is_directory_of_ours(dir) {
+        let data_dir = DataDir::at(dir);
+        data_dir.of_file_store()?;
+        if !data_dir.has_segments() {
             let why = format!("{} is no data directory with a file journal", dir.display());
             return Err(StoreError(why));
         }

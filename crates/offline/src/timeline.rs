@@ -91,6 +91,12 @@ impl OpenStore {
         &self.state
     }
 
+    /// The objects beside the journal.
+    #[must_use]
+    pub fn objects(&self) -> Arc<dyn Objects> {
+        Arc::clone(&self.store.objects)
+    }
+
     /// Begins a timeline with `content`, or else with what the journal has. `highest_known` is the
     /// highest revision that clients are known to have seen elsewhere. Can be repeated after an
     /// interruption.

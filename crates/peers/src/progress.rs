@@ -54,6 +54,7 @@ pub fn describe(position: &Position) -> Value {
             "proven_ms": archive.proven_ms,
             "proven_revision": archive.proven_revision.0,
             "proof_failing": archive.is_proof_failing,
+            "fork": archive.fork,
         })
     });
     json!({
@@ -91,6 +92,7 @@ fn parse_archive(archive: &Value) -> Option<ArchiveProgress> {
         proven_ms: archive["proven_ms"].as_u64()?,
         proven_revision: Revision(archive["proven_revision"].as_i64()?),
         is_proof_failing: archive["proof_failing"].as_bool()?,
+        fork: serde_json::from_value(archive["fork"].clone()).unwrap_or_default(),
     })
 }
 
@@ -198,6 +200,7 @@ mod tests {
             proven_ms: 9,
             proven_revision: Revision(4),
             is_proof_failing: false,
+            fork: Some([1, 2]),
         });
         let body = describe(&position);
         for (name, value) in earlier.as_object().unwrap() {

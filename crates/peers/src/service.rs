@@ -171,8 +171,8 @@ impl PeerService {
         drop(logged);
 
         let reason = if cluster == self.cluster {
-            "the caller is not a member, or was removed, or belongs to another store with this \
-             token"
+            "the caller is not a member, or was removed, or uses another journal, such as a copy \
+             of this one"
                 .to_owned()
         } else {
             format!(

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use journal::{Archive, FolderObjects, JournalError, Objects};
+use journal::{JournalError, Objects};
 use postgres_journal::Options;
 
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
@@ -30,18 +30,6 @@ fn in_a_database() {
     let [one, other] = openers();
     an_object_is_whole_or_not_there(&*one, &*other);
     one_of_two_that_put_the_same_name_wins(&*one, &*other);
-}
-
-#[test]
-#[ignore = "needs PostgreSQL"]
-fn listed_in_a_database_and_kept_in_a_folder() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let [one, other] = openers().map(|list| {
-        let place = FolderObjects::open(folder.path(), "cluster").expect("open");
-        Archive::elsewhere(list, Arc::new(place), "file:///shared".to_owned())
-    });
-    an_object_is_whole_or_not_there(&one, &other);
-    one_of_two_that_put_the_same_name_wins(&one, &other);
 }
 
 #[test]

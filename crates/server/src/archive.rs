@@ -1,8 +1,7 @@
 //! Finds a cluster's backups below an archive URL.
 //!
 //! A bucket prefix belongs to one cluster, whose backups are in `backup/`. A folder can be shared
-//! by clusters with different tokens; each has `TOKEN.backup/`, beside the `TOKEN/` of its shared
-//! checkpoints.
+//! by clusters with different tokens; each has `TOKEN.backup/`.
 
 use std::fs;
 use std::ops::Range;
@@ -10,29 +9,32 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use backup::Error;
-use config::{ArchiveUrl, Config};
+use config::ArchiveUrl;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{FutureExt, TryFutureExt};
-use journal::{FolderObjects, JournalError, Object, Objects, Pieces, REPLACED};
+use journal::{FolderObjects, JournalError, Object, Objects, Pieces};
 use object_journal::{Address, BucketObjects};
 
 pub(crate) const BACKUP: &str = "backup";
 
-/// Opens the backups of the cluster that `config` describes, without a request.
-pub(crate) fn open(url: &ArchiveUrl, config: &Config) -> Result<Arc<dyn Objects>, Error> {
-    let folder = match url {
+/// Opens the backups of the cluster with this `token`, without a request. `catalogue` is the token
+/// of an account's catalogue.
+pub(crate) fn open(
+    url: &ArchiveUrl,
+    token: &str,
+    catalogue: Option<&str>,
+) -> Result<Arc<dyn Objects>, Error> {
+    let mounted = match url {
         ArchiveUrl::Bucket(address) => return bucket(address),
-        ArchiveUrl::Folder(folder) => folder,
+        ArchiveUrl::Folder(mounted) => mounted.clone(),
     };
 
-    let token = &config.initial_cluster_token;
-    let path = FolderObjects::subfolder(folder, &format!("{token}.{BACKUP}"))?;
-    let mut to_create = shell_word(&path.to_string_lossy());
-    if config.journal.is_shared() {
-        let marker = FolderObjects::subfolder(folder, token)?.join(REPLACED);
-        to_create = format!("{to_create} {}", shell_word(&marker.to_string_lossy()));
-    }
-    Ok(Arc::new(OwnFolder { objects: FolderObjects::at(path.clone()), path, to_create }))
+    let name = format!("{token}.{BACKUP}");
+    let path = FolderObjects::subfolder(&mounted, &name)?;
+    let witness = format!("{}.{BACKUP}", catalogue.unwrap_or(token));
+    let witness = FolderObjects::subfolder(&mounted, &witness)?;
+    let objects = FolderObjects::at(path.clone());
+    Ok(Arc::new(OwnFolder { objects, mounted, name, path, witness }))
 }
 
 /// The text by which a cluster remembers that it has used an archive before.
@@ -51,31 +53,46 @@ pub fn shell_word(text: &str) -> String {
 /// A cluster's subfolder, whose errors give the remedy if it is gone.
 ///
 /// An empty mount point looks like a new disk. Backups on the former would be lost with the
-/// machine, so only the operator creates the subfolder a second time.
+/// machine, so only the operator creates the subfolder a second time. That of an account comes and
+/// goes by itself, wherever that of its catalogue is.
 struct OwnFolder {
     objects: FolderObjects,
+    mounted: PathBuf,
+    name: String,
     path: PathBuf,
-    /// The arguments of the `mkdir` that puts a new disk to use.
-    to_create: String,
+    /// The subfolder that shows the volume to be mounted.
+    witness: PathBuf,
 }
 
 impl OwnFolder {
+    /// True if the volume is mounted, and nothing has been written for this account.
+    fn is_unused(&self) -> bool {
+        matches!(self.path.try_exists(), Ok(false)) && self.witness.exists()
+    }
+
     fn explain(&self, error: JournalError) -> JournalError {
-        if !matches!(self.path.try_exists(), Ok(false)) {
+        if !matches!(self.witness.try_exists(), Ok(false)) {
             return error;
         }
         JournalError::Unavailable(format!(
             "{} does not exist: mount the backup volume or, if an empty one has replaced it, run \
              `mkdir -p {}` as the server's user",
-            self.path.display(),
-            self.to_create
+            self.witness.display(),
+            shell_word(&self.witness.to_string_lossy())
         ))
     }
 }
 
 impl Objects for OwnFolder {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
-        self.objects.put(name, pieces).map_err(|error| self.explain(error)).boxed()
+        let put = self.objects.put(name, pieces);
+        async move {
+            if self.is_unused() {
+                FolderObjects::open(&self.mounted, &self.name)?;
+            }
+            put.await.map_err(|error| self.explain(error))
+        }
+        .boxed()
     }
 
     fn get(&self, name: &str) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
@@ -91,7 +108,13 @@ impl Objects for OwnFolder {
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
-        self.objects.list().map_err(|error| self.explain(error)).boxed()
+        async move {
+            if self.is_unused() {
+                return Ok(Vec::new());
+            }
+            self.objects.list().await.map_err(|error| self.explain(error))
+        }
+        .boxed()
     }
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {
@@ -134,7 +157,7 @@ pub(crate) fn check_creatable(url: &ArchiveUrl, token: &str) -> Result<(), Error
 }
 
 /// The error for a subfolder that cannot be created in the operator's folder.
-pub(crate) fn cannot_create(error: JournalError) -> Error {
+fn cannot_create(error: JournalError) -> Error {
     Error::Refused(format!("{}; the folder must exist and be writable", Error::from(error)))
 }
 

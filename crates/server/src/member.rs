@@ -93,6 +93,8 @@ pub(crate) struct Extras {
     background: Vec<BoxFuture<'static, ()>>,
     pub(crate) exporter: Option<Exporter>,
     pub(crate) archiver: Option<ArchiverThread>,
+    /// Its archive. The accounts of a host go by that of the catalogue.
+    pub(crate) binding: Option<backup::Binding>,
     pub(crate) lock: Option<DirectoryLock>,
     /// Has the listeners, and answers probes until the member runs.
     pub(crate) lobby: Option<Lobby>,
@@ -287,9 +289,10 @@ impl Member {
         }
         engine.stop();
         committing.join_next().await;
-        if let Some(archiver) = extras.archiver {
-            archiver.finish().await;
-        }
+        let archived = match extras.archiver {
+            Some(archiver) => archiver.finish().await,
+            None => Ok(()),
+        };
         engine_tasks.shutdown().await;
         wait_for_farewell(&peer_metrics).await;
 
@@ -297,7 +300,7 @@ impl Member {
         drop(timeout(SPAN_FLUSH_TIMEOUT, exporting.join_next()).await);
         exporting.shutdown().await;
 
-        let outcome = outcome::of(engine, requested);
+        let outcome = archived.and_then(|()| outcome::of(engine, requested));
         drop(running);
 
         // The lock goes last: until now, something of this member could still write to its files.

@@ -1,26 +1,28 @@
 //! Assembles a member from a [`Config`]: data directory, journal, engine and listeners.
 
-mod archive;
+pub(crate) mod archive;
 mod assembly;
 pub(crate) mod audit;
 mod authorities;
 pub(crate) mod backend;
-mod behind;
 mod bucket;
 mod clients;
 mod cluster;
 mod conversion;
 mod cosmos;
-pub(crate) mod directory;
+mod directory;
 mod hosting;
 pub(crate) mod journal;
 mod listen;
 mod moves;
 pub(crate) mod postgres;
 mod preflight;
+pub(crate) mod remedy;
 mod rotation;
 mod stopped;
+mod storage;
 mod store;
+mod supplier;
 pub(crate) mod values;
 
 use std::fmt;
@@ -29,30 +31,33 @@ use std::sync::Arc;
 
 use ::journal::file::{Disk, RealDisk, UnsyncedDisk};
 use ::journal::{FailureSignal, StoreFailure};
+use backup::Clearance;
 use boxed::boxed;
 use config::{Config, Url};
 use encryption::{Encryption, unblock};
 use futures::FutureExt;
 use observe::store::StoreMetrics;
+use offline::data_dir::{DataDir, Start};
 use offline::restore::{EmptyJournal, StoreError};
 use peers::Dialer;
 use security::{Passwords, Tokens};
-use services::Authentication;
+use services::{Authentication, Limits};
 
-pub(crate) use self::archive::{check as check_archive, is_used as is_archive_used};
+use self::archive::Look;
 pub(crate) use self::assembly::Assembly;
 pub(crate) use self::clients::Clients;
-pub use self::directory::{IDENTITY, is_shared, parse_identity, write_identity};
+use self::conversion::EarlierArchive;
+pub(crate) use self::directory::Directory;
 pub(crate) use self::hosting::Hosting;
 use self::journal::Context;
-pub use self::journal::Supplier;
 pub use self::listen::bind_listener;
 pub use self::moves::{SuppliedJournal, after_moves};
 pub use self::preflight::preflight;
 pub(crate) use self::rotation::AccountKey;
+pub use self::rotation::Encrypted;
 pub use self::stopped::{StoppedMember, repair, shared_store};
-pub use self::store::ConfirmedStore;
-pub(crate) use self::store::remembered_store;
+pub use self::storage::Storage;
+pub use self::supplier::{Supplied, Supplier};
 use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, Committer, Member, MemberError};
@@ -112,21 +117,28 @@ impl From<StartError> for MemberError {
 /// # Errors
 /// The first failure, with the file or address and the remedy.
 pub async fn start(config: &Config, keys: &Encryption) -> Result<Member, MemberError> {
-    start_with_keys(config, &mut Some(keys.clone()), || {}).await
+    start_on(disk(config), config, keys).await
 }
 
-/// As [`start`], but loads the encryption keys if `keys` is empty, and leaves them there for the
-/// next start. `on_recovery` is called before the checkpoint is loaded, which blocks the calling
-/// thread.
+/// What a process keeps from one start of its member to the next.
+#[derive(Default)]
+pub struct Kept {
+    /// Loaded by the first start, so that a later one does not depend on the KMS.
+    keys: Option<Encryption>,
+    clearance: Clearance,
+}
+
+/// As [`start`], for a process that starts its member again by itself. `on_recovery` is called
+/// before the checkpoint is loaded, which blocks the calling thread.
 ///
 /// # Errors
 /// As [`start`].
-pub async fn start_with_keys(
+pub async fn start_keeping(
     config: &Config,
-    keys: &mut Option<Encryption>,
+    kept: &mut Kept,
     on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
-    start_behind_lobby(disk(config), config, keys, Box::new(on_recovery)).await
+    start_behind_lobby(disk(config), config, kept, Box::new(on_recovery)).await
 }
 
 /// The file system of a file journal.
@@ -143,44 +155,60 @@ pub async fn start_on(
     config: &Config,
     keys: &Encryption,
 ) -> Result<Member, MemberError> {
-    start_behind_lobby(disk, config, &mut Some(keys.clone()), Box::new(|| {})).await
+    let mut kept = Kept { keys: Some(keys.clone()), ..Kept::default() };
+    start_behind_lobby(disk, config, &mut kept, Box::new(|| {})).await
 }
 
 #[boxed]
 async fn start_behind_lobby(
     disk: Arc<dyn Disk>,
     config: &Config,
-    keys: &mut Option<Encryption>,
+    kept: &mut Kept,
     on_recovery: Box<dyn FnOnce() + Send + '_>,
 ) -> Result<Member, MemberError> {
     let mut on_recovery = Some(on_recovery);
     let mut settings = after_moves(config)?;
-    let knew_no_move = settings == *config;
-    loop {
+    let knew_no_move = settings.moved_from.is_none();
+    let error = loop {
         let on_recovery = || on_recovery.take().map_or((), |notify| notify());
-        let started = start_once(Arc::clone(&disk), &settings, keys, on_recovery).await;
+        let error = match start_once(Arc::clone(&disk), &settings, kept, on_recovery).await {
+            Ok(member) => return Ok(member),
+            Err(error) => error,
+        };
 
         // A start that finds its journal sealed notes where the store is now, and gives up. With
         // that journal it may need other listeners and another kind of directory.
         match after_moves(config) {
-            Ok(next) if started.is_err() && next != settings => settings = next,
-            _ if started.is_err() && knew_no_move => {
-                moves::forget_unless_member(&config.data_dir);
-                return started;
-            }
-            _ => return started,
+            Ok(next) if next != settings => settings = next,
+            _ => break error,
+        }
+    };
+    if knew_no_move {
+        moves::forget_unless_member(&config.data_dir);
+        return Err(error);
+    }
+
+    // The journal that the store has moved to may have been given the address of the one that it
+    // has left. The directory's record and its last entry tell whether the store is there.
+    let MemberError::Refused(why) = error else { return Err(error) };
+    if let Some(of_flag) = moves::back_at_flag(&settings) {
+        let on_recovery = || on_recovery.take().map_or((), |notify| notify());
+        if let Ok(member) = start_once(disk, &of_flag, kept, on_recovery).await {
+            moves::note_return(&of_flag)?;
+            return Ok(member);
         }
     }
+    Err(MemberError::Refused(moves::explain(&settings, why)))
 }
 
 async fn start_once(
     disk: Arc<dyn Disk>,
     config: &Config,
-    keys: &mut Option<Encryption>,
+    kept: &mut Kept,
     on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
     let mut lobby = Lobby::new(access(config));
-    let assembly = Box::pin(assemble(disk, config, keys, &mut lobby, on_recovery));
+    let assembly = Box::pin(assemble(disk, config, kept, &mut lobby, on_recovery));
     let started = AssertUnwindSafe(assembly).catch_unwind().await.unwrap_or_else(|panic| {
         Err(MemberError::Failed(StoreFailure::of_panic("the start", &*panic)))
     });
@@ -218,7 +246,7 @@ async fn load_keys<'a>(
 async fn assemble(
     disk: Arc<dyn Disk>,
     config: &Config,
-    keys: &mut Option<Encryption>,
+    kept: &mut Kept,
     lobby: &mut Lobby,
     on_recovery: impl FnOnce() + Send,
 ) -> Result<Member, MemberError> {
@@ -229,18 +257,19 @@ async fn assemble(
     if config.enable_pprof {
         tracing::info!(path = "/debug/pprof", "pprof is enabled");
     }
-    let keys = load_keys(config, keys, lobby).await?;
-    directory::check_not_beside_store(config)?;
-    lobby.waits_for(WaitsFor::Archive);
-    archive::check(config, &Clients::default()).await?;
+    let keys = load_keys(config, &mut kept.keys, lobby).await?;
 
-    if conversion::is_due(config)? {
+    lobby.waits_for(WaitsFor::DataDirectory);
+    DataDir::at(&config.data_dir).adapt_to_moves().map_err(StartError::from)?;
+    let mut directory = Directory::survey(config, None)?;
+    let decided = decide_start(&mut directory, Look::Probing, &|what| lobby.waits_for(what)).await;
+    if let (Start::Convert, earlier_archive) = decided? {
         lobby.waits_for(WaitsFor::Conversion);
-        conversion::convert(config, keys).await?;
+        conversion::convert(config, keys, earlier_archive).await?;
+        directory = Directory::survey(config, None)?;
     }
     lobby.waits_for(WaitsFor::DataDirectory);
-    moves::adapt_directory(config)?;
-    let directory = directory::open_any(config)?;
+    directory.open()?;
     // --auto-tls writes to the data directory, so this comes after the directory is opened.
     let peer_credentials = cluster::credentials(config)?;
     let failure = FailureSignal::default();
@@ -250,21 +279,37 @@ async fn assemble(
     let commit_thread = CommitThread::start()
         .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
     let assembly = Assembly {
-        config,
         keys,
         disk,
         directory,
+        clearance: &kept.clearance,
         failure,
         audit_log,
         authentication,
         dialer: Dialer::new(peer_credentials),
         committer: Committer::Own(commit_thread),
-        hosting: None,
     };
     let mut member = assembly.finish(&|what| lobby.waits_for(what), Box::new(on_recovery)).await?;
     let taken_over = listen::taken_over(config, client_credentials.as_ref(), member.engine())?;
     member.extras.further.late = taken_over;
     Ok(member)
+}
+
+/// Decides a single server's start as far as that is possible without opening its journal.
+async fn decide_start(
+    directory: &mut Directory<'_>,
+    look: Look,
+    waits_for: storage::Progress<'_>,
+) -> Result<(Start, Option<EarlierArchive>), MemberError> {
+    let start = directory.decide()?;
+    waits_for(WaitsFor::Archive);
+    if start == Start::Convert
+        && let Some(earlier) = EarlierArchive::find(directory.config).await
+    {
+        return Ok((start, Some(earlier)));
+    }
+    archive::survey(directory, &Clients::default(), look).await?;
+    Ok((directory.decide()?, None))
 }
 
 pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {
@@ -288,6 +333,17 @@ pub async fn restore_target(
     let opened = backend::open(config, Context::of_command(store)).await?;
     let objects = opened.objects.expect("a shared journal stores objects");
     EmptyJournal::check(opened.journal, objects, keys).await.map_err(|error| StartError(error.0))
+}
+
+fn limits(config: &Config) -> Limits {
+    let clamp = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
+    Limits {
+        max_request_bytes: clamp(config.max_request_bytes.0),
+        max_txn_ops: clamp(config.flags.max_txn_ops),
+        max_learners: config.max_learners,
+        min_lease_ttl: config.min_lease_ttl_seconds,
+        warn_request_after: config.flags.warning_unary_request_duration,
+    }
 }
 
 fn texts(urls: &[Url]) -> Vec<String> {

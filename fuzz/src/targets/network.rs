@@ -244,6 +244,8 @@ pub(super) fn peers() -> Vec<Vec<u8>> {
             member: 2,
             proof: Bytes::from_static(&[7; 16]),
             reach: None,
+            process: 6,
+            called_process: 7,
             heartbeat_ms: 100,
             session: 3,
             epoch: 4,

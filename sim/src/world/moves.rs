@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use config::{Config, JournalPlace, Parsed};
-use journal::{Journal, Nonce, Objects, Slot};
+use futures::future::{BoxFuture, ready};
+use journal::{FailureSignal, JournalError, Nonce, Slot};
 use observe::store::StoreMetrics;
 use parking_lot::Mutex;
-use server::start::{SuppliedJournal, Supplier};
+use server::start::{Supplied, SuppliedJournal, Supplier};
 use services::MoveSteps;
 use wire::moves::move_response::Step;
 
@@ -108,15 +109,16 @@ impl Clients {
 }
 
 impl Supplier for Clients {
-    fn journal(&self, place: &JournalPlace) -> Arc<dyn Journal> {
+    fn open<'a>(
+        &'a self,
+        place: &'a JournalPlace,
+        _: FailureSignal,
+    ) -> BoxFuture<'a, Result<Supplied, JournalError>> {
         let mut journal = SimJournal::new(self.node, &self.net, self.database(place));
         journal.databases = Some(self.databases.clone());
-        Arc::new(journal)
-    }
-
-    fn objects(&self, place: &JournalPlace) -> Arc<dyn Objects> {
         let database = Arc::clone(self.database(place));
-        Arc::new(SimObjects { node: self.node, net: self.net.clone(), database })
+        let objects = Arc::new(SimObjects { node: self.node, net: self.net.clone(), database });
+        Box::pin(ready(Ok(Supplied { journal: Arc::new(journal), objects, database: None })))
     }
 }
 

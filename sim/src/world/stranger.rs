@@ -64,6 +64,7 @@ fn hello(flaw: Flaw, workload: &Workload, rng: &mut Rng) -> Hello {
         applied: Slot(applied),
         proof: None,
         reach: None,
+        processes: None,
     };
     match flaw {
         Flaw::OtherCluster => Hello { member: MemberId(1), ..unlisted },

@@ -38,7 +38,17 @@ const NARROW: [(&str, &[&str]); 10] = [
     ("backup", &["basics", "boxed", "state", "journal", "encryption", "engine"]),
     (
         "offline",
-        &["basics", "boxed", "state", "journal", "encryption", "engine", "bolt", "etcd-db"],
+        &[
+            "basics",
+            "boxed",
+            "state",
+            "journal",
+            "encryption",
+            "engine",
+            "bolt",
+            "etcd-db",
+            "config",
+        ],
     ),
 ];
 

@@ -22,6 +22,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
     for (name, answer) in answers {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
+            check_stranded(name, observation.stranded, out);
         }
     }
     for host in contents.hosts.values() {
@@ -76,6 +77,21 @@ fn check_presence(host: &Host, answer: Option<&Result<Observation, String>>, out
             "Stop it, or give it accounts again with `meridian host undrain NAME`.",
         ),
         (Presence::Up, _) => {}
+    }
+}
+
+fn check_stranded(host: &str, accounts: usize, out: &mut Found) {
+    if accounts > 0 {
+        out.about(Owner::Host(host), "").add(
+            Warning,
+            MemberCheck::SharedCheckpoint,
+            format!(
+                "The backend alone could not load {accounts} of its accounts, whose checkpoints an \
+                 earlier release has put into the archive's folder."
+            ),
+            "Keep that folder mounted as --archive, and keep the hosts' data directories. The host \
+             loads each of these accounts, which then stores a checkpoint in the backend.",
+        );
     }
 }
 
@@ -149,6 +165,7 @@ fn place<'a>(
     match check {
         // The hosts add and retire the catalogue's members, and have their own word for each state.
         Some(Of::Unreachable | Of::Unstarted | Of::Learner | Of::Versions) => None,
+        Some(Of::ArchiveForked) => Some((Owner::Service, "archive")),
         _ if subject == "cluster" => Some((Owner::Service, CATALOGUE)),
         _ if subject == DATABASE => Some((Owner::Service, DATABASE)),
         // Each host speaks for itself.
@@ -163,6 +180,7 @@ fn place<'a>(
             | Of::Lag
             | Of::Stalled
             | Of::Checkpoint
+            | Of::SharedCheckpoint
             | Of::Damage
             | Of::ArchiveLag
             | Of::ArchiveProof
@@ -177,6 +195,11 @@ const fn remedy(check: MemberCheck) -> Option<&'static str> {
     Some(match check {
         MemberCheck::Backup => {
             "Start every host with --archive=URL, which backs up the catalogue and every account."
+        }
+        MemberCheck::ArchiveForked => {
+            "`meridian backup list URL`, with the URL of the catalogue's backups, shows both \
+             sides. Stop the service that does not count, and run `meridian backup abandon URL \
+             --timeline N` for its timeline. That settles it for all accounts."
         }
         MemberCheck::Database => {
             "Start the database, or mend what the error names. Leave the hosts running: they go on \

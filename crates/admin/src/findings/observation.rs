@@ -31,6 +31,9 @@ pub(crate) struct Observation {
     pub(crate) erasures: BTreeMap<AccountId, String>,
     #[serde(default)]
     pub(crate) journal_distance_seconds: Option<f64>,
+    /// The number of its accounts that the backend alone could not load.
+    #[serde(default)]
+    pub(crate) stranded: usize,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -87,6 +90,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         catalogue,
         accounts,
         erasures: api.obstacles.all(),
+        stranded: api.stranded.lock().len(),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
 }

@@ -9,6 +9,7 @@ use super::replay::{Goal, Progress, Replay};
 use super::target::{Route, Selection};
 use crate::catalog::{Catalog, Checkpoint};
 use crate::error::Error;
+use crate::heritage::Ends;
 use crate::name::TimelineId;
 use crate::note::Origin;
 use crate::store::Store;
@@ -25,6 +26,8 @@ pub struct Restored {
     pub time: Timestamp,
     /// The highest revision in any timeline. Clients may have seen it.
     pub highest_revision: Revision,
+    /// Where all timelines ended.
+    pub ends: Ends,
     /// The errors of newer checkpoints, in place of which an older one was used.
     pub skipped: Vec<Error>,
     /// The reasons why this may not be the state that was current at the requested time.
@@ -77,7 +80,11 @@ pub async fn restore_into(
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    let catalog = store.catalog().await?;
+    let mut catalog = store.catalog().await?;
+    // A store that goes back to an earlier state means its own side of a fork.
+    if let Some(writer) = store.writer() {
+        catalog.succession_mut().prefer(writer);
+    }
     let mut routes = selection.routes(&catalog)?;
 
     // Only a replay tells whether a timeline has a revision or has jumped over it. One state is in
@@ -149,6 +156,7 @@ async fn follow(
             timeline: timeline.id(),
             time,
             highest_revision: catalog.highest_revision().unwrap_or_default().max(state.revision()),
+            ends: Ends::of(catalog),
             skipped,
             doubts,
             origin: catalog.origin(timeline.id()),

@@ -10,6 +10,7 @@ use super::replay::Goal;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
 use crate::name::{Link, Point, TimelineId};
+use crate::succession::Succession;
 use crate::timestamp;
 
 /// The state to restore.
@@ -100,46 +101,41 @@ impl Selection {
         let timelines: Vec<&Timeline> = catalog.timelines().filter(is_named).collect();
 
         let routes = match self.target {
-            Target::Latest => Vec::from_iter(self.to_end(&timelines)?),
-            Target::Time(time) => Vec::from_iter(self.to_time(&timelines, time)?),
+            Target::Latest => Vec::from_iter(self.to_end(timelines, catalog.succession())?),
+            Target::Time(time) => {
+                Vec::from_iter(self.to_time(timelines, catalog.succession(), time)?)
+            }
             Target::Revision(revision) => to_revision(&timelines, revision),
         };
         if routes.is_empty() { Err(self.not_found(catalog)) } else { Ok(routes) }
     }
 
-    /// Chooses the newest timeline, unless an earlier one went on beside it.
-    fn to_end<'a>(self, timelines: &[&'a Timeline]) -> Result<Option<Route<'a>>, Error> {
-        let Some((&newest, earlier)) = timelines.split_last() else { return Ok(None) };
-
-        // Two clusters have run at once, as in a restore drill. Only the operator knows which one
-        // counts.
-        let mut rivals = earlier.to_vec();
-        rivals.retain(|timeline| timestamp::goes_back(timeline.end().time, newest.start().time));
-        if !rivals.is_empty() {
-            return Err(self.ambiguous(rivals.into_iter().chain([newest])));
+    /// Chooses the current timeline.
+    fn to_end<'a>(
+        self,
+        timelines: Vec<&'a Timeline>,
+        succession: &Succession,
+    ) -> Result<Option<Route<'a>>, Error> {
+        match last_among(timelines, succession)[..] {
+            [] => Ok(None),
+            [timeline] => Ok(Some(Route { timeline, doubts: Vec::new(), place: Place::End })),
+            // Two stores have run at once, as in a restore drill. Only the operator knows which one
+            // counts.
+            ref several => Err(self.ambiguous(several.iter().copied())),
         }
-        Ok(Some(Route { timeline: newest, doubts: Vec::new(), place: Place::End }))
     }
 
-    /// Chooses the timeline that was live at `time`: the newest that had begun, unless an earlier
-    /// one went on beside it.
+    /// Chooses the timeline that was current at `time`.
     fn to_time<'a>(
         self,
-        timelines: &[&'a Timeline],
+        mut timelines: Vec<&'a Timeline>,
+        succession: &Succession,
         time: Timestamp,
     ) -> Result<Option<Route<'a>>, Error> {
-        let mut begun = timelines.to_vec();
-        begun.retain(|timeline| moment::has_begun(timeline, time));
-        let Some(newest) = begun.pop() else { return Ok(None) };
-
-        // A timeline whose last entry is before `time` was not live, unless it was the last to
-        // write.
+        timelines.retain(|timeline| moment::has_begun(timeline, time));
+        let mut rivals = last_among(timelines, succession);
+        let Some(newest) = rivals.pop() else { return Ok(None) };
         let newest_end = newest.end().time;
-        let mut rivals = begun;
-        rivals.retain(|timeline| {
-            let end = timeline.end().time;
-            timestamp::goes_back(end, newest.start().time) && end > time.min(newest_end)
-        });
 
         let mut doubts = Vec::new();
         let (timeline, moment) = match rivals[..] {
@@ -191,6 +187,23 @@ impl Selection {
         let ranges = ranges(catalog.timelines());
         Error::Refused(format!("the archive does not have {}{place}; it has:{ranges}", self.target))
     }
+}
+
+/// Those of `timelines` that none of the others has replaced. Abandoned ones count only if there is
+/// no other.
+fn last_among<'a>(mut timelines: Vec<&'a Timeline>, succession: &Succession) -> Vec<&'a Timeline> {
+    let is_kept = |timeline: &&Timeline| !succession.is_abandoned(timeline.id());
+    let unabandoned = succession.without_abandonments();
+    let mut succession = succession;
+    if timelines.iter().any(is_kept) {
+        timelines.retain(is_kept);
+    } else {
+        succession = &unabandoned;
+    }
+
+    let ids: Vec<TimelineId> = timelines.iter().map(|timeline| timeline.id()).collect();
+    timelines.retain(|it| !succession.line_from(it.id()).skip(1).any(|later| ids.contains(&later)));
+    timelines
 }
 
 /// The timelines whose revisions may include `revision`.

@@ -2,7 +2,7 @@
 
 use journal::Objects;
 
-use super::support::{Fault, contents, pass, simulate};
+use super::support::{Fault, World, contents, pass, simulate};
 use crate::{Error, Selection, Target};
 
 #[test]
@@ -96,7 +96,9 @@ fn each_remedy_for_a_damaged_segment_works() {
 
 #[test]
 fn entries_behind_a_gap_do_not_count_until_a_checkpoint_is_stored() {
-    simulate(async |world| {
+    simulate(async |service| {
+        // Any other store could not issue its challenge during the fault.
+        let world = World::account_of(&service.start().await);
         let member = world.start().await;
         let good = member.write("a", 2).await;
         member.write("b", 2).await;

@@ -1,8 +1,10 @@
 //! A real engine and archiver on a journal and an archive in memory, in simulated time.
 
 mod clocks;
+mod copies;
 mod copying;
 mod damage;
+mod drills;
 mod format;
 mod keys;
 mod mounts;

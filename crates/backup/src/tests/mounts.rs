@@ -38,13 +38,13 @@ fn a_late_mount_gets_nothing_from_an_empty_store() {
 
 #[test]
 fn a_late_mount_gets_a_new_timeline_from_a_restored_store() {
-    simulate(async |mut world| {
+    simulate(async |world| {
         let old = world.start().await.write("old", 3).await;
+        let restored = world.restored(2).await;
         let real = world.archive.mount(Arc::default());
 
         // It has the same owner, and numbers its timeline 1 as well.
-        world.journal = MemoryJournal::default();
-        let restored = world.start().await;
+        let restored = restored.start().await;
         restored.write("first", 1).await;
         world.archive.mount(real);
         let new = restored.write("new", 10).await;

@@ -1,4 +1,4 @@
-//! The archiver of an engine that rests, and of one that is loaded only for moments.
+//! The archiver of an account that rests, and of one that is loaded only for moments.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -15,7 +15,8 @@ async fn start_resting(world: &World, may_rest: &watch::Sender<bool>) -> Member 
 
 #[test]
 fn an_idle_store_sends_no_request_and_its_next_write_is_archived() {
-    simulate(async |mut world| {
+    simulate(async |service| {
+        let mut world = World::account_of(&service.start().await);
         world.options.proof_interval = Some(Duration::from_secs(600));
         let may_rest = watch::Sender::new(true);
         let member = start_resting(&world, &may_rest).await;
@@ -36,7 +37,8 @@ fn an_idle_store_sends_no_request_and_its_next_write_is_archived() {
 
 #[test]
 fn an_outage_is_made_up_for_while_the_engine_rests() {
-    simulate(async |world| {
+    simulate(async |service| {
+        let world = World::account_of(&service.start().await);
         let may_rest = watch::Sender::new(true);
         let member = start_resting(&world, &may_rest).await;
         pass(60).await;
@@ -54,7 +56,8 @@ fn an_outage_is_made_up_for_while_the_engine_rests() {
 
 #[test]
 fn short_loads_share_one_checkpoint_and_one_timeline() {
-    simulate(async |world| {
+    simulate(async |service| {
+        let world = World::account_of(&service.start().await);
         let may_rest = watch::Sender::new(true);
         for _ in 0..5 {
             let member = start_resting(&world, &may_rest).await;

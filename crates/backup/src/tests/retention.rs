@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use journal::Slot;
 use state::Revision;
 
 use super::support::{Fault, pass, simulate};
@@ -54,8 +53,7 @@ fn a_timeline_ages_from_the_start_of_its_successor() {
         pass(1000).await;
         let downtime = world.now();
         pass(1).await;
-        world.journal.forget(Slot(2));
-        let _member = world.start().await;
+        let _member = world.restored(2).await.start().await;
         pass(90).await;
         assert_eq!(world.restore(Target::Time(downtime)).await, Ok(old));
         pass(50).await;

@@ -10,18 +10,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::Encryption;
-use engine::{Clock, Engine, Parts, Threads};
+use engine::{Clock, Engine, OpenError, Parts, StartCheck, StoreId, Threads};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::{JournalError, MemoryJournal, MemoryObjects, Object, Objects, Pieces};
+use journal::{
+    Append, Journal, JournalError, MemoryJournal, MemoryObjects, Object, Objects, Pieces, Slot,
+};
 use parking_lot::Mutex;
-use state::{Command, MemberId, Put, Revision, State, Timestamp};
+use state::{Command, MemberId, Put, Revision, State, Timestamp, View};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
+use crate::owner::{self, Owner};
 use crate::{
-    Archiver, Catalog, Error, HeldJournal, Options, Restored, Selection, Store, Target, owner,
-    store,
+    Archiver, Binding, Catalog, Clearance, Ends, Error, HeldJournal, Heritage, Options, Refusal,
+    Restored, Selection, Store, Target, TimelineId, store,
 };
 
 /// Runs a test in simulated time.
@@ -192,6 +195,12 @@ pub(super) struct World {
     pub(super) store: Store,
     pub(super) options: Options,
     pub(super) local: MemoryObjects,
+    /// The store's id.
+    pub(super) id: StoreId,
+    /// For an account, the archive of its service's catalogue.
+    pub(super) service: Option<Binding>,
+    /// The member's keys.
+    pub(super) encryption: Encryption,
     /// The folder for the member's own checkpoints; most tests need none.
     pub(super) checkpoints: Option<PathBuf>,
     clock: Arc<SimulatedClock>,
@@ -214,6 +223,9 @@ impl World {
             store,
             options,
             local: MemoryObjects::default(),
+            id: StoreId(1),
+            service: None,
+            encryption: Encryption::default(),
             checkpoints: None,
             clock,
         }
@@ -224,8 +236,85 @@ impl World {
     }
 
     pub(super) async fn start_with(&self, options: engine::Options) -> Member {
-        let owner = owner::bind(&self.store, &self.local, "url").await.unwrap();
+        self.try_start_with(options).await.expect("the store is not behind its archive")
+    }
+
+    pub(super) async fn try_start(&self) -> Result<Member, Refusal> {
+        self.try_start_with(engine::Options::default()).await
+    }
+
+    /// An account of the service that has this member of its `catalogue`.
+    pub(super) fn account_of(catalogue: &Member) -> Self {
+        Self { service: Some(catalogue.binding.clone()), ..Self::new() }
+    }
+
+    /// The world of another store with the same archive and clock, and an empty journal.
+    fn beside(&self) -> Self {
+        Self {
+            archive: Arc::clone(&self.archive),
+            store: self.store.clone(),
+            options: self.options.clone(),
+            clock: Arc::clone(&self.clock),
+            ..Self::new()
+        }
+    }
+
+    /// A copy of the store's directory.
+    pub(super) async fn copy(&self) -> Self {
+        let copy = Self { id: self.id, service: self.service.clone(), ..self.beside() };
+        for record in self.journal.read(Slot(1), usize::MAX).await.unwrap() {
+            let appended = copy.journal.append(record.slot, record.nonce, record.body).await;
+            assert!(matches!(appended, Append::Committed));
+        }
+        for name in self.local.names().await.unwrap() {
+            let bytes = store::get(&self.local, &name).await.unwrap().unwrap();
+            store::put(&copy.local, &name, bytes).await.unwrap();
+        }
+        copy
+    }
+
+    /// A store with this `id` that a restore has filled. Its keys do not matter, so it has none.
+    pub(super) async fn restored(&self, id: u128) -> Self {
+        let restored = Self { id: StoreId(id), ..self.beside() };
+        let owner = Owner::of(&self.store).await.unwrap();
+        let heritage = Heritage { owner, ends: Ends::of(&self.catalog().await) };
+        heritage.give_to(&restored.local).await.unwrap();
+        restored
+    }
+
+    pub(super) async fn abandon(&self, timeline: u32) -> Result<(), Error> {
+        let abandoning = [TimelineId(timeline)];
+        crate::abandon(&self.store, &abandoning, self.options.interval).await.map(drop)
+    }
+
+    /// The numbers of the current timelines.
+    pub(super) async fn current(&self) -> Vec<u32> {
+        self.catalog().await.succession().current().map(|timeline| timeline.0).collect()
+    }
+
+    pub(super) async fn bind(&self) -> Result<Binding, Error> {
+        let store = Store::new(self.archive.clone(), self.encryption.clone());
+        let owner = Owner::of_cluster(&self.local).await?;
+        if !owner::is_bound(&self.local, "url").await? {
+            owner.bind(&store, &self.local, "url").await?;
+        }
+        store.set_writer(self.id);
+        let binding =
+            Binding::new(store, owner, Ends::read(&self.local).await?, Clearance::default());
+        Ok(match &self.service {
+            Some(catalogue) => binding.of_service(catalogue),
+            None => binding,
+        })
+    }
+
+    /// Starts a process, and waits for its first upload.
+    async fn try_start_with(&self, options: engine::Options) -> Result<Member, Refusal> {
+        let binding = self.bind().await.unwrap();
         let journal = Arc::new(HeldJournal::new(Arc::new(self.journal.clone())));
+        let journal_alone = self.journal.clone();
+        let check =
+            Arc::new(Check { binding: binding.clone(), journal_alone, found: Mutex::default() });
+        let options = engine::Options { start_check: Some(check.clone()), ..options };
         let parts = Parts {
             journal: journal.clone(),
             checkpoints: self.checkpoints.clone(),
@@ -236,11 +325,14 @@ impl World {
             observer: Arc::new(()),
             options,
         };
-        let (engine, engine_tasks) = Engine::open(parts).await.unwrap();
-        let store = self.store.clone();
+        let opened = Engine::open(parts).await;
+        if let Some(refusal) = check.found.lock().take() {
+            return Err(refusal);
+        }
+        let (engine, engine_tasks) = opened.unwrap();
         let options = self.options.clone();
         let archiver =
-            Rc::new(Archiver::new(engine.clone(), journal.clone(), store, owner, options));
+            Rc::new(Archiver::new(engine.clone(), journal.clone(), binding.clone(), options));
         let mut tasks = JoinSet::new();
         let running = archiver.clone();
         tasks.spawn_local(engine::run(engine_tasks));
@@ -248,8 +340,9 @@ impl World {
         if let Some(prover) = archiver.prover(std::env::temp_dir()) {
             tasks.spawn_local(prover.run());
         }
+        drop(tokio::time::timeout(Duration::from_secs(3), binding.clearance().decided()).await);
         pass(2).await;
-        Member { engine, journal, archiver, tasks }
+        archiver.refusal().map_or(Ok(Member { engine, journal, archiver, binding, tasks }), Err)
     }
 
     pub(super) fn fail(&self, fault: Fault) {
@@ -310,11 +403,37 @@ impl World {
     }
 }
 
+/// The check of a start, which lets it pass if the archive does not answer.
+struct Check {
+    binding: Binding,
+    journal_alone: MemoryJournal,
+    found: Mutex<Option<Refusal>>,
+}
+
+impl StartCheck for Check {
+    fn check<'a>(&'a self, recovered: &'a View) -> BoxFuture<'a, Result<(), OpenError>> {
+        async move {
+            let Ok(catalog) = self.binding.catalog().await else { return Ok(()) };
+            let found = self.binding.check_start(&catalog, &self.journal_alone, recovered).await;
+            *self.found.lock() = found.unwrap();
+            self.found.lock().as_ref().map_or(Ok(()), |it| Err(OpenError::Outdated(it.to_string())))
+        }
+        .boxed()
+    }
+}
+
+impl std::fmt::Debug for Check {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Check")
+    }
+}
+
 /// A running member. Dropping it is a crash.
 pub(super) struct Member {
     pub(super) engine: Engine,
     pub(super) journal: Arc<HeldJournal>,
     pub(super) archiver: Rc<Archiver>,
+    pub(super) binding: Binding,
     pub(super) tasks: JoinSet<()>,
 }
 

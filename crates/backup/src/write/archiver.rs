@@ -10,22 +10,26 @@ use parking_lot::Mutex;
 use state::{Epoch, Revision};
 use tokio::time::sleep;
 
+use super::applicant::Applicant;
+use super::binding::Binding;
 use super::checkpoint::{self, Pinned};
+use super::clearance::Refusal;
 use super::context::{Context, Options};
 use super::copier::{Copier, Reached};
 use super::hold::HeldJournal;
-use super::lineage;
+use super::lineage::Lineage;
 use super::maintenance::{self, Maintenance};
 use super::prover::Prover;
 use super::stats::Stats;
 use crate::catalog::Catalog;
+use crate::challenge;
 use crate::error::Error;
-use crate::name::Point;
-use crate::owner::Owner;
+use crate::name::{Point, TimelineId};
+use crate::note::{Ending, Note};
 use crate::store::Store;
 
-/// More revisions than a store can commit between being told to begin a timeline and doing so.
-const WRITES_UNTIL_TIMELINE: i64 = 1_000_000;
+/// The pause after which a follower tries again to be cleared, in copy intervals.
+const FOLLOWER_RETRY_INTERVALS: u32 = 10;
 
 /// Copies a member's journal to the archive while the member is the leader. It is outside the
 /// commit path. Another member that copies too does no harm: it writes the same entries, in
@@ -35,29 +39,26 @@ pub struct Archiver {
     /// The state of a stopping leader, in case that the archive needs a checkpoint after the engine
     /// has stopped.
     last_state: Mutex<Option<Pinned>>,
-    /// The revision with which the member has started, until it has been compared with the archive.
-    unchecked_start: Mutex<Option<Revision>>,
+    applicant: Applicant,
 }
 
 impl Archiver {
-    /// `journal` must be the one that `engine` was opened with.
+    /// `journal` must be the one that `engine` was opened with. Call it before the member serves.
     #[must_use]
     pub fn new(
         engine: Engine,
         journal: Arc<HeldJournal>,
-        store: Store,
-        owner: Owner,
+        binding: Binding,
         options: Options,
     ) -> Self {
-        let context = Arc::new(Context::new(engine, journal, store, owner, options));
-        Self { context, last_state: Mutex::default(), unchecked_start: Mutex::default() }
+        let context = Arc::new(Context::new(engine, journal, binding, options));
+        Self { applicant: Applicant::new(&context), context, last_state: Mutex::default() }
     }
 
-    /// Has [`lost_revision`](super::lost_revision) looked up when this member first opens the
-    /// archive as the leader, because that has failed at its start. A store that had gone back then
-    /// begins a timeline. Call it before the member serves.
-    pub fn check_start_later(&self) {
-        *self.unchecked_start.lock() = Some(self.applied_revision());
+    /// The reason for which the archiver has stopped the engine, if it has.
+    #[must_use]
+    pub fn refusal(&self) -> Option<Refusal> {
+        self.context.binding.clearance.refusal()
     }
 
     /// The progress so far.
@@ -94,7 +95,7 @@ impl Archiver {
     /// The archive, for reading.
     #[must_use]
     pub fn store(&self) -> &Store {
-        &self.context.store
+        &self.context.binding.store
     }
 
     /// Lists the archive.
@@ -102,7 +103,7 @@ impl Archiver {
     /// # Errors
     /// If the archive cannot be reached or belongs to another cluster.
     pub async fn catalog(&self) -> Result<Catalog, Error> {
-        self.context.owner.catalog(&self.context.store).await
+        self.context.binding.catalog().await
     }
 
     /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its
@@ -122,6 +123,7 @@ impl Archiver {
         if let Err(error) = self.reach().await {
             context.report("open the archive", &error);
         }
+        self.await_clearance().await;
 
         loop {
             match context.leading_epoch() {
@@ -140,12 +142,36 @@ impl Archiver {
         }
     }
 
+    /// Returns once this process may write, and never if it is refused. A follower applies too,
+    /// because it flushes when it stops, and the accounts of its host depend on it.
+    async fn await_clearance(&self) {
+        let context = &*self.context;
+        while let Err(error) = self.applicant.obtain(context).await {
+            if self.refusal().is_some() {
+                return std::future::pending().await;
+            }
+
+            for _ in 0..FOLLOWER_RETRY_INTERVALS {
+                let is_leader = context.leading_epoch().is_some();
+                if is_leader {
+                    context.report("open the archive", &error);
+                } else {
+                    context.set_complete(context.options.clock.monotonic());
+                }
+                sleep(context.options.interval).await;
+                if is_leader {
+                    break;
+                }
+            }
+        }
+    }
+
     /// Checks that the archive answers and is this cluster's, and takes it if it is empty.
     ///
     /// # Errors
     /// If not.
     pub async fn reach(&self) -> Result<(), Error> {
-        self.context.owner.claim(&self.context.store).await
+        self.context.binding.owner.claim(&self.context.binding.store).await
     }
 
     /// Keeps the leader's state for [`Archiver::flush`]. Call it just before the engine is stopped.
@@ -165,7 +191,7 @@ impl Archiver {
     pub fn must_flush(&self) -> bool {
         let status = self.context.engine.status();
         match status.stop_reason {
-            None => true,
+            None => self.refusal().is_none(),
             // The journal may not have what this member has applied.
             Some(StopReason::Diverged | StopReason::Failed) => false,
             // The cluster goes on, and the next leader copies what this one cannot.
@@ -182,12 +208,13 @@ impl Archiver {
     pub async fn flush(&self) -> Result<(), Error> {
         let context = &*self.context;
         let last_state = self.last_state.lock().take();
-        let catalog = self.list().await?;
+        self.applicant.obtain(context).await?;
+        let (catalog, lineage) = self.find_place().await?;
 
         // Usually the last entries just continue the timeline. A checkpoint is needed if there is
         // none to continue, or if it has lost an object.
         let mut timeline = None;
-        if self.continue_timeline(&catalog).await?
+        if self.continue_timeline(&catalog, &lineage).await?
             && Copier::new(context).catch_up().await? == Reached::Applied
         {
             if !context.is_broken() {
@@ -201,10 +228,7 @@ impl Archiver {
         let pinned = last_state.ok_or_else(no_checkpoint)?;
         match timeline {
             Some(timeline) => drop(checkpoint::upload(context, &catalog, timeline, pinned).await?),
-            None => {
-                self.keep_sign_of_loss(&catalog).await?;
-                self.start_timeline(&catalog, pinned).await?;
-            }
+            None => self.start_timeline(pinned).await?,
         }
 
         // The engine may have applied more entries after the state was pinned.
@@ -228,10 +252,6 @@ impl Archiver {
         let mut opened = self.open_timeline().await;
 
         while opened.is_ok() {
-            // A folder holds the cluster's shared checkpoints too. If it has just replaced a lost
-            // one, this is where the leader first gets through to it.
-            context.engine.replace_lost_checkpoint().await;
-
             // Each of the two ends when it finds that the timeline cannot go on. Unless an entry
             // has ended it, `run` begins again with a listing.
             let reached = tokio::select! {
@@ -241,11 +261,7 @@ impl Archiver {
             if reached != Some(Reached::EndOfTimeline) {
                 return;
             }
-            opened = async {
-                let catalog = self.list().await?;
-                self.start_timeline(&catalog, Pinned::now(context).await?).await
-            }
-            .await;
+            opened = async { self.start_timeline(Pinned::now(context).await?).await }.await;
         }
         if let Err(error) = opened {
             context.report("open the archive", &error);
@@ -254,65 +270,42 @@ impl Archiver {
 
     /// Opens the timeline that the journal continues, or starts a new one if there is none.
     async fn open_timeline(&self) -> Result<(), Error> {
-        let catalog = self.list().await?;
-        // Once the store has a timeline of its own, nothing shows any more that it had gone back.
-        self.check_start(&catalog).await?;
-        if !self.continue_timeline(&catalog).await? {
-            return self.start_timeline(&catalog, Pinned::now(&self.context).await?).await;
+        let context = &*self.context;
+        let (catalog, lineage) = self.find_place().await?;
+        if !self.continue_timeline(&catalog, &lineage).await? {
+            return self.start_timeline(Pinned::now(context).await?).await;
         }
 
-        let head = self.context.head();
+        // This is the answer to a challenge that came while no timeline was open.
+        if !lineage.missing.is_empty() {
+            drop(context.engine.commit_nothing().await);
+        }
+        let head = context.head();
         tracing::info!(timeline = %head.timeline, slot = %head.link.slot, "continuing the archive");
         Ok(())
     }
 
-    /// Makes up for the comparison of [`Archiver::check_start_later`], once.
-    async fn check_start(&self, catalog: &Catalog) -> Result<(), Error> {
-        let Some(started) = *self.unchecked_start.lock() else { return Ok(()) };
-        let lost = lineage::lost_revision(catalog, &*self.context.journal).await?;
-        *self.unchecked_start.lock() = None;
-
-        if let Some(lost) = lost.filter(|lost| *lost > started) {
-            // The store may have passed that revision since, with other contents. Its clients must
-            // list again all the same.
-            let ahead = Revision(self.applied_revision().0 + WRITES_UNTIL_TIMELINE);
-            self.context.engine.stay_above(lost.max(ahead));
-        }
-        Ok(())
-    }
-
-    /// Fails if the start is still unchecked, and the store is behind a history that it does not
-    /// continue. A stopping engine cannot jump above that any more. The next start does, but only
-    /// if the store has no timeline of its own in the archive by then.
-    ///
-    /// A store that has passed the lost revisions meanwhile would not jump at a start either, so
-    /// its entries are archived.
-    async fn keep_sign_of_loss(&self, catalog: &Catalog) -> Result<(), Error> {
-        if self.unchecked_start.lock().is_none() {
-            return Ok(());
-        }
-
-        let lost = lineage::lost_revision(catalog, &*self.context.journal).await?;
-        if lost.is_some_and(|lost| lost > self.applied_revision()) {
-            let why = "it has later revisions than the store, which its next start will skip";
+    /// Lists the archive in order to write to it, and compares the store with it.
+    async fn find_place(&self) -> Result<(Catalog, Lineage), Error> {
+        let context = &*self.context;
+        if context.has_to_jump() {
+            let why = "the store has yet to skip the revisions of an abandoned timeline";
             return Err(Error::Unavailable(why.to_owned()));
         }
-        Ok(())
-    }
 
-    /// Lists the archive in order to write to it.
-    async fn list(&self) -> Result<Catalog, Error> {
-        let Context { owner, store, .. } = &*self.context;
-        self.reach().await?;
-        let objects = store.list().await?;
-        owner.list_in(store, &objects).await?;
-        Ok(Catalog::new(&objects))
+        let catalog = context.list().await?;
+        let view = context.engine.view();
+        let position = context.binding.position(view.revision(), view.compact_revision());
+        drop(view);
+        let lineage = Lineage::find(&catalog, &*context.journal, position).await?;
+        Ok((catalog, lineage))
     }
 
     /// Opens the timeline that the journal continues. Returns false if there is none.
-    async fn continue_timeline(&self, catalog: &Catalog) -> Result<bool, Error> {
+    async fn continue_timeline(&self, catalog: &Catalog, lineage: &Lineage) -> Result<bool, Error> {
         let context = &*self.context;
-        let Some(timeline) = lineage::continued(catalog, &*context.journal).await? else {
+        let own = lineage.own.filter(|_| lineage.continues);
+        let Some(timeline) = own.and_then(|own| catalog.timeline(own)) else {
             context.stats.lock().archived = Point::default();
             return Ok(false);
         };
@@ -328,17 +321,30 @@ impl Archiver {
     }
 
     /// Begins the next timeline with `pinned` as its first checkpoint.
-    async fn start_timeline(&self, catalog: &Catalog, pinned: Pinned) -> Result<(), Error> {
+    async fn start_timeline(&self, pinned: Pinned) -> Result<(), Error> {
         let context = &*self.context;
-        let timeline = catalog.next_id();
+        let store = &context.binding.store;
+        let (catalog, lineage) = self.find_place().await?;
+        let by = catalog.next_id(store.writer());
         let pinned = pinned.since_last_entry(context).await?;
-        context.open(catalog, timeline, pinned.link(context).await?).await?;
+        context.open(&catalog, by, pinned.link(context).await?).await?;
+        let start = checkpoint::upload(context, &catalog, by, pinned).await?;
+
+        // The notes come after the checkpoint, so that nothing is replaced by a timeline that never
+        // comes to be. Without them, the clocks decide.
+        for (&timeline, &at) in &lineage.follows {
+            store.write_note(Note::Ending(Ending { timeline, at, by })).await?;
+        }
+        // A store that was taken for gone can now show otherwise, and learns of this timeline.
+        let is_of_other = |timeline: &TimelineId| Some(*timeline) != lineage.own;
+        if context.binding.service.is_none() && lineage.follows.keys().any(is_of_other) {
+            challenge::issue(store, &store.catalog().await?).await?;
+        }
 
         // The head is set only when the checkpoint is complete, so the journal keeps its entries
         // until then.
-        let start = checkpoint::upload(context, catalog, timeline, pinned).await?;
         context.set_head(start);
-        tracing::info!(%timeline, "started a new timeline in the archive");
+        tracing::info!(timeline = %by, "started a new timeline in the archive");
         Ok(())
     }
 }

@@ -84,12 +84,12 @@ pub(super) async fn upload(
     let mut abandoned = catalog.loose_parts();
     abandoned.retain(|part| part.end.timeline == timeline && part.end.link.slot <= link.slot);
     context.confirm().await?;
-    if let Err(error) = context.store.delete_all(abandoned).await {
+    if let Err(error) = context.binding.store.delete_all(abandoned).await {
         tracing::debug!(%error, "the parts of an interrupted checkpoint stay until they expire");
     }
 
-    let key = context.store.write_key()?;
-    context.store.register_key(&key).await?;
+    let key = context.binding.store.write_key()?;
+    context.binding.store.register_key(&key).await?;
 
     let mut parts = 0;
     let mut payload = Vec::new();

@@ -15,10 +15,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::Slot;
 use parking_lot::Mutex;
-use state::{Epoch, Timestamp};
+use state::{Epoch, Revision, Timestamp};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::binding::Binding;
 use super::hold::HeldJournal;
 use super::stats::Stats;
 use super::turns::Turns;
@@ -26,8 +27,6 @@ use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin};
-use crate::owner::Owner;
-use crate::store::Store;
 
 /// The shortest time between two warnings about failures.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
@@ -88,14 +87,17 @@ struct Standing {
     /// The monotonic time before which this member has nothing left to copy.
     /// It is `None` while the copier rests, because that time then goes on.
     complete_at: Option<Duration>,
+    /// The first challenge that this member has not answered.
+    next_challenge: u64,
+    /// The store has lost a history that reached this revision.
+    floor: Revision,
 }
 
 /// The archiver's handles. Owned by the archiver and borrowed by its tasks.
 pub(super) struct Context {
     pub(super) engine: Engine,
     pub(super) journal: Arc<HeldJournal>,
-    pub(super) store: Store,
-    pub(super) owner: Owner,
+    pub(super) binding: Binding,
     pub(super) options: Options,
     pub(super) stats: Mutex<Stats>,
     /// The segments that a merged one has replaced, until maintenance deletes them.
@@ -113,8 +115,7 @@ impl Context {
     pub(super) fn new(
         engine: Engine,
         journal: Arc<HeldJournal>,
-        store: Store,
-        owner: Owner,
+        binding: Binding,
         options: Options,
     ) -> Self {
         let complete_at = Some(options.clock.monotonic());
@@ -122,8 +123,7 @@ impl Context {
         Self {
             engine,
             journal,
-            store,
-            owner,
+            binding,
             options,
             stats: Mutex::default(),
             replaced: Mutex::default(),
@@ -161,6 +161,36 @@ impl Context {
             }
         };
         Some(woken.boxed())
+    }
+
+    /// Lists the archive in order to write to it, and takes it if it is empty.
+    pub(super) async fn list(&self) -> Result<Catalog, Error> {
+        let Binding { owner, store, .. } = &self.binding;
+        owner.claim(store).await?;
+        let objects = store.list().await?;
+        owner.list_in(store, &objects).await?;
+        store.catalog_of(&objects).await
+    }
+
+    pub(super) fn set_floor(&self, lost: Revision) {
+        self.standing.lock().floor = lost;
+    }
+
+    /// True until the store has jumped above the history that it has lost. Once it had written to
+    /// the archive, nothing would show a later start that it must.
+    pub(super) fn has_to_jump(&self) -> bool {
+        let floor = self.standing.lock().floor;
+        floor > Revision::default() && self.engine.view().compact_revision() <= floor
+    }
+
+    /// The first challenge that this member has not answered.
+    pub(super) fn next_challenge(&self) -> u64 {
+        self.standing.lock().next_challenge
+    }
+
+    pub(super) fn skip_challenges_before(&self, number: u64) {
+        let mut standing = self.standing.lock();
+        standing.next_challenge = standing.next_challenge.max(number);
     }
 
     /// The last entry that was copied.
@@ -227,8 +257,8 @@ impl Context {
         self.standing.lock().is_broken = false;
     }
 
-    /// Begins to write to `timeline`, whose history has the entry `known`. Notes its origin unless
-    /// `catalog` has it.
+    /// Begins to write to `timeline`, whose history has the entry `known`. Notes its writer and its
+    /// origin unless `catalog` has them.
     pub(super) async fn open(
         &self,
         catalog: &Catalog,
@@ -250,11 +280,19 @@ impl Context {
         let is_current =
             |noted: &Origin| noted.cluster_id == own.cluster_id && noted.retention == own.retention;
 
+        if let Some(writer) = self.binding.store.writer()
+            && catalog.succession().writer(timeline).is_none()
+        {
+            self.binding.store.write_note(Note::Writer(timeline, writer)).await?;
+        }
         let noted = last.filter(is_current);
         if noted.is_none() {
-            self.store.write_note(Note::Origin(own)).await?;
+            self.binding.store.write_note(Note::Origin(own)).await?;
         }
-        self.standing.lock().origin = Some(noted.unwrap_or(own));
+
+        let mut standing = self.standing.lock();
+        standing.origin = Some(noted.unwrap_or(own));
+        standing.next_challenge = catalog.next_challenge();
         self.stats.lock().proof = catalog.proof(self.now());
         Ok(())
     }
@@ -269,7 +307,7 @@ impl Context {
     /// can be mounted, unmounted or replaced at any time. If it was, the timeline is closed and
     /// nothing counts as archived.
     pub(super) async fn confirm(&self) -> Result<(), Error> {
-        match self.owner.is_in(&self.store).await {
+        match self.binding.owner.is_in(&self.binding.store).await {
             Ok(true) => self.confirm_timeline().await,
             Ok(false) => Err(self.lose(replaced())),
             Err(foreign @ Error::Refused(_)) => Err(self.lose(foreign)),
@@ -281,7 +319,7 @@ impl Context {
     /// second archive with the same owner, in which the same timeline number means another history.
     async fn confirm_timeline(&self) -> Result<(), Error> {
         let origin = self.standing.lock().origin.ok_or_else(replaced)?;
-        if self.store.has_note(Note::Origin(origin)).await? {
+        if self.binding.store.has_note(Note::Origin(origin)).await? {
             return Ok(());
         }
         Err(self.lose(replaced()))
@@ -305,14 +343,14 @@ impl Context {
     ) -> Result<Name, Error> {
         let name = Name { end, content, key: KeyId::of(key) };
         self.confirm().await?;
-        let bytes = self.store.write(name, key, payload).await?;
+        let bytes = self.binding.store.write(name, key, payload).await?;
 
         // If the check merely got no answer, the object stays, and the caller's next attempt finds
         // it there.
         if let Err(error) = self.confirm_timeline().await {
             if !self.is_open() {
                 // The object may have landed among another history, whose restores it would spoil.
-                drop(self.store.delete_all([name]).await);
+                drop(self.binding.store.delete_all([name]).await);
             }
             return Err(error);
         }

@@ -13,7 +13,8 @@ use super::context::Context;
 use super::lineage;
 use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point};
-use crate::{segment, timestamp};
+use crate::note::Note;
+use crate::{segment, store, timestamp};
 
 /// Replaced segments beyond this number are left to retention.
 const MAX_REPLACED: usize = 10_000;
@@ -78,6 +79,7 @@ impl<'a> Copier<'a> {
         let context = self.context;
         let mut idle = 0;
         while context.is_open() {
+            self.answer_challenge().await;
             let before = context.head();
             let mut result = self.catch_up().await;
 
@@ -104,9 +106,29 @@ impl<'a> Copier<'a> {
         None
     }
 
-    /// Waits for the engine to wake, if it rests and the archive has all of its entries.
+    /// Commits an entry if there is a new [challenge](crate::challenge). After a failure, the next
+    /// interval tries again.
+    async fn answer_challenge(&self) {
+        let context = self.context;
+        if context.binding.service.is_some() {
+            return;
+        }
+
+        let number = context.next_challenge();
+        let name = Note::Challenge(number).to_string();
+        let found = store::get(context.binding.store.objects(), &name).await;
+        if matches!(found, Ok(Some(_))) && context.engine.commit_nothing().await.is_ok() {
+            context.skip_challenges_before(number.saturating_add(1));
+        }
+    }
+
+    /// Waits for an account's engine to wake, if it rests and the archive has all of its entries.
+    /// Any other store has to look for challenges.
     async fn rest(&self) {
         let context = self.context;
+        if context.binding.service.is_none() {
+            return;
+        }
         let has_work = || {
             let is_behind = context.head().link.slot.0 < context.engine.status().applied.0;
             is_behind || context.is_broken() || !context.is_open()
@@ -234,10 +256,10 @@ impl<'a> Copier<'a> {
 
     /// The write key, whose name is in the archive on return.
     async fn write_key(&mut self) -> Result<Arc<WriteKey>, Error> {
-        let key = self.context.store.write_key()?;
+        let key = self.context.binding.store.write_key()?;
         if self.registered_key != Some(KeyId::of(&key)) {
             self.context.confirm().await?;
-            self.context.store.register_key(&key).await?;
+            self.context.binding.store.register_key(&key).await?;
             self.registered_key = Some(KeyId::of(&key));
         }
         Ok(key)

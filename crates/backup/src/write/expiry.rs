@@ -8,6 +8,9 @@
 //! the oldest retained moment needs a checkpoint that is older than the retention. Each timeline
 //! therefore keeps the newest of its old checkpoints and all that follows it. Only a timeline that
 //! has ended, and whose end is old, goes as a whole; the leader's own never does.
+//!
+//! A leader may be that of a drill, with a retention of its own. So it deletes nothing of the other
+//! side of a fork, and of a store that it has replaced only what that one would have deleted too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,6 +46,40 @@ impl<'a> Ages<'a> {
 
     /// The objects that may be deleted, oldest first.
     pub(super) fn expired(&self, retention: Retention) -> Vec<Name> {
+        let mut expired = self.expired_by(retention);
+        for &timeline in self.ends.keys() {
+            let Some(theirs) = self.further_retention(timeline) else { continue };
+            let allowed = BTreeSet::from_iter(self.expired_by(theirs));
+            expired.retain(|name| name.end.timeline != timeline || allowed.contains(name));
+        }
+        expired
+    }
+
+    /// The retention that protects a timeline besides the leader's own.
+    fn further_retention(&self, timeline: TimelineId) -> Option<Retention> {
+        let succession = self.catalog.succession();
+        let own = self.own.id();
+        if timeline == own || succession.is_abandoned(timeline) {
+            return None;
+        }
+        // Without a checkpoint it is the rest of an expired timeline, or the beginning of a new
+        // one.
+        if self.catalog.timeline(timeline).is_none() {
+            return (timeline > own).then_some(Retention::Unlimited);
+        }
+
+        let is_replaced = succession.successor(timeline).is_some();
+        let writer = succession.writer(timeline);
+        if is_replaced && writer.is_some() && writer == succession.writer(own) {
+            None
+        } else if is_replaced && !succession.is_forked() {
+            self.catalog.origin(timeline).map(|origin| origin.retention)
+        } else {
+            Some(Retention::Unlimited)
+        }
+    }
+
+    fn expired_by(&self, retention: Retention) -> Vec<Name> {
         // Both kinds of retention come down to a horizon in running time. What was seen by then is
         // old.
         let oldest_counted = match retention {

@@ -12,13 +12,15 @@ use super::expiry::Ages;
 use super::lineage;
 use crate::catalog::{Catalog, Timeline};
 use crate::error::Error;
-use crate::name::{Content, Name, Point};
+use crate::name::{Point, TimelineId};
 use crate::note::Note;
 
 /// The longest time between two listings.
 const PERIOD: Duration = Duration::from_secs(300);
 /// The pause after a failure, in copy intervals.
 const RETRY_INTERVALS: u32 = 10;
+/// The challenges that stay, for a writer of the other side of a fork that has yet to see them.
+const KEPT_CHALLENGES: usize = 16;
 
 /// The outcome of a round.
 enum Next {
@@ -100,7 +102,7 @@ impl<'a> Maintenance<'a> {
 
         // What is deleted follows from this listing, so it has to be one of the right archive.
         context.confirm().await?;
-        let catalog = context.store.catalog().await?;
+        let catalog = context.binding.store.catalog().await?;
         context.confirm().await?;
         context.stats.lock().stored_bytes = catalog.bytes();
 
@@ -117,6 +119,8 @@ impl<'a> Maintenance<'a> {
             return Ok(Next::LeaveTimeline);
         }
         check_chain(context, timeline, head);
+        check_fork(context, &catalog, head.timeline);
+        tidy_challenges(context, &catalog).await;
 
         // Deletions come first, to make room in a full store. A store that forbids them still gets
         // checkpoints.
@@ -147,7 +151,8 @@ impl<'a> Maintenance<'a> {
 
     /// Deletes what has expired, and notes what the archive has now.
     async fn expire(&mut self, catalog: &Catalog, own: &Timeline) -> Result<(), Error> {
-        let Context { store, options, .. } = self.context;
+        let Context { binding, options, .. } = self.context;
+        let store = &binding.store;
         if options.retention == Retention::Unlimited {
             return Ok(());
         }
@@ -156,17 +161,7 @@ impl<'a> Maintenance<'a> {
         let noted = catalog.sightings().last().map(|last| last.running).unwrap_or_default();
         let running = self.running.get_or_insert(RunningTime { noted, since: now });
         let ages = Ages::new(catalog, own, running.at(now));
-
-        let (checkpoints, rest): (Vec<Name>, Vec<Name>) = ages
-            .expired(options.retention)
-            .into_iter()
-            .partition(|name| matches!(name.content, Content::Checkpoint { .. }));
-
-        // In this order, an interruption leaves no checkpoint without its parts and segments.
-        let mut deleted = store.delete_all(checkpoints).await;
-        if deleted.is_ok() {
-            deleted = store.delete_all(rest).await;
-        }
+        let deleted = store.delete_history(ages.expired(options.retention)).await;
 
         // A note that is not written now delays the expiry by a round, and one that is not deleted
         // takes a few bytes.
@@ -187,7 +182,7 @@ impl<'a> Maintenance<'a> {
     /// this. That is no failure, because they expire like the others.
     async fn delete_replaced(&mut self) {
         let replaced = std::mem::take(&mut *self.context.replaced.lock());
-        if let Err(error) = self.context.store.delete_all(replaced).await
+        if let Err(error) = self.context.binding.store.delete_all(replaced).await
             && !std::mem::replace(&mut self.keeps_replaced, true)
         {
             tracing::info!(%error, "merged segments cannot be deleted, and stay until they expire");
@@ -204,6 +199,33 @@ pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
     }
 }
 
+/// Notes a current timeline other than `own`. An account leaves those of another service to its
+/// catalogue, which has forked too.
+fn check_fork(context: &Context, catalog: &Catalog, own: TimelineId) {
+    let succession = catalog.succession();
+    let binding = &context.binding;
+    let concerns_store = |other: &TimelineId| {
+        binding.service.is_none() || succession.writer(*other) == binding.store.writer()
+    };
+    let rival = succession.current().filter(|other| *other != own).find(concerns_store);
+
+    let known = std::mem::replace(&mut context.stats.lock().rival, rival);
+    if let Some(rival) = rival.filter(|_| known != rival) {
+        let remedy = "stop the store that does not count, and give its timeline up with `meridian \
+                      backup abandon`";
+        tracing::warn!(timeline = %own, %rival, remedy, "the archive has forked");
+    }
+}
+
+/// Deletes old challenges. If the one that this member waits for was deleted by another, it answers
+/// the newest instead.
+async fn tidy_challenges(context: &Context, catalog: &Catalog) {
+    context.skip_challenges_before(catalog.next_challenge() - 1);
+    let old = catalog.challenges().rev().skip(KEPT_CHALLENGES);
+    // An archive that refuses this only keeps a few bytes more.
+    drop(context.binding.store.delete_all(old.map(Note::Challenge)).await);
+}
+
 /// The time between two listings. Ages are measured by them, so a short retention needs more.
 fn period(retention: Retention) -> Duration {
     match retention {
@@ -212,11 +234,12 @@ fn period(retention: Retention) -> Duration {
     }
 }
 
-/// Waits until enough is uploaded, the key changes, damage is found or `limit` has passed, and
-/// trims the journal meanwhile.
+/// Waits until enough is uploaded, the key changes, damage is found, a challenge arrives or `limit`
+/// has passed, and trims the journal meanwhile.
 async fn wait(context: &Context, pause: Pause, limit: Duration) {
     let uploaded = || context.stats.lock().uploaded_bytes;
-    let circumstances = || (context.store.key(), context.is_broken());
+    let circumstances =
+        || (context.binding.store.key(), context.is_broken(), context.next_challenge());
     let began = Instant::now();
     let before = uploaded();
     let at_first = circumstances();
@@ -246,7 +269,7 @@ async fn wait(context: &Context, pause: Pause, limit: Duration) {
 fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -> u64 {
     let newest = timeline.newest_checkpoint();
     // Without a new checkpoint, clear text or a retired key would never expire.
-    if newest.key != context.store.key() || context.is_broken() {
+    if newest.key != context.binding.store.key() || context.is_broken() {
         return 0;
     }
 

@@ -1,5 +1,6 @@
 //! The writing side. `archiver` runs `copier` and `maintenance` while the member is the leader, and
-//! `prover` tests what they have written.
+//! `prover` tests what they have written. Nothing is written before `applicant` has
+//! found that this process may.
 //!
 //! # Why the archive is complete
 //!
@@ -24,10 +25,14 @@
 //!
 //! All these tasks look at the engine once in an interval. While the engine rests, as that of an
 //! idle account does, each finishes its work and then waits for the engine without a timer. Nothing
-//! expires and nothing is proved again during that time.
+//! expires and nothing is proved again during that time. Only the copier of a catalogue goes on,
+//! because it answers the challenges to its whole service.
 
+mod applicant;
 mod archiver;
+mod binding;
 mod checkpoint;
+mod clearance;
 mod context;
 mod copier;
 mod expiry;
@@ -39,9 +44,10 @@ mod stats;
 mod turns;
 
 pub use archiver::Archiver;
+pub use binding::Binding;
+pub use clearance::{Clearance, Refusal};
 pub use context::Options;
 pub use hold::HeldJournal;
-pub use lineage::lost_revision;
 pub use prover::Prover;
 pub use stats::Stats;
 pub use turns::Turns;

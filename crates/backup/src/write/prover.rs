@@ -107,7 +107,7 @@ impl Prover {
     pub(super) fn new(context: &Arc<Context>, scratch: PathBuf) -> Option<Self> {
         Some(Self {
             context: Arc::downgrade(context),
-            store: context.store.clone().sparing_memory(),
+            store: context.binding.store.clone().sparing_memory(),
             options: context.options.clone(),
             interval: context.options.proof_interval?,
             scratch,

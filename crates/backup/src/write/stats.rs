@@ -1,6 +1,6 @@
 //! The archiver's numbers, for the metrics.
 
-use crate::name::Point;
+use crate::name::{Point, TimelineId};
 use crate::note::Proof;
 
 /// The progress of one member's archiver.
@@ -9,6 +9,8 @@ pub struct Stats {
     /// The newest point that this member knows to be restorable. It falls back when objects turn
     /// out to be lost.
     pub archived: Point,
+    /// A timeline that was current beside this member's at the last listing.
+    pub rival: Option<TimelineId>,
     /// The size of the archive at the last listing.
     pub stored_bytes: u64,
     /// The bytes uploaded since the start.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use journal::remote::items::Name;
-use journal::{Archive, FolderObjects, JournalError, Objects, Pieces};
+use journal::{JournalError, Objects, Pieces};
 use tokio::time::Instant;
 
 use super::objects_suite::{
@@ -48,19 +48,6 @@ fn in_a_container_and_listed_there_and_kept_in_a_folder() {
     let [one, other] = &openers;
     an_object_is_whole_or_not_there(&**one, &**other);
     one_of_two_that_put_the_same_name_wins(&**one, &**other);
-    let folder = tempfile::tempdir().expect("a folder");
-    let archives = [0, 1].map(|opener: usize| {
-        let place = FolderObjects::open(folder.path(), "cluster").expect("open");
-        let list: Arc<dyn Objects> = Arc::clone(&openers[opener]) as _;
-        Archive::elsewhere(list, Arc::new(place), "file:///shared".to_owned())
-    });
-    for round in 0..5 {
-        runtime.block_on(openers[0].delete(&format!("object {round}"))).expect("delete");
-    }
-    for name in ["one", "an empty one"] {
-        runtime.block_on(openers[1].delete(name)).expect("delete");
-    }
-    an_object_is_whole_or_not_there(&archives[0], &archives[1]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,6 +29,16 @@ pub(super) fn check(runtime: &Runtime, member: &str, out: &mut Findings) {
         None => out.about(member),
     };
 
+    if let Some([own, other]) = archive.fork {
+        let problem = format!(
+            "The archive has forked: this store writes timeline {own}, and another store, such as \
+             that of a drill, has written timeline {other}. A restore asks which one counts."
+        );
+        let remedy = "`meridian backup list URL` shows both. Stop the store that does not count, \
+                      and run `meridian backup abandon URL --timeline N` for its timeline.";
+        out.add(Warning, Check::ArchiveForked, problem, remedy);
+    }
+
     if archive.lag > if archive.is_failing { MAX_LAG_WHEN_FAILING } else { MAX_LAG } {
         let mut problem = format!(
             "The archive has not been up to date for {}. Whatever is written meanwhile has no \

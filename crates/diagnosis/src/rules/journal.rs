@@ -40,6 +40,17 @@ pub(super) fn check_storage(facts: &Facts, member: &str, out: &mut Findings) {
         out.about(member).add(Critical, Check::Durability, problem, remedy);
     }
 
+    if let Some(flag) = &facts.settings.moved_from {
+        let present = if backend == Backend::File { "file" } else { &facts.settings.journal };
+        let problem = format!(
+            "The store has moved to {present}, and --journal still names {flag}. Only the data \
+             directory knows of the move, so with an empty one the member would not find the store."
+        );
+        let remedy =
+            "Give the member the --journal that `meridian move` was given, and restart it.";
+        out.about(member).add(Warning, Check::JournalFlagOutdated, problem, remedy);
+    }
+
     let database = facts.database.as_deref();
     if let Some(Database::Inspected { findings, .. }) = database {
         out.about(member).include(findings);

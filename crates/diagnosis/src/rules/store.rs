@@ -56,6 +56,14 @@ pub(super) fn check_member(runtime: &Runtime, out: &mut Findings) {
 }
 
 pub(super) fn check_checkpoint(runtime: &Runtime, out: &mut Findings) {
+    if runtime.status.lacks_shared_checkpoint {
+        let problem = "The backend lacks a checkpoint that reaches its journal, so a member with \
+                       an empty disk could not start from it alone.";
+        let remedy = "Keep the members' data directories, and the folder of --archive, until the \
+                      leader has stored one, which it does by itself. If this lasts, see its log.";
+        out.add(Warning, Check::SharedCheckpoint, problem, remedy);
+    }
+
     let Some(error) = &runtime.status.checkpoint_error else { return };
     if !out.has_critical(&[Check::Writes, Check::Disk]) {
         let problem = format!("The last checkpoint has failed, so the journal grows: {error}");

@@ -66,9 +66,10 @@ pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub(crate) use parity::protect;
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
-pub use shared::{discard_local, remove_beyond_end, replace, unreachable};
+pub use shared::{can_rebuild, discard_local, remove_beyond_end, replace};
 pub(crate) use shared::{
-    fetch, fetch_at, has_used_base, is_newest_lost, slots as shared_slots, upload,
+    check_none_beyond_end, fetch, fetch_at, has_used_base, slots as shared_slots, unreachable,
+    upload,
 };
 use state::{IncrementalCheckpoint, Level, Revision, State};
 use tokio::sync::oneshot;

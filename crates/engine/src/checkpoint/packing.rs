@@ -91,7 +91,7 @@ impl Packing<'_> {
         let Some(newest) = newest else { return Ok(BTreeMap::new()) };
 
         // What cannot be read may be lost for good, and is then replaced by this checkpoint.
-        let places = packs::places_of(self.objects, newest).await.ok().flatten();
+        let places = packs::held_places(self.objects, newest).await.ok().flatten();
         let mut places = packs::worth_keeping(places.unwrap_or_default(), self.files);
         places.retain(|place| !packs::is_reported(place, &names));
         if !packs::exist(self.objects, &places).await.unwrap_or(false) {

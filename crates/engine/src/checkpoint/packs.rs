@@ -65,12 +65,19 @@ pub(super) async fn places_of(
     Ok(Some(Incoming::begin(&name, pieces).await?.places))
 }
 
-/// True if the packs of all `places` can be opened. A listing would also show those whose folder
-/// was lost.
+/// As [`places_of`], but also `None` if the backend itself does not hold that checkpoint.
+pub(super) async fn held_places(
+    objects: &dyn Objects,
+    slot: Slot,
+) -> Result<Option<Vec<Place>>, JournalError> {
+    if objects.holds(&name_of(slot)).await? { places_of(objects, slot).await } else { Ok(None) }
+}
+
+/// True if the backend holds the packs of all `places`.
 pub(super) async fn exist(objects: &dyn Objects, places: &[Place]) -> Result<bool, JournalError> {
     let packs: BTreeSet<_> = places.iter().map(|place| place.pack.as_str()).collect();
     for pack in packs {
-        if objects.get_range(pack, 0..0).await?.is_none() {
+        if !objects.holds(pack).await? {
             return Ok(false);
         }
     }

@@ -16,6 +16,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -35,17 +36,14 @@ use super::error::SaveError;
 use super::file::{self, Room, Unfinished, name_of, remove_before, slot_of};
 use super::packs;
 use crate::error::OpenError;
-use crate::space;
 use crate::values::Place;
+use crate::{entries, space};
 
 /// The newest checkpoint and its predecessor, which a member may still be downloading.
 const KEPT: usize = 2;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
 /// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
-///
-/// An object with this beginning stays in the database, so that a wrong `--archive` cannot hide it
-/// from the members.
 const BASE: &str = "store.base.";
 
 /// Shares the full checkpoint at `slot` in `folder`.
@@ -147,9 +145,7 @@ pub(super) async fn share(
     journal.tail().await?;
     match objects.put(&name_of(slot), pieces).await {
         // `Occupied` is taken to mean that this state was shared before; the contents are not
-        // compared. A checkpoint of lost entries with this very slot would pass too, if it has
-        // outlived them. `remove_beyond_end` deletes those, but only when an operator begins a
-        // timeline.
+        // compared. No member starts beside a checkpoint of lost entries (`check_none_beyond_end`).
         Ok(()) | Err(JournalError::Occupied(_)) => {}
         Err(error) => return Err(error.into()),
     }
@@ -164,7 +160,9 @@ pub(super) async fn share(
     // A checkpoint later than this one may be from before the database was restored, and hold
     // entries that the journal no longer has. So it justifies no trim.
     let covered = kept.iter().rev().filter(|kept| **kept <= slot);
-    let Some(&oldest) = covered.take(KEPT).last() else { return Ok(()) };
+    let Some(&previous) = covered.take(KEPT).last() else { return Ok(()) };
+    let is_useful = previous == slot || objects.holds(&name_of(previous)).await != Ok(false);
+    let oldest = if is_useful { previous } else { slot };
 
     // The trim comes first. If it fails, the older checkpoints stay, and still fit the journal.
     journal.trim(oldest.next()).await?;
@@ -173,7 +171,7 @@ pub(super) async fn share(
     }
 
     // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
-    // go now, as when the folder of a kept checkpoint was lost, they go with the next.
+    // go now, they go with the next.
     if let Err(error) = packs::remove_unused(objects, &names, oldest, slot).await {
         tracing::warn!(%error, "cannot delete the value files of older shared checkpoints");
     }
@@ -210,6 +208,28 @@ fn is_used_base(name: &str, revision: Revision) -> bool {
 
 pub(super) fn base_name(first: Revision) -> String {
     format!("{BASE}{first}")
+}
+
+/// Fails if one of the shared checkpoints among `names` is of entries that the journal has lost, as
+/// in a copy of a bucket that was taken while the store ran. `applied` is a slot that the journal
+/// is known to have.
+///
+/// Once other entries had filled those slots, nothing would tell that checkpoint from a valid one.
+pub(crate) async fn check_none_beyond_end(
+    journal: &dyn Journal,
+    names: &[String],
+    applied: Slot,
+) -> Result<(), OpenError> {
+    let Some(newest) = slots_among(names).pop().filter(|newest| *newest > applied) else {
+        return Ok(());
+    };
+    // The tail is read after the listing, as in `remove_beyond_end`.
+    let tail = entries::tail(journal).await?;
+    if newest < tail {
+        return Ok(());
+    }
+    let why = format!("it ends before slot {tail}, and has a shared checkpoint of slot {newest}");
+    Err(JournalError::Diverged(why).into())
 }
 
 /// Deletes the shared checkpoints of entries that the journal has lost. Their slots are about to be
@@ -258,25 +278,36 @@ pub async fn replace(
     Ok(journal.trim(slot.next()).await?)
 }
 
-/// The error for a gap between all known checkpoints and the journal's first slot.
-pub fn unreachable(first: Slot, local: Slot) -> OpenError {
-    OpenError::Checkpoint(format!(
-        "the journal begins at slot {first}, this member's checkpoint ends at \
-         {local}, and no shared checkpoint lies between: all members must name the \
-         same --archive"
-    ))
+/// The error for a journal that begins at `first`, when no checkpoint leads into it: neither the
+/// member's own, at `local`, nor a shared one.
+pub(crate) async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> OpenError {
+    let newest = slots(objects).await.unwrap_or_default().pop();
+    OpenError::Checkpoint(match newest.filter(|newest| *newest >= first) {
+        // One within the journal would have been loaded.
+        Some(beyond) => format!(
+            "the journal's entries begin at slot {first} and end before its checkpoint of slot \
+             {beyond}, so they are from different moments, as in a copy that was taken while the \
+             store ran: use another copy, or restore the store from its archive into an empty \
+             journal"
+        ),
+        None => format!(
+            "the journal begins at slot {first}, this member's checkpoint ends at {local}, and no \
+             shared checkpoint lies between: start a member that has its data directory first, or \
+             restore the store into an empty journal"
+        ),
+    })
 }
 
-/// Downloads the newest checkpoint into `folder`. Returns false if none is later than `after`. The
-/// value files that it names are then [awaited](Place::awaited_in).
+/// Downloads the newest checkpoint of the slots `within` into `folder`. Returns false if there is
+/// none. The value files that it names are then [awaited](Place::awaited_in).
 pub(crate) async fn fetch(
     objects: &dyn Objects,
     folder: &Path,
-    after: Slot,
+    within: impl RangeBounds<Slot>,
     reserve: &Reserve,
 ) -> Result<bool, OpenError> {
-    let newest = slots(objects).await?.into_iter().next_back();
-    let Some(newest) = newest.filter(|newest| *newest > after) else { return Ok(false) };
+    let newest = slots(objects).await?.into_iter().rfind(|slot| within.contains(slot));
+    let Some(newest) = newest else { return Ok(false) };
     fetch_at(objects, folder, newest, reserve).await
 }
 
@@ -368,8 +399,12 @@ pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
     Place::await_in(folder, &[])
 }
 
-/// True if the journal and the shared checkpoints hold the whole state.
-pub(super) async fn can_rebuild(
+/// True if the journal and the objects beside it hold the whole state, with nothing else.
+///
+/// # Errors
+/// If the backend does not answer, or the newest checkpoint is damaged.
+#[boxed]
+pub async fn can_rebuild(
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<bool, JournalError> {
@@ -387,17 +422,9 @@ pub(super) async fn can_rebuild(
     }
 }
 
-/// True if the newest shared checkpoint is listed and cannot be opened. An outage can look the
-/// same, which costs one checkpoint more.
-pub(crate) async fn is_newest_lost(objects: &dyn Objects) -> bool {
-    let Ok(listed) = slots(objects).await else { return false };
-    let Some(newest) = listed.last() else { return false };
-    !is_whole(objects, *newest).await.unwrap_or(false)
-}
-
 /// True if the checkpoint at `slot` and its packs can be opened, and none is known to be damaged.
 async fn is_whole(objects: &dyn Objects, slot: Slot) -> Result<bool, JournalError> {
-    let Some(places) = packs::places_of(objects, slot).await? else { return Ok(false) };
+    let Some(places) = packs::held_places(objects, slot).await? else { return Ok(false) };
     if places.is_empty() {
         return Ok(true);
     }

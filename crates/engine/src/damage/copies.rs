@@ -169,7 +169,7 @@ impl Copies {
             return self.empty_state();
         };
         let scratch = self.scratch();
-        block_on(checkpoint::fetch(&**objects, &scratch, Slot(0), &Reserve::default()))?;
+        block_on(checkpoint::fetch(&**objects, &scratch, .., &Reserve::default()))?;
         block_on(fetch_awaited(&**objects, &scratch))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {

@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use basics::Backoff;
 use futures::StreamExt;
-use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::handle::{DriverHandle, Input, PeerNews, Upstream};
 use super::message::{FollowerMessage, Hello, Reach, Wants};
-use super::options::{ConnectError, PeerConnection, Peers};
+use super::options::{ConnectError, PeerConnection};
 use super::protocol::Dial;
 
 /// One attempt tries several times, because a new leader may not have applied its claim yet. The
@@ -30,7 +29,6 @@ type Opened = Result<PeerConnection, ConnectError>;
 /// so that inputs of an earlier connection can be dropped.
 pub(super) struct UpstreamConnection {
     driver: Arc<DriverHandle>,
-    peers: Arc<dyn Peers>,
     upstream: Upstream,
     /// Grows whenever a connection is closed.
     generation: u64,
@@ -41,12 +39,8 @@ pub(super) struct UpstreamConnection {
 }
 
 impl UpstreamConnection {
-    pub(super) fn new(
-        driver: Arc<DriverHandle>,
-        peers: Arc<dyn Peers>,
-        upstream: Upstream,
-    ) -> Self {
-        Self { driver, peers, upstream, generation: 0, attempt: None, sender: None }
+    pub(super) const fn new(driver: Arc<DriverHandle>, upstream: Upstream) -> Self {
+        Self { driver, upstream, generation: 0, attempt: None, sender: None }
     }
 
     pub(super) fn is_current(&self, generation: u64) -> bool {
@@ -70,7 +64,6 @@ impl UpstreamConnection {
 
         let attempt = Attempt {
             driver: Arc::clone(&self.driver),
-            peers: Arc::clone(&self.peers),
             upstream: self.upstream,
             generation: self.generation,
             dial,
@@ -131,7 +124,6 @@ impl Drop for UpstreamConnection {
 /// One attempt to open a connection.
 struct Attempt {
     driver: Arc<DriverHandle>,
-    peers: Arc<dyn Peers>,
     upstream: Upstream,
     generation: u64,
     dial: Dial,
@@ -190,8 +182,10 @@ impl Attempt {
         hello
     }
 
-    fn try_once(&self, hello: Hello) -> BoxFuture<'static, Opened> {
-        self.peers.connect(self.dial.member, self.dial.urls.clone(), hello)
+    async fn try_once(&self, hello: Hello) -> Opened {
+        let cluster = self.driver.shared.status.lock().cluster.clone();
+        let Dial { member, urls, .. } = &self.dial;
+        self.driver.introduction.connect(&cluster, *member, urls.clone(), hello).await
     }
 
     fn input(&self, news: PeerNews) -> Input {

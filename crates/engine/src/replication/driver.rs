@@ -19,6 +19,7 @@ use super::attendance::Attendance;
 use super::changes::log_own_removal;
 use super::connection::UpstreamConnection;
 use super::handle::{DriverHandle, Input, Outgoing, PeerNews, Upstream};
+use super::introduction::Introduction;
 use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
@@ -80,11 +81,10 @@ impl Driver {
             digest_interval: options.digest_every,
             max_message_bytes: node.shared.options.max_batch_bytes,
         };
+        let shared = Arc::clone(&node.shared);
         let (handle, inputs) =
-            DriverHandle::new(Arc::clone(&node.shared), journal, node.state().slot());
-        let connection = |upstream| {
-            UpstreamConnection::new(Arc::clone(&handle), Arc::clone(&options.peers), upstream)
-        };
+            DriverHandle::new(shared, journal, Introduction::new(&options), node.state().slot());
+        let connection = |upstream| UpstreamConnection::new(Arc::clone(&handle), upstream);
         let region = options.local.place.region.clone();
         let mut driver = Self {
             protocol: Protocol::new(config, region, node.state(), node.shared.clock.monotonic()),

@@ -17,6 +17,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use super::barrier::Barrier;
 use super::confirmation::Confirmations;
+use super::introduction::Introduction;
 use super::message::{LeaderMessage, LeaseRequest, LeaseResponse};
 use super::nonces::RecentNonces;
 use super::options::{ConnectError, PeerConnection};
@@ -78,6 +79,7 @@ pub(super) enum Outgoing {
 pub(crate) struct DriverHandle {
     pub(super) shared: Arc<Shared>,
     pub(super) journal: Arc<dyn Journal>,
+    pub(super) introduction: Introduction,
     pub(super) inputs: mpsc::Sender<Input>,
     /// Present while this member leads and reaches the journal. Dropping it closes the connections
     /// of all followers.
@@ -127,12 +129,14 @@ impl DriverHandle {
     pub(super) fn new(
         shared: Arc<Shared>,
         journal: Arc<dyn Journal>,
+        introduction: Introduction,
         applied: Slot,
     ) -> (Arc<Self>, mpsc::Receiver<Input>) {
         let (inputs, receiver) = mpsc::channel(MAX_INPUTS);
         let handle = Self {
             shared,
             journal,
+            introduction,
             inputs,
             followers: Mutex::new(None),
             relayed: Mutex::new(None),

@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::admission::nonce_at;
 use super::changes::log_own_removal;
+use super::introduction::Introduction;
 use super::message::{FollowerMessage, Hello, LeaderMessage, Reach, Wants};
 use super::options::{ClusterOptions, Listing, LocalMember, PeerConnection};
 use super::process::Registration;
@@ -38,6 +39,7 @@ use crate::entries::{decode, is_void};
 use crate::error::OpenError;
 use crate::level::check_stored;
 use crate::provenance::Provenance;
+use crate::recover::Recovered;
 
 const READ_BYTES: usize = 8 << 20;
 const READ_PAUSE: Duration = Duration::from_millis(5);
@@ -69,14 +71,13 @@ pub(crate) struct Joined {
 }
 
 /// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and
-/// registers its process. `last` is the newest entry that `state` was seen to apply.
+/// registers its process.
 pub(crate) async fn join(
-    state: &mut State,
-    provenance: &Provenance,
-    last: EntryId,
+    Recovered { state, provenance, last, .. }: &mut Recovered,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     options: &ClusterOptions,
+    introduction: &Introduction,
     level: Level,
 ) -> Result<Joined, OpenError> {
     let random_id = MemberId(rand::random_range(1..=u64::MAX));
@@ -87,8 +88,9 @@ pub(crate) async fn join(
         journal,
         clock,
         options,
+        introduction,
         level,
-        last,
+        last: *last,
         heard: BTreeSet::new(),
         claimed: None,
     };
@@ -184,6 +186,7 @@ struct Joiner<'a> {
     journal: &'a Arc<dyn Journal>,
     clock: &'a dyn Clock,
     options: &'a ClusterOptions,
+    introduction: &'a Introduction,
     level: Level,
     /// The newest entry that was read. The state may be further.
     last: EntryId,
@@ -258,7 +261,7 @@ impl Joiner<'_> {
         // A leader that stops must not hand over to an observer, so that says what it is.
         let is_observer = self.options.local.place.is_observer;
         let reach = is_observer.then_some(Reach::Leader { is_observer, wants: Wants::NewEntries });
-        let hello = Hello { member, session, epoch, applied, proof, reach };
+        let hello = Hello { member, session, epoch, applied, proof, reach, processes: None };
         let began = Instant::now();
         let mut connection = match self.connect(hello).await {
             Ok(connection) => connection,
@@ -350,7 +353,7 @@ impl Joiner<'_> {
         };
         let result = tokio::select! {
             biased;
-            result = self.options.peers.connect(leader, urls.to_vec(), hello) => result,
+            result = self.introduction.connect(cluster, leader, urls.to_vec(), hello) => result,
             () = overdue => Err("no answer in time".into()),
         };
         let error = match result {

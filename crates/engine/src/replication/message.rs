@@ -32,6 +32,18 @@ pub struct Hello {
     pub proof: Option<Nonce>,
     /// `None` from a process that joins and is no observer, and from an earlier version.
     pub reach: Option<Reach>,
+    /// `None` from the member of an account, whose host has shown that it shares the journal, and
+    /// from an earlier version.
+    pub processes: Option<Processes>,
+}
+
+/// The ids of the processes at both ends of a connection, which show that they share a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Processes {
+    /// The caller's own.
+    pub caller: u64,
+    /// The one that the caller's state lists for the member that it calls; 0 if there is none.
+    pub callee: u64,
 }
 
 /// What a member that knows of regions adds to its hello.

@@ -30,8 +30,9 @@
 //! * `barrier` lets linearizable reads share their requests to the journal. A far member asks the
 //!   leader instead, in `confirmation`, and compares the answer with its `nonces`.
 //! * `connection` and `followers` are the two ends of a peer connection, over which the types of
-//!   `message` travel, and `admission` decides whom the leader serves. `feed` chooses the
-//!   entries for one connection. The server provides the network by implementing [`Peers`].
+//!   `message` travel. `admission` decides whom the leader serves, and `introduction` shows that
+//!   both ends use the same journal. `feed` chooses the entries for one connection. The server
+//!   provides the network by implementing [`Peers`].
 //! * `join` runs once, before all of these. It asks `seat` which member the starting `process` is.
 //! * `attendance` then keeps the list of members true: `tenure` ends a process that a newer one has
 //!   replaced, and `silence` retires members that are gone.
@@ -48,6 +49,7 @@ mod driver;
 mod feed;
 mod followers;
 mod handle;
+mod introduction;
 mod join;
 mod membership;
 mod message;
@@ -64,11 +66,12 @@ mod silence;
 mod tenure;
 
 pub(crate) use handle::{DriverHandle, DriverSlot};
+pub(crate) use introduction::Introduction;
 pub(crate) use join::{Joined, join};
 pub use membership::Membership;
 pub use message::{
-    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Overview, Position, Reach,
-    Report, Wants,
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Overview, Position,
+    Processes, Reach, Report, Wants,
 };
 pub use options::{
     ClusterOptions, ConnectError, FoundingMember, Joining, Listing, LocalMember, PeerConnection,
@@ -77,7 +80,7 @@ pub use options::{
 pub use place::{Place, Standing};
 pub use process::Process;
 pub(crate) use regime::{Change, Regime};
-pub(crate) use reshare::{follow_damage_reports, replace_lost_checkpoint};
+pub(crate) use reshare::keep_shared_checkpoint;
 
 pub use crate::level::held_back;
 pub use crate::status::Role;

@@ -26,7 +26,8 @@ Examples:
 ///
 /// The leader copies the store to an empty journal, has every member prove that it reaches that,
 /// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
-/// remember the new journal, so their --journal can be changed later. A move that fails or is
+/// remember the new journal, so they need no restart; change their --journal before one loses its
+/// data directory. A move that fails or is
 /// interrupted before the seal changes nothing.
 ///
 /// It needs a client certificate, the root user, or a loopback endpoint.
@@ -71,6 +72,8 @@ impl Job for Arguments {
 
         let mut text =
             format!("moved from {from} to {to}; writes waited {pause_ms} ms at the seal");
+        text += "\nchange --journal in the flags of every member: only its data directory knows of \
+                 the move";
         if from == "file" {
             text += &format!(
                 "\nfurther members join with this --journal and --initial-cluster-token {token}"

@@ -71,7 +71,7 @@ impl Job for Arguments {
         );
         if let Some(aside) = &aside {
             text = format!(
-                "{text}\nMeridian's files are in {}, which you can delete",
+                "{text}\nMeridian's files are in {}; only a second conversion needs them",
                 aside.display()
             );
         }

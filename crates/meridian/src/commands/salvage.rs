@@ -6,11 +6,11 @@ use std::io;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use offline::restore::{ARCHIVE, StoreError};
+use offline::data_dir::DataDir;
+use offline::restore::StoreError;
 use offline::salvage::{Loss, Salvage};
 use serde_json::{Value, json};
 use server::keys;
-use server::start;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::directory::{Directory, DirectoryFlags};
@@ -121,14 +121,6 @@ async fn salvage(
     out: &mut dyn io::Write,
 ) -> Result<(Status, Value), StoreError> {
     let dir = &arguments.directory.path;
-    if std::fs::read_to_string(dir.join(start::IDENTITY)).is_ok_and(|text| start::is_shared(&text))
-    {
-        return Err(StoreError(format!(
-            "{} belongs to a member with a shared journal, which fetches good copies when it \
-             starts",
-            dir.display()
-        )));
-    }
     let encryption = keys::load(arguments.directory.encryption_config.as_deref())
         .map_err(|error| StoreError(error.to_string()))?;
     let salvage = Salvage::open(dir, &encryption, arguments.assume).await?;
@@ -142,7 +134,7 @@ async fn salvage(
     if salvage.loss().compact.is_none() {
         return print("No value is damaged.").map(|()| (Status::Intact, json));
     }
-    if dir.join(ARCHIVE).exists() {
+    if DataDir::at(dir).archive_objects().is_some() {
         print("This store has had an archive. Started with --archive, it heals what is archived.")?;
     }
     if let Some(undecided) = &salvage.loss().undecided {

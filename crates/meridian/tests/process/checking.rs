@@ -77,6 +77,6 @@ async fn damaged_identity_file_is_reported() {
     let two: Vec<_> = text.lines().take(2).map(|line| format!("{line}\n")).collect();
     fs::write(&file, two.concat()).expect("written");
     assert_check(dir.path(), 0, &["no damage"]);
-    fs::write(&file, text + "journal shared\n").expect("written");
+    fs::write(&file, two.concat() + "journal shared\n").expect("written");
     assert_check(dir.path(), 2, &["with a shared journal"]);
 }

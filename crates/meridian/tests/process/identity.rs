@@ -65,15 +65,17 @@ async fn existing_founds_no_cluster_in_a_database() {
 }
 
 #[tokio::test]
-async fn existing_founds_no_store_where_a_file_journal_is_missing() {
+async fn no_store_is_founded_where_a_file_journal_is_missing() {
     let dir = tempfile::tempdir().unwrap();
     let emptied = tempfile::tempdir().unwrap();
     stop(Process::start(dir.path()));
     fs::copy(dir.path().join("identity"), emptied.path().join("identity")).unwrap();
 
-    let mut command = meridian(emptied.path(), free_address());
-    command.arg("--initial-cluster-state=existing");
-    run(command).said(1, &["holds no member"]);
+    for state in ["new", "existing"] {
+        let mut command = meridian(emptied.path(), free_address());
+        command.arg(format!("--initial-cluster-state={state}"));
+        run(command).said(1, &["has held a store", "is gone"]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -205,6 +207,7 @@ async fn the_leader_serves_no_member_of_another_store_with_the_same_ids() {
             applied: Slot(1),
             proof: None,
             reach: None,
+            processes: None,
         };
         let connection =
             client.of_store(known).connect(member, listed.peer_ur_ls.clone(), hello).await;

@@ -137,7 +137,7 @@ async fn a_rollback_that_cannot_be_done_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_the_data_directory_goes_on_above_its_archive() {
+async fn an_old_copy_of_the_data_directory_serves_only_once_the_later_history_is_abandoned() {
     let site = Site::start(&[]);
     site.put("kept", "").await;
     let site = site.restart("TERM", |dir| {
@@ -154,9 +154,35 @@ async fn an_old_copy_of_the_data_directory_goes_on_above_its_archive() {
     let site = site.restart("TERM", |dir| {
         std::fs::remove_dir_all(dir.join("data")).unwrap();
         std::fs::rename(dir.join("copy"), dir.join("data")).unwrap();
+
+        let archive = format!("file://{}/archive", dir.display());
+        let address = free_address();
+        let mut start = meridian(&dir.join("data"), address);
+        start.arg(format!("--archive={archive}"));
+        let abandon = format!("backup abandon {archive}/etcd-cluster.backup --timeline 1");
+        Process::spawn(start, address).ended().said(3, &["behind its archive", &abandon]);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        assert!(command.args(abandon.split(' ')).output().unwrap().status.success());
     });
 
     assert!(site.put("other", "").await > seen + 1_000_000);
     assert_says(&rollback(&site.server, &format!("--revision={seen} --yes")), 0, &["rolled back"]);
     assert_eq!(site.contents().await.0, ["forgotten=", "kept="]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_threshold_brings_checkpoints_and_trims() {
+    let site = Site::start(&["--checkpoint-bytes=4KiB"]);
+    let first_segment = site.dir.path().join("data").join(format!("{:020}.journal", 1));
+    assert!(first_segment.exists());
+
+    // With the default, this would take 64 MiB.
+    for _ in 0..1000 {
+        if !first_segment.exists() {
+            return;
+        }
+        site.put("key", &"v".repeat(4000)).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    panic!("the journal was not trimmed");
 }

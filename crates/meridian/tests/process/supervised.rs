@@ -79,7 +79,7 @@ fn does_not_notify_ready_during_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     fs::create_dir(&data).unwrap();
-    let pipe = data.join("identity");
+    let pipe = data.join("store");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let hidden = format!("meridian-test-{}", std::process::id());
     let name = SocketAddr::from_abstract_name(&hidden).unwrap();
@@ -91,7 +91,7 @@ fn does_not_notify_ready_during_recovery() {
         std::thread::sleep(Duration::from_millis(10));
     }
     supervisor.assert_silent();
-    fs::write(&pipe, "member 1\ncluster 2\n").unwrap();
+    fs::write(&pipe, format!("store {:032x}\npeer-urls \n", 1)).unwrap();
     supervisor.assert_receives("READY=1");
 }
 

@@ -92,7 +92,10 @@ async fn clients_that_connect_during_the_start_are_served_after_it() {
 async fn loading_a_checkpoint_delays_neither_probes_nor_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("checkpoints").join("00000000000000000001.checkpoint");
-    fs::create_dir(dir.path().join("checkpoints")).unwrap();
+    let first = Process::start(dir.path());
+    first.signal("KILL");
+    first.ended();
+    fs::create_dir_all(dir.path().join("checkpoints")).unwrap();
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let address = free_address();
     let process = Process::spawn(meridian(dir.path(), address), address);

@@ -6,7 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use meridian::cli::{Invocation, from_process};
-use offline::restore::{Destination, RESTORING};
+use offline::data_dir::names::RESTORING;
+use offline::restore::Destination;
 use server::start::start;
 
 use crate::support::Store;

@@ -25,6 +25,7 @@ fn hello(leader: &TestMember, member: u64) -> Hello {
         applied: status.applied,
         proof: None,
         reach: None,
+        processes: None,
     }
 }
 

@@ -117,6 +117,19 @@ pub(crate) async fn start_at<J: Journal>(
     launch(journal, name, port, Vec::new(), Limits::default(), place).await
 }
 
+/// The objects that all members of `journal` share.
+fn objects_beside(journal: Arc<dyn Journal>) -> Arc<MemoryObjects> {
+    type Backend = (std::sync::Weak<dyn Journal>, Arc<MemoryObjects>);
+    static BACKENDS: std::sync::Mutex<Vec<Backend>> = std::sync::Mutex::new(Vec::new());
+
+    let journal = Arc::downgrade(&journal);
+    let mut backends = BACKENDS.lock().unwrap();
+    let known = backends.iter().find(|(known, _)| known.ptr_eq(&journal));
+    let objects = known.map(|(_, objects)| Arc::clone(objects)).unwrap_or_default();
+    backends.push((journal, Arc::clone(&objects)));
+    objects
+}
+
 async fn launch<J: Journal>(
     journal: &Arc<J>,
     name: &str,
@@ -148,7 +161,7 @@ async fn launch<J: Journal>(
         member: MemberId(0),
         cluster: Some(ClusterOptions {
             peers,
-            objects: Arc::<MemoryObjects>::default(),
+            objects: objects_beside(Arc::<J>::clone(journal)),
             local,
             initial_members: initial_members
                 .into_iter()

@@ -33,6 +33,7 @@ const HELLO: Hello = Hello {
     applied: Slot(11),
     proof: None,
     reach: None,
+    processes: None,
 };
 
 type LeaderEnd = (Hello, mpsc::Receiver<FollowerMessage>, mpsc::Sender<LeaderMessage>);

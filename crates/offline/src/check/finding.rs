@@ -7,6 +7,7 @@ use engine::checkpoint;
 use journal::file::{Disk, ReadOnlyDisk};
 
 use super::Report;
+use crate::data_dir::names;
 use crate::restore::StoreError;
 
 /// The severity of a finding.
@@ -82,34 +83,24 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The names in a data directory besides segments.
-const KNOWN: [&str; 11] = [
-    "moved",
-    "lock",
-    crate::conversion::ORIGINAL,
-    "LOCK",
-    "identity",
-    "member",
-    "store",
-    "checkpoints",
-    "archive",
-    "reserve",
-    "lost+found",
-];
-/// Temporary files that the next start removes or replaces.
-const TEMPORARY: [&str; 3] = ["spare.tmp", "identity.unfinished", "checkpoints.healing"];
+/// True for a name that belongs in a data directory.
+fn is_known(name: &str) -> bool {
+    names::OF_MEMBER.contains(&name)
+        || [names::MEMBER, names::ETCD_ORIGINAL, "lost+found"].contains(&name)
+        || name.ends_with(names::SEGMENT)
+}
 
 /// Adds a note for each temporary or unknown file.
 pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), StoreError> {
     let failed = |error| StoreError::io(dir, &error);
-    let mut names = ReadOnlyDisk.list(dir).map_err(failed)?;
-    names.sort_unstable();
-    for name in names {
+    let mut found = ReadOnlyDisk.list(dir).map_err(failed)?;
+    found.sort_unstable();
+    for name in found {
         let note = |what: &str| Finding::new(Severity::Note, &dir.join(&name), what);
-        if TEMPORARY.contains(&name.as_str()) {
+        if names::TEMPORARY.contains(&name.as_str()) {
             let note = note("a file that was being prepared");
             report.findings.push(note.means("nothing: the next start removes or replaces it"));
-        } else if !KNOWN.contains(&name.as_str()) && !name.ends_with(".journal") {
+        } else if !is_known(&name) {
             report.findings.push(note("not a file of Meridian").means("nothing: it is left alone"));
         }
     }

@@ -20,10 +20,9 @@ use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision};
 
-use crate::restore::{RESTORING, StoreError};
-
-/// The subfolder for checkpoints.
-const CHECKPOINTS: &str = "checkpoints";
+use crate::data_dir::names::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
+use crate::data_dir::{DataDir, Part, Record};
+use crate::restore::StoreError;
 
 /// Receives the name of the current phase, the amount done and the total.
 pub type Progress<'a> = &'a mut (dyn FnMut(&'static str, u64, u64) + Send);
@@ -118,6 +117,7 @@ pub async fn check(
     encryption: &Encryption,
     progress: Progress<'_>,
 ) -> Result<Report, StoreError> {
+    let record = DataDir::at(dir).of_file_store()?;
     let _lock = lock_directory(dir)?;
     let mut report = Report::default();
 
@@ -133,7 +133,23 @@ pub async fn check(
 
     checkpoints::excuse_replayed(&mut report);
     finding::unexpected_files(dir, &mut report)?;
+    report.findings.extend(check_ids(dir, &record));
     Ok(report)
+}
+
+fn check_ids(dir: &Path, record: &Record) -> Option<Finding> {
+    let (severity, what) = match (&record.role, record.damaged) {
+        (Some(_), _) => return None,
+        (None, Some(Part::Ids)) => (
+            Severity::Damage,
+            "not two lines 'member HEX' and 'cluster HEX', or not their checksum",
+        ),
+        (None, _) => (Severity::Note, "missing: the next start derives it from the flags"),
+    };
+    let finding = Finding::new(severity, &dir.join(IDENTITY), what)
+        .means("the file holds the member and cluster ids, and no user data")
+        .advice("take the ids from the log of an earlier start, or from a backup");
+    Some(finding)
 }
 
 /// Locks `dir`, and fails unless it is a complete data directory of Meridian.
@@ -141,7 +157,7 @@ fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, StoreError> {
     let failed = |error| StoreError::io(dir, &error);
     std::fs::read_dir(dir).map_err(failed)?;
     refuse_etcd(&ReadOnlyDisk, dir).map_err(|error| StoreError(error.to_string()))?;
-    let lock = match ReadOnlyDisk.lock(&dir.join("LOCK")).map_err(failed)? {
+    let lock = match ReadOnlyDisk.lock(&dir.join(JOURNAL_LOCK)).map_err(failed)? {
         Lock::Ours(lock) => lock,
         Lock::Theirs(holder) => {
             return Err(StoreError(format!(
@@ -150,15 +166,7 @@ fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, StoreError> {
             )));
         }
     };
-    if dir.join(RESTORING).exists() {
-        return Err(StoreError(format!(
-            "{} is incomplete: a restore into it was interrupted; run `meridian restore` \
-             again",
-            dir.display()
-        )));
-    }
-    let has = ReadOnlyDisk.list(dir).map_err(failed)?;
-    if !has.iter().any(|name| name.ends_with(".journal")) && !dir.join(CHECKPOINTS).exists() {
+    if !DataDir::at(dir).has_segments() && !dir.join(CHECKPOINTS).exists() {
         return Err(StoreError(format!(
             "{} holds neither a journal (*.journal) nor checkpoints: it is no data directory of \
              Meridian",

@@ -27,48 +27,9 @@ pub use revert::{Reverted, revert};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
+use crate::data_dir::names::{CONVERTING, ETCD_ORIGINAL as ORIGINAL, MEMBER};
+use crate::data_dir::{DataDir, Etcd, Refusal};
 use crate::restore::{Destination, Member, StoreError};
-
-/// The name that etcd's folder has after the conversion.
-pub const ORIGINAL: &str = "etcd-original";
-const MEMBER: &str = "member";
-/// The folder in which Meridian's files are built.
-const CONVERTING: &str = "converting";
-/// The folder that collects them on the way back.
-const REVERTING: &str = "reverting";
-
-/// True if `dir` is an etcd's, or its conversion was interrupted.
-///
-/// # Errors
-/// If the way back was interrupted, or etcd's files were removed during a conversion.
-pub fn is_due(dir: &Path) -> Result<bool, StoreError> {
-    if dir.join(MEMBER).is_dir() && dir.join(REVERTING).exists() {
-        return Err(StoreError(format!(
-            "{dir} has gone back to etcd, and that was interrupted: run `meridian revert {dir}` \
-             again",
-            dir = dir.display()
-        )));
-    }
-    Ok(dir.join(MEMBER).join("snap/db").exists() || is_half_switched(dir)?)
-}
-
-/// True if Meridian's files wait to be moved up. `dir` must hold no database of etcd's.
-fn is_half_switched(dir: &Path) -> Result<bool, StoreError> {
-    let folder = dir.join(CONVERTING);
-    if !folder.exists() {
-        return Ok(false);
-    }
-
-    // Only the exchange shows that the files are complete, and that etcd has not run since.
-    if !dir.join(MEMBER).is_file() {
-        return Err(StoreError(format!(
-            "{} is left from a conversion that did not finish, and etcd's files are gone. Put the \
-             folder `member` back, or empty the directory to begin with a new store",
-            folder.display()
-        )));
-    }
-    Ok(true)
-}
 
 /// A data directory that is locked for its conversion.
 pub struct Conversion {
@@ -100,8 +61,7 @@ impl Conversion {
     }
 
     /// The folder of [`Conversion::destination`].
-    #[must_use]
-    pub fn folder(&self) -> PathBuf {
+    fn folder(&self) -> PathBuf {
         self.dir.join(CONVERTING)
     }
 
@@ -158,10 +118,12 @@ impl Conversion {
             fs::remove_dir(&folder)?;
             sync(&self.dir)
         };
-        if !is_half_switched(&self.dir)? {
-            return Ok(());
+        let data_dir = DataDir::at(&self.dir);
+        match data_dir.survey()?.etcd {
+            Etcd::HalfConverted => complete().map_err(|error| StoreError::io(&folder, &error)),
+            lost @ Etcd::LostInConversion => Err(data_dir.explain(&Refusal::Etcd(lost))),
+            _ => Ok(()),
         }
-        complete().map_err(|error| StoreError::io(&folder, &error))
     }
 }
 

@@ -14,24 +14,12 @@ use encryption::Encryption;
 use etcd_db::Export;
 use state::{Revision, State};
 
-use super::{Conversion, MEMBER, ORIGINAL, REVERTING, exchange, sync};
-use crate::restore::{Directory, Member, Progress, StoreError, is_directory_of_ours};
-
-/// The folder in which Meridian's files are left.
-const ASIDE: &str = "meridian-original";
-/// What Meridian keeps in a data directory besides its journal. The identity goes last, because no
-/// conversion begins in a directory that has one.
-const OWN: [&str; 9] = [
-    "moved",
-    "lock",
-    "checkpoints",
-    "archive",
-    "reserve",
-    "store",
-    "spare.tmp",
-    "LOCK",
-    "identity",
-];
+use super::{Conversion, exchange, sync};
+use crate::data_dir::DataDir;
+use crate::data_dir::names::{
+    ETCD_ORIGINAL as ORIGINAL, MEMBER, OF_MEMBER, REVERTED as ASIDE, REVERTING, SEGMENT,
+};
+use crate::restore::{Directory, Member, Progress, StoreError};
 
 /// The result of [`revert`].
 #[derive(Debug)]
@@ -61,7 +49,7 @@ pub async fn revert(
         conversion.complete()?;
     }
     let is_interrupted = dir.join(REVERTING).exists();
-    if dir.join(MEMBER).is_dir() && (is_interrupted || !is_directory_of_ours(dir)) {
+    if dir.join(MEMBER).is_dir() && (is_interrupted || !DataDir::at(dir).has_segments()) {
         let aside = is_interrupted.then(|| move_aside(dir)).transpose().map_err(failed)?;
         return Ok(Reverted { revision: None, aside });
     }
@@ -70,6 +58,13 @@ pub async fn revert(
 
     // The lock is held until the exchange, so that no server takes writes that etcd would lack.
     let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
+    if directory.is_sealed() {
+        return Err(StoreError(format!(
+            "the store has moved out of {}, which lacks its later writes: start the server there, \
+             and bring the store back with `meridian move --to file`",
+            dir.display()
+        )));
+    }
     let lock = directory.lock();
     let etcd = Member::open(&dir.join(ORIGINAL), wal_dir, &mut |_, _| {})?;
     check_alone(dir, &etcd)?;
@@ -88,7 +83,7 @@ fn check_converted(dir: &Path) -> Result<(), StoreError> {
     let why = if dir.join(MEMBER).is_dir() {
         "holds both Meridian's store and a folder `member`, which an etcd has made since the \
          conversion. Start the server there: it says what to do"
-    } else if !is_directory_of_ours(dir) {
+    } else if !DataDir::at(dir).has_segments() {
         "holds no file journal. Go back by a snapshot, as docs/operate/migrate.md#back-to-etcd \
          describes"
     } else if !dir.join(ORIGINAL).is_dir() {
@@ -172,9 +167,10 @@ fn move_aside(dir: &Path) -> io::Result<PathBuf> {
     let collected = dir.join(REVERTING);
     let mut names = Vec::new();
     for file in fs::read_dir(dir)? {
-        names.extend(file?.file_name().into_string().ok().filter(|it| it.ends_with(".journal")));
+        names.extend(file?.file_name().into_string().ok().filter(|it| it.ends_with(SEGMENT)));
     }
-    names.extend(OWN.map(str::to_owned));
+    // The identity goes last, because no conversion begins in a directory that has one.
+    names.extend(OF_MEMBER.map(str::to_owned));
 
     // Since the exchange, this is the file that keeps etcd out.
     if dir.join(ORIGINAL).is_file() {

@@ -15,11 +15,9 @@ use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Slot, State};
 
 use super::StoreError;
+use crate::data_dir::DataDir;
+use crate::data_dir::names::{self, RESTORING};
 
-/// The name of the file that shows a directory to be incomplete.
-pub const RESTORING: &str = "RESTORING";
-/// The folder in a data directory that binds it to its archive.
-pub const ARCHIVE: &str = "archive";
 /// The folder for objects from an archive. It survives an interruption.
 const DOWNLOADS: &str = "downloads";
 const RESTORING_TEXT: &str = "a restore into this directory is under way, or was interrupted\n";
@@ -128,7 +126,13 @@ impl Destination {
     }
 
     pub(super) fn checkpoints(&self) -> PathBuf {
-        self.dir.join("checkpoints")
+        self.data_dir().checkpoints()
+    }
+
+    /// The directory, for its record and the objects of its archive.
+    #[must_use]
+    pub fn data_dir(&self) -> DataDir {
+        DataDir::at(&self.dir)
     }
 
     fn write_error(&self, error: &io::Error) -> StoreError {
@@ -171,7 +175,7 @@ impl Drop for Destination {
 
 /// Fails if another restore holds the directory's lock.
 fn refuse_running(dir: &Path) -> Result<(), StoreError> {
-    let Ok(lock) = File::open(dir.join("LOCK")) else { return Ok(()) };
+    let Ok(lock) = File::open(dir.join(names::JOURNAL_LOCK)) else { return Ok(()) };
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
         return Err(StoreError(format!("another restore into {} is under way", dir.display())));
     }
@@ -219,11 +223,11 @@ fn clear(dir: &Path) -> io::Result<()> {
             RESTORING => {}
             // Succeeds only if the folder is empty.
             DOWNLOADS => drop(fs::remove_dir(path)),
-            "checkpoints" | ARCHIVE => fs::remove_dir_all(path)?,
-            "LOCK" | "member" | "identity" | "identity.unfinished" | "spare.tmp" => {
-                fs::remove_file(path)?
+            names::CHECKPOINTS | names::ARCHIVE => fs::remove_dir_all(path)?,
+            names::JOURNAL_LOCK | names::MEMBER | names::IDENTITY => fs::remove_file(path)?,
+            name if name.ends_with(names::SEGMENT) || names::TEMPORARY.contains(&name) => {
+                fs::remove_file(path)?;
             }
-            name if name.ends_with(".journal") => fs::remove_file(path)?,
             name => {
                 let what = format!("it holds {name}, which no restore has written");
                 return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, what));

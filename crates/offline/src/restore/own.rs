@@ -13,9 +13,7 @@ use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{Entry, Level, State};
 
 use super::{Progress, StoreError};
-
-/// Where a data directory has its checkpoints.
-const CHECKPOINTS: &str = "checkpoints";
+use crate::data_dir::DataDir;
 
 /// The state of a checkpoint file.
 ///
@@ -39,13 +37,6 @@ pub fn checkpoint(
     Ok(state)
 }
 
-/// True if `dir` looks like a data directory.
-#[must_use]
-pub fn is_directory_of_ours(dir: &Path) -> bool {
-    let names = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    names.map(|file| file.file_name()).any(|name| name.to_string_lossy().ends_with(".journal"))
-}
-
 /// A data directory whose newest checkpoint is loaded. As at a server's start, the directory is
 /// locked and an incomplete last write is removed.
 pub struct Directory {
@@ -53,30 +44,39 @@ pub struct Directory {
     state: State,
     values: ValueFolder,
     checkpoint: Written,
+    is_sealed: bool,
 }
 
 impl Directory {
     /// Loads the newest checkpoint.
     ///
     /// # Errors
-    /// The directory is in use or damaged.
+    /// The directory is in use or damaged, or its store is elsewhere.
     pub fn open(
         dir: &Path,
         encryption: &Encryption,
         progress: Progress<'_>,
     ) -> Result<Self, StoreError> {
+        let data_dir = DataDir::at(dir);
+        data_dir.of_file_store()?;
         let opened = FileJournal::open(dir, FileOptions::default());
-        let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
+        let (journal, opening) = opened.map_err(|error| StoreError(error.to_string()))?;
         let encryption = encryption.for_other_store();
         let journal = encryption.journal(Arc::new(journal));
 
-        let folder = dir.join(CHECKPOINTS);
+        let folder = data_dir.checkpoints();
         let mut values = ValueFolder::temporary();
         let (state, checkpoint) =
             recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;
         let origin = format!("the checkpoint at slot {}", state.slot());
         check_stored(state.cluster().level(), Level::NEWEST, origin)?;
-        Ok(Self { journal, state, values, checkpoint })
+        Ok(Self { journal, state, values, checkpoint, is_sealed: opening.sealed.is_some() })
+    }
+
+    /// True if the store has moved on to another journal, which has its later writes.
+    #[must_use]
+    pub const fn is_sealed(&self) -> bool {
+        self.is_sealed
     }
 
     /// Keeps the directory locked for as long as the result lives.
@@ -92,7 +92,7 @@ impl Directory {
     /// The journal is damaged.
     #[boxed(local)]
     pub async fn replay(self, progress: Progress<'_>) -> Result<State, StoreError> {
-        let Self { journal, state, values, checkpoint } = self;
+        let Self { journal, state, values, checkpoint, .. } = self;
         let end = entries::tail(&*journal).await?;
 
         let mut count = 0;

@@ -55,7 +55,7 @@ async fn nothing_is_written() {
     let report = check_dir(&dir).await.expect("checked");
     assert!(report.findings.iter().any(|found| found.file == last), "the torn tail is reported");
     assert!(!report.is_damaged(), "{:?}", report.findings);
-    assert_eq!(report.findings.len(), 3, "{:?}", report.findings);
+    assert_eq!(report.findings.len(), 4, "{:?}", report.findings);
     assert!(seen() == before, "changed");
 }
 

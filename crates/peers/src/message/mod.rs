@@ -9,7 +9,7 @@ use bytes::Bytes;
 use engine::EngineError;
 use engine::StoreId;
 use engine::replication::{
-    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Position,
+    FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Position, Processes,
 };
 use grpc::frame;
 use journal::{Nonce, Slot};
@@ -61,6 +61,8 @@ pub(super) fn encode_hello(Opening { cluster, store, hello, heartbeat }: Opening
         applied: hello.applied.0,
         proof: encode_nonce(hello.proof),
         reach: hello.reach.map(places::encode_reach),
+        process: hello.processes.map_or(0, |processes| processes.caller),
+        called_process: hello.processes.map_or(0, |processes| processes.callee),
         heartbeat_ms: u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX),
     }))
 }
@@ -82,6 +84,8 @@ pub fn decode_hello(message: Bytes) -> Result<Opening, UnknownMessage> {
         applied: Slot(message.applied),
         proof: decode_nonce(&message.proof),
         reach: message.reach.map(places::decode_reach),
+        processes: (message.process != 0)
+            .then_some(Processes { caller: message.process, callee: message.called_process }),
     };
     let heartbeat = match message.heartbeat_ms {
         0 => UNSTATED_HEARTBEAT,
@@ -310,6 +314,7 @@ mod tests {
             applied: Slot(9),
             proof: Some(Nonce(5)),
             reach: Some(Reach::Leader { is_observer: true, wants: Wants::EntriesAfter(Slot(0)) }),
+            processes: Some(Processes { caller: 8, callee: 9 }),
         };
         let opening = Opening {
             cluster: 0xc1,

@@ -5,20 +5,18 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use backup::owner::Owner;
-use backup::{Restored, Selection, Store};
+use backup::{Heritage, Restored, Selection, Store};
 use boxed::boxed;
 use config::Config;
 use encryption::Encryption;
-use journal::FolderObjects;
-use offline::restore::{ARCHIVE, Destination, EmptyJournal};
+use offline::data_dir::Role;
+use offline::restore::{Destination, EmptyJournal};
 use state::{AuthChange, Command, Entry, Identity, State};
 
 use super::directory;
 use super::keys::Keys;
 use super::site::Site;
 use super::tenant::StoreName;
-use crate::start::{IDENTITY, write_identity};
 
 /// The ending of the folder for temporary files, beside the store's own.
 pub(super) const WORK: &str = "work";
@@ -103,7 +101,11 @@ impl StoppedStore {
     pub fn archive(&self) -> Result<Store, HistoryError> {
         let settings = self.config.archive.as_ref().ok_or(HistoryError::NoArchive)?;
         let backups = self.site.clients(self.name).backups(&settings.url, &self.config)?;
-        Ok(Store::new(backups, self.keys.for_other_store()).sparing_memory())
+        let store = Store::new(backups, self.keys.for_other_store()).sparing_memory();
+        Ok(match self.site.catalogue_archive() {
+            Some(catalogue) => store.of_service(&catalogue.store),
+            None => store,
+        })
     }
 
     /// Rebuilds a state from the store's archive.
@@ -143,26 +145,26 @@ impl StoppedStore {
         self.fill(state, None, progress).await
     }
 
-    /// Makes `state` the store's first. `owner` lets it continue an archive. A shared journal is
+    /// Makes `state` the store's first. `heritage` lets it continue an archive. A shared journal is
     /// erased first; the folder of a file journal must be out of the way.
     pub(super) async fn fill(
         &self,
         mut state: State,
-        owner: Option<&Owner>,
+        heritage: Option<&Heritage>,
         progress: Progress<'_>,
     ) -> Result<(), HistoryError> {
         state.start_new_journal();
         if self.config.journal.is_shared() {
-            self.fill_journal(state, owner, progress).await
+            self.fill_journal(state, heritage, progress).await
         } else {
-            self.fill_folder(&state, owner, progress).await
+            self.fill_folder(&state, heritage, progress).await
         }
     }
 
     async fn fill_journal(
         &self,
         mut state: State,
-        owner: Option<&Owner>,
+        heritage: Option<&Heritage>,
         progress: Progress<'_>,
     ) -> Result<(), HistoryError> {
         let scratch = Destination::claim(&self.work_folder()?, &self.keys);
@@ -174,8 +176,8 @@ impl StoppedStore {
         let empty = EmptyJournal::check(opened.journal, objects, &self.keys).await;
         let reserved = empty.map_err(HistoryError::failed)?.reserve().await;
         let reserved = reserved.map_err(HistoryError::failed)?;
-        if let Some(owner) = owner {
-            owner.copy_to(reserved.objects()).await.map_err(HistoryError::failed)?;
+        if let Some(heritage) = heritage {
+            heritage.give_to(reserved.objects()).await.map_err(HistoryError::failed)?;
         }
         reserved.fill(&mut state, &scratch, progress).await.map_err(HistoryError::failed)?;
         Ok(())
@@ -184,7 +186,7 @@ impl StoppedStore {
     async fn fill_folder(
         &self,
         state: &State,
-        owner: Option<&Owner>,
+        heritage: Option<&Heritage>,
         progress: Progress<'_>,
     ) -> Result<(), HistoryError> {
         let folder = &self.config.data_dir;
@@ -193,13 +195,12 @@ impl StoppedStore {
         let written = destination.write(state, &mut |bytes| progress(bytes, total.max(bytes)));
         written.map_err(HistoryError::failed)?;
 
-        if let Some(owner) = owner {
-            let local = FolderObjects::open(folder, ARCHIVE).map_err(HistoryError::failed)?;
-            owner.copy_to(&local).await.map_err(HistoryError::failed)?;
+        let data_dir = destination.data_dir();
+        if let Some(heritage) = heritage {
+            let local = data_dir.create_archive_objects().map_err(HistoryError::failed)?;
+            heritage.give_to(&local).await.map_err(HistoryError::failed)?;
         }
-        write_identity(&folder.join(IDENTITY), self.config.identity).map_err(|error| {
-            HistoryError::Failed(format!("cannot write {}: {error}", folder.display()))
-        })?;
+        data_dir.set_role(&Role::File(self.config.identity)).map_err(HistoryError::failed)?;
         destination.finish().map_err(HistoryError::failed)
     }
 

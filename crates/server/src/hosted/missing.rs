@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use boxed::boxed;
+use offline::data_dir::DataDir;
 use tokio::task::spawn_blocking;
 
 use super::site::Site;
 use super::tenant::StoreName;
-use crate::start::directory::has_journal;
 
 impl Site {
     /// Those of `stores` that have no journal. On Cosmos DB and in a bucket it finds none, because
@@ -30,7 +30,7 @@ impl Site {
 
         let site = self.clone();
         let look = move || {
-            stores.retain(|store| !has_journal(&site.folder(*store)));
+            stores.retain(|store| !DataDir::at(&site.folder(*store)).has_segments());
             stores
         };
         spawn_blocking(look).await.map_err(|error| error.to_string())

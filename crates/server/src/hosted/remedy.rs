@@ -3,23 +3,12 @@
 //! A host restores an account itself. The catalogue needs the commands of a single server, which
 //! are spelled out with its folder, its token and its place in the archive.
 
-use std::path::Path;
-
-use config::{ArchiveUrl, Config};
+use config::Config;
 
 use super::tenant::{StoreName, Tenant};
-use crate::archive::{BACKUP, shell_word};
+use crate::start::remedy::{Target, journal_flags, key_flag, restore, word};
 
 const RUNBOOK: &str = "docs/operate/recover.md#a-whole-service-is-lost";
-/// The ending of the folder for the temporary files of the catalogue's restore.
-const SCRATCH: &str = "restore";
-
-/// What the catalogue's shared journal holds before a restore.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Target {
-    Empty,
-    Outdated,
-}
 
 /// The error for a store that has existed, and whose journal is now empty or missing.
 pub(super) fn lost(tenant: &Tenant, config: &Config) -> String {
@@ -95,7 +84,7 @@ pub(super) fn for_old_catalogue(config: &Config) -> String {
         ways.push(format!(
             "see what this host has saved of it with `meridian repair --data-dir {}{}{}`",
             word(&config.data_dir),
-            journal_flags(config, Target::Outdated),
+            journal_flags(config),
             key_flag(config)
         ));
     }
@@ -104,55 +93,4 @@ pub(super) fn for_old_catalogue(config: &Config) -> String {
          certificates. Unless the newer data can be put back, {}; see {RUNBOOK}",
         ways.join(", or ")
     )
-}
-
-/// The command that restores the catalogue, in quotes.
-fn restore(config: &Config, target: Target) -> String {
-    let token = &config.initial_cluster_token;
-    let source = match config.archive.as_ref().map(|archive| &archive.url) {
-        Some(url @ ArchiveUrl::Folder(_)) => shell_word(&format!("{url}/{token}.{BACKUP}")),
-        Some(url @ ArchiveUrl::Bucket(_)) => shell_word(&url.to_string()),
-        None => format!("ARCHIVE/{token}.{BACKUP}"),
-    };
-    let command = format!("meridian restore {source}{}", key_flag(config));
-
-    let folder = &config.data_dir;
-    if config.journal.is_shared() {
-        let replace = if target == Target::Outdated { " --replace" } else { "" };
-        let journal = journal_flags(config, target);
-        let scratch = word(&folder.with_extension(SCRATCH));
-        return format!(
-            "`{command}{replace}{journal} --data-dir {scratch}` (URLs are shown without their \
-             passwords and parameters)"
-        );
-    }
-
-    let command = format!("{command} --data-dir {}", word(folder));
-    if !folder.exists() {
-        return format!("`{command}`");
-    }
-    format!("`mv {} {} && {command}`", word(folder), word(&folder.with_extension("old")))
-}
-
-fn journal_flags(config: &Config, target: Target) -> String {
-    let journal = shell_word(&config.journal.to_string());
-    let token = shell_word(&config.initial_cluster_token);
-    let flags = format!(" --journal {journal} --initial-cluster-token {token}");
-
-    // A folder also has the shared checkpoints, without which the journal cannot be read.
-    match config.archive.as_ref().map(|archive| &archive.url) {
-        Some(url @ ArchiveUrl::Folder(_)) if target == Target::Outdated => {
-            format!("{flags} --archive {}", shell_word(&url.to_string()))
-        }
-        _ => flags,
-    }
-}
-
-fn key_flag(config: &Config) -> String {
-    let file = config.flags.encryption_config.as_deref();
-    file.map(|file| format!(" --encryption-config {}", word(file))).unwrap_or_default()
-}
-
-fn word(path: &Path) -> String {
-    shell_word(&path.to_string_lossy())
 }

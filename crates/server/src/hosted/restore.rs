@@ -2,28 +2,26 @@
 //!
 //! Up to three places have a state of it: the journal, the archive, and the folder of this host's
 //! member, which saves its state when it finds that the database has lost entries. The restore goes
-//! on with the one that has the highest revision, so it never gives up a write that one of the
-//! others has after it. Whichever it is, a new timeline begins, because clients may have seen
-//! revisions that none of the three has.
+//! on with the one that has the highest revision, and of those the latest entry, so it never gives
+//! up a write that one of the others has after it. Whichever it is, a new timeline begins, because
+//! clients may have seen revisions that none of the three has.
 
 use std::fs;
 use std::sync::Arc;
 
-use backup::Selection;
 use backup::owner::Owner;
+use backup::{Heritage, Selection};
 use boxed::boxed;
-use config::{ArchiveUrl, Config};
 use engine::{Clock, SystemClock};
-use journal::{FolderObjects, Objects};
+use journal::Objects;
+use offline::data_dir::DataDir;
 use offline::repair::member_state;
-use offline::restore::{Directory, EmptyJournal, RESTORING, is_directory_of_ours};
+use offline::restore::{Directory, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
-use state::{Revision, State};
+use state::{Revision, State, Timestamp};
 
 use super::directory;
 use super::history::{HistoryError, Progress, REPLACED, StoppedStore};
-use super::tenant::StoreName;
-use crate::archive::BACKUP;
 
 /// Whether a restore looks at what the journal still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,27 +69,42 @@ pub struct Restoration<'a> {
     kept: Revision,
     /// The highest revision in any of the places.
     highest: Revision,
-    owner: Option<Owner>,
+    /// `None` without an archive.
+    heritage: Option<Heritage>,
     warnings: Vec<String>,
 }
 
 /// What the journal still holds.
 enum Found {
     Nothing,
-    /// A file journal that is whole up to this revision.
-    File(Revision),
+    /// A file journal that is whole up to there.
+    File(Extent),
     Shared {
         store: Box<OpenStore>,
         objects: Arc<dyn Objects>,
     },
 }
 
+/// How far a state reaches. A change of users or leases takes no revision, so of two states with
+/// the same one, that with the later entry has more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    revision: Revision,
+    clock: Timestamp,
+}
+
+impl Extent {
+    fn of(state: &State) -> Self {
+        Self { revision: state.revision(), clock: state.clock() }
+    }
+}
+
 impl Found {
-    fn revision(&self) -> Option<Revision> {
+    fn extent(&self) -> Option<Extent> {
         match self {
             Self::Nothing => None,
-            Self::File(revision) => Some(*revision),
-            Self::Shared { store, .. } => Some(store.state().revision()),
+            Self::File(extent) => Some(*extent),
+            Self::Shared { store, .. } => Some(Extent::of(store.state())),
         }
     }
 }
@@ -114,8 +127,9 @@ impl StoppedStore {
         } else {
             None
         };
-        let owner = match self.config.archive {
-            Some(_) => Owner::of(&self.archive()?).await?,
+        let ends = archived.as_ref().map(|archived| archived.ends.clone()).unwrap_or_default();
+        let heritage = match self.config.archive {
+            Some(_) => Some(Heritage { owner: Owner::of(&self.archive()?).await?, ends }),
             None => None,
         };
         let journal = match use_of_journal {
@@ -125,17 +139,18 @@ impl StoppedStore {
         };
         let saved = self.saved_state();
 
-        // Of equal revisions the last in this list wins. A change of users takes no revision, and
-        // the archive is the likeliest to lack one.
+        // Of equal ones the last in this list wins.
         let places = [
-            (archived.as_ref().map(|it| it.state.revision()), Origin::Archive),
-            (saved.as_ref().map(State::revision), Origin::Member),
-            (journal.revision(), Origin::Journal),
+            (archived.as_ref().map(|it| Extent::of(&it.state)), Origin::Archive),
+            (saved.as_ref().map(Extent::of), Origin::Member),
+            (journal.extent(), Origin::Journal),
         ];
         let newest = if is_chosen { places.first() } else { places.iter().max_by_key(|it| it.0) };
-        let Some(&(Some(kept), origin)) = newest else { return Err(self.nothing_left()) };
+        let Some(&(Some(Extent { revision: kept, .. }), origin)) = newest else {
+            return Err(self.nothing_left());
+        };
         let in_archive = archived.as_ref().map(|it| it.highest_revision);
-        let highest = places.iter().map(|it| it.0).chain([in_archive]).flatten().max();
+        let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
         let (state, warnings) = match (origin, archived) {
             (Origin::Archive, Some(archived)) => {
@@ -146,23 +161,13 @@ impl StoppedStore {
             _ => (None, Vec::new()),
         };
         let highest = highest.unwrap_or(kept);
-        Ok(Restoration { store: self, journal, origin, state, kept, highest, owner, warnings })
+        Ok(Restoration { store: self, journal, origin, state, kept, highest, heritage, warnings })
     }
 
     /// False if there is no archive, or the store has never written to it.
     async fn has_backup(&self) -> Result<bool, HistoryError> {
-        let Some(settings) = &self.config.archive else { return Ok(false) };
-
-        // The volume is mounted if the catalogue's backups are there.
-        if let ArchiveUrl::Folder(mounted) = &settings.url {
-            let exists = |config: &Config| {
-                let name = format!("{}.{BACKUP}", config.initial_cluster_token);
-                FolderObjects::subfolder(mounted, &name).is_ok_and(|path| path.exists())
-            };
-            let catalogue = self.site.store_config(StoreName::Catalogue);
-            if exists(&catalogue) && !exists(&self.config) {
-                return Ok(false);
-            }
+        if self.config.archive.is_none() {
+            return Ok(false);
         }
         Ok(self.archive()?.catalog().await?.require_backup().is_ok())
     }
@@ -200,7 +205,8 @@ impl StoppedStore {
     /// nothing, because its folder is only put aside.
     async fn read_file(&self) -> Found {
         let folder = &self.config.data_dir;
-        let is_whole = is_directory_of_ours(folder) && !folder.join(RESTORING).exists();
+        let data_dir = DataDir::at(folder);
+        let is_whole = data_dir.has_segments() && !data_dir.is_restoring();
         if !is_whole || directory::is_foreign(&self.config) {
             return Found::Nothing;
         }
@@ -209,7 +215,7 @@ impl StoppedStore {
             Err(error) => Err(error),
         };
         match replayed {
-            Ok(state) => Found::File(state.revision()),
+            Ok(state) => Found::File(Extent::of(&state)),
             Err(error) => {
                 tracing::warn!(store = %self.name, %error, "cannot read the journal to restore");
                 Found::Nothing
@@ -219,7 +225,7 @@ impl StoppedStore {
 
     /// All that this host's member of a shared journal had applied, if its folder has that.
     fn saved_state(&self) -> Option<State> {
-        let folder = self.config.data_dir.join("checkpoints");
+        let folder = DataDir::at(&self.config.data_dir).checkpoints();
         let is_own = folder.exists() && !directory::is_foreign(&self.config);
         if !self.config.journal.is_shared() || !is_own {
             return None;
@@ -246,7 +252,7 @@ impl StoppedStore {
     fn put_folder_aside(&self) -> Result<(), HistoryError> {
         let folder = &self.config.data_dir;
         // What an interrupted restore has left must not take the place of the real journal.
-        if !folder.exists() || folder.join(RESTORING).exists() {
+        if !folder.exists() || DataDir::at(folder).is_restoring() {
             return directory::remove(folder).map_err(HistoryError::failed);
         }
 
@@ -266,7 +272,7 @@ impl Restoration<'_> {
     /// If the journal or the disk fails. The store may be unusable until a restore has succeeded.
     #[boxed(local)]
     pub async fn carry_out(self, progress: Progress<'_>) -> Result<Recovered, HistoryError> {
-        let Self { store, journal, origin, state, kept, highest, owner, warnings } = self;
+        let Self { store, journal, origin, state, kept, highest, heritage, warnings } = self;
         let mut recovered =
             Recovered { origin, kept, revision: kept, is_clock_wrong: false, warnings };
 
@@ -274,11 +280,15 @@ impl Restoration<'_> {
             // An entry in the journal itself reaches every member, also one that still runs on a
             // host that the others take for dead.
             (Found::Shared { store: open, objects }, state) => {
-                if let Some(owner) = owner {
+                if let Some(owner) = heritage.as_ref().and_then(|it| it.owner.as_ref()) {
                     owner.return_to(&*objects).await.map_err(HistoryError::failed)?;
                 }
                 let begun = open.begin_timeline(state, highest).await;
                 let begun = begun.map_err(HistoryError::failed)?;
+                // An outdated store must not get this, so it comes after the new state.
+                if let Some(heritage) = heritage {
+                    heritage.give_to(&*objects).await.map_err(HistoryError::failed)?;
+                }
                 recovered.revision = begun.revision;
                 recovered.is_clock_wrong = begun.is_clock_wrong;
             }
@@ -289,11 +299,16 @@ impl Restoration<'_> {
                 if !store.config.journal.is_shared() {
                     store.put_folder_aside()?;
                 }
-                store.fill(state, owner.as_ref(), progress).await?;
+                store.fill(state, heritage.as_ref(), progress).await?;
                 recovered.revision = first.revision;
                 recovered.is_clock_wrong = first.is_clock_wrong;
             }
-            (_, None) => {}
+            (_, None) => {
+                let local = DataDir::at(&store.config.data_dir).archive_objects();
+                if let (Some(heritage), Some(local)) = (heritage, local) {
+                    heritage.give_to(&local).await.map_err(HistoryError::failed)?;
+                }
+            }
         }
         Ok(recovered)
     }

@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use backup::{Binding, Clearance};
 use boxed::boxed;
 use config::{AuthToken, Config, InitialClusterState, JournalPlace};
 use encryption::{Encryption, unblock};
@@ -13,6 +14,8 @@ use futures::FutureExt;
 use journal::file::{Footprint, RealDisk, Reserve};
 use journal::{FailureSignal, StoreFailure};
 use observe::store::StoreMetrics;
+use offline::data_dir::DataDir;
+use parking_lot::Mutex;
 use peers::Dialer;
 use postgres_journal::Pool;
 use security::{Passwords, Tokens};
@@ -29,9 +32,9 @@ use super::tenant::{self, Founding, StoreName, Tenant};
 use super::threads::CommitThreads;
 use crate::keys;
 use crate::member::{ArchiveThreads, CommitThread, Committer, Member, MemberError};
-use crate::start::directory::{Directory, has_journal};
+use crate::start::archive::{self, Look};
 use crate::start::journal::{Context, Opened};
-use crate::start::{self, Assembly, Clients, Hosting, StartError};
+use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError};
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
 const DIVERGED: &str = "DIVERGED";
@@ -59,6 +62,10 @@ struct Shared {
     commit_threads: CommitThreads,
     /// `None` without an archive.
     archive_threads: Option<ArchiveThreads>,
+    /// The right of this process to write the service's archive.
+    clearance: Clearance,
+    /// The catalogue's archive, once its member has started with one.
+    catalogue_archive: Mutex<Option<Binding>>,
 }
 
 impl Site {
@@ -97,6 +104,8 @@ impl Site {
             passwords: Passwords::new(config.bcrypt_cost),
             reserve: Reserve::for_many(Arc::new(RealDisk), &config.data_dir),
             archive_threads: archive_threads.map_err(|error| no_thread(&error))?,
+            clearance: Clearance::default(),
+            catalogue_archive: Mutex::default(),
             memory_pool: start::values::options(config).memory_limit.map(MemoryPool::new),
             commit_threads: CommitThreads::start().map_err(|error| no_thread(&error))?,
         })))
@@ -146,8 +155,9 @@ impl Site {
             Ok(_) => drop(std::fs::remove_file(mark)),
             Err(_) => {}
         }
-        if started.is_ok() && tenant.store == StoreName::Catalogue {
+        if let (Ok(member), StoreName::Catalogue) = (&started, tenant.store) {
             self.0.directory.remember_archive(&self.0.template);
+            self.0.catalogue_archive.lock().clone_from(&member.extras.binding);
         }
         started
     }
@@ -165,7 +175,7 @@ impl Site {
     #[must_use]
     pub fn keeps_lost_entries(&self, store: StoreName) -> bool {
         let folder = self.0.directory.folder(store);
-        let saved = folder.join("checkpoints").join(engine::checkpoint::PRESERVED);
+        let saved = DataDir::at(&folder).checkpoints().join(engine::checkpoint::PRESERVED);
         folder.join(DIVERGED).exists() || saved.exists()
     }
 
@@ -175,15 +185,14 @@ impl Site {
         if store == StoreName::Catalogue {
             return false;
         }
-        let Ok(Some(known)) = start::remembered_store(&self.store_config(store)) else {
-            return false;
-        };
+        let record = DataDir::at(&self.folder(store)).record().unwrap_or_default();
+        let Some(known) = record.store else { return false };
         let Ok(Opened { journal, objects: Some(objects), .. }) = self.open_journal(store).await
         else {
             return false;
         };
         let contents = JournalContents::of(&*journal, &*objects).await;
-        matches!(contents, Ok(JournalContents::Store(found)) if found != known)
+        matches!(contents, Ok(JournalContents::Store(found)) if found != known.id)
     }
 
     async fn assemble_in_folder(&self, tenant: &Tenant) -> Result<Member, MemberError> {
@@ -195,35 +204,16 @@ impl Site {
             passwords: self.0.passwords.clone(),
             certificates: true,
         };
-        if directory::is_foreign(config) {
-            return Err(MemberError::Refused(remedy::foreign(tenant, config)));
-        }
-
-        // An archive that is in use shows too that the store has existed.
-        let may_found = self.may_found(tenant);
-        let clients = self.clients(tenant.store);
-        let lacks_file = !config.journal.is_shared() && !has_journal(&config.data_dir);
-        if lacks_file && (!may_found || start::is_archive_used(config, &clients).await) {
-            return Err(MemberError::Refused(remedy::lost(tenant, config)));
-        }
-        start::check_archive(config, &clients).await?;
-
-        // The catalogue has a thread of its own, so that it never waits behind accounts.
-        let committer = match tenant.store {
-            StoreName::Catalogue => {
-                Committer::Own(CommitThread::start().map_err(|error| no_thread(&error))?)
-            }
-            StoreName::Account(_) => Committer::Shared(self.0.commit_threads.handle()),
-        };
         let hosting = Hosting {
             is_account: tenant.store != StoreName::Catalogue,
             pool: self.pool().cloned(),
-            clients,
+            clients: self.clients(tenant.store),
             key: tenant.keys.account_key(),
             archive_threads: match tenant.store {
                 StoreName::Catalogue => None,
                 StoreName::Account(_) => self.0.archive_threads.clone(),
             },
+            service: self.catalogue_archive().filter(|_| tenant.store != StoreName::Catalogue),
             memory_pool: self.0.memory_pool.clone(),
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),
@@ -233,22 +223,40 @@ impl Site {
                 StoreName::Account(_) => self.0.reserve.share(),
             },
             defers: tenant.defers,
-            may_found,
+            may_found: self.may_found(tenant),
             lost: remedy::lost(tenant, config),
+            foreign: remedy::foreign(tenant, config),
             way_back: remedy::way_back(tenant, config),
+        };
+
+        let mut directory = Directory::survey(config, Some(&hosting))?;
+        directory.decide()?;
+        archive::survey(&mut directory, &hosting.clients, Look::Probing).await?;
+        directory.decide()?;
+        directory.open()?;
+
+        // The catalogue has a thread of its own, so that it never waits behind accounts. An account
+        // is compared with its archive at each load.
+        let (committer, clearance) = match tenant.store {
+            StoreName::Catalogue => {
+                let thread = CommitThread::start().map_err(|error| no_thread(&error))?;
+                (Committer::Own(thread), self.0.clearance.clone())
+            }
+            StoreName::Account(_) => {
+                (Committer::Shared(self.0.commit_threads.handle()), Clearance::default())
+            }
         };
         let failure = FailureSignal::within(Span::current());
         let assembly = Assembly {
-            config,
             keys,
             disk: start::disk(config),
-            directory: open_folder(tenant.store, config)?,
+            directory,
+            clearance: &clearance,
             audit_log: self.0.trails.open(tenant, &failure)?,
             failure,
             authentication,
             dialer: Dialer::on(Arc::clone(&tenant.network)),
             committer,
-            hosting: Some(hosting),
         };
         assembly.finish(&|_| {}, Box::new(|| {})).await
     }
@@ -271,12 +279,58 @@ impl Site {
     /// folder of a file journal is the store itself, and stays.
     ///
     /// # Errors
-    /// If the folder cannot be removed.
+    /// If the folder cannot be removed, or the backend is not known to have all of the store.
+    #[boxed]
     pub async fn forget(&self, store: StoreName) -> Result<(), MemberError> {
         if !self.0.template.journal.is_shared() {
             return Ok(());
         }
+        let has_checkpoints = DataDir::at(&self.folder(store)).checkpoints().exists();
+        if has_checkpoints && !self.is_whole_in_backend(store).await? {
+            let why =
+                "it may be the only copy, because the backend lacks a checkpoint of the store";
+            return Err(MemberError::Refused(why.to_owned()));
+        }
         self.remove_folder(store).await
+    }
+
+    /// Removes the folder of a store that is erased.
+    ///
+    /// # Errors
+    /// If the folder cannot be removed.
+    pub async fn forget_erased(&self, store: StoreName) -> Result<(), MemberError> {
+        if self.0.template.journal.is_shared() { self.remove_folder(store).await } else { Ok(()) }
+    }
+
+    /// True if a member without a folder could load the store from its shared journal alone.
+    ///
+    /// # Errors
+    /// If the backend does not answer.
+    #[boxed]
+    pub async fn is_whole_in_backend(&self, store: StoreName) -> Result<bool, MemberError> {
+        let Opened { journal, objects, .. } = self.open_journal(store).await?;
+        let objects = objects.expect("a shared journal stores objects");
+        let is_whole = engine::checkpoint::can_rebuild(&*journal, &*objects).await;
+        Ok(is_whole.map_err(StartError::from)?)
+    }
+
+    /// True if the service has had a folder as its archive, in which earlier releases have kept
+    /// shared checkpoints.
+    ///
+    /// # Errors
+    /// If the backend does not answer.
+    #[boxed]
+    pub async fn has_had_archive_folder(&self) -> Result<bool, MemberError> {
+        let opened = self.open_journal(StoreName::Catalogue).await?;
+        let objects = opened.objects.expect("a shared journal stores objects");
+        let urls = backup::owner::bound_urls(&*objects).await;
+        let urls = urls.map_err(|error| MemberError::Refused(error.to_string()))?;
+        Ok(urls.iter().any(|url| url.starts_with("file:")))
+    }
+
+    /// The catalogue's archive, once its member has started with one.
+    pub(super) fn catalogue_archive(&self) -> Option<Binding> {
+        self.0.catalogue_archive.lock().clone()
     }
 
     /// The stores that have a folder on this host.
@@ -336,7 +390,10 @@ impl Site {
     /// The clients through which a store reaches Cosmos DB or its prefixes of buckets.
     pub(super) fn clients(&self, store: StoreName) -> Clients {
         let clients = self.0.clients.of_store(&store.token(&self.0.service));
-        Clients { reports_charges: store == StoreName::Catalogue, ..clients }
+        let is_catalogue = store == StoreName::Catalogue;
+        let has_witness = !is_catalogue && self.catalogue_archive().is_some();
+        let catalogue = has_witness.then(|| StoreName::Catalogue.token(&self.0.service));
+        Clients { reports_charges: is_catalogue, catalogue, ..clients }
     }
 
     /// The host's `--service`.
@@ -359,13 +416,6 @@ impl Site {
     pub fn pool(&self) -> Option<&Pool> {
         self.0.pool.as_ref()
     }
-}
-
-fn open_folder(store: StoreName, config: &Config) -> Result<Directory, StartError> {
-    if store != StoreName::Catalogue && config.journal.is_shared() {
-        return start::directory::open_cache(config);
-    }
-    start::directory::open_any(config)
 }
 
 /// A simple token is valid only in the store that has its digest. A signed one names a user and no

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::{Archiver, Error, Prover};
+use backup::{Archiver, Error, Prover, Refusal};
 use journal::FailureSignal;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::archive_threads::{ArchiveThreads, Worker};
+use super::outcome::MemberError;
 
 /// How long a shutdown waits for the engine to hand over its state.
 const PIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,6 +30,7 @@ pub(crate) struct ArchiverThread {
     /// Closes when the archive has answered after the stop, or has failed to.
     answered: oneshot::Receiver<()>,
     flushed: oneshot::Receiver<Result<(), Error>>,
+    explain: Box<dyn Fn(&Refusal) -> String + Send + Sync>,
 }
 
 impl ArchiverThread {
@@ -63,7 +65,16 @@ impl ArchiverThread {
             Some(threads) => threads.copying().spawn(task),
             None => Worker::for_copying()?.spawn(task),
         }
-        Ok(Self { archiver, stop, stop_proofs, answered, flushed })
+        let explain = Box::new(Refusal::to_string);
+        Ok(Self { archiver, stop, stop_proofs, answered, flushed, explain })
+    }
+
+    /// Has `explain` add the remedy if the archive refuses the member.
+    pub(crate) fn explaining(
+        self,
+        explain: impl Fn(&Refusal) -> String + Send + Sync + 'static,
+    ) -> Self {
+        Self { explain: Box::new(explain), ..self }
     }
 
     /// Keeps what [`ArchiverThread::finish`] may need of an engine that is about to stop.
@@ -73,27 +84,33 @@ impl ArchiverThread {
     }
 
     /// Copies the last entries of a stopped engine, within a time limit, or says what the archive
-    /// lacks.
-    pub(super) async fn finish(self) {
-        let Self { archiver, stop, stop_proofs, answered, flushed } = self;
+    /// lacks. Fails if the store has turned out to be a copy, or behind its archive.
+    pub(super) async fn finish(self) -> Result<(), MemberError> {
+        let Self { archiver, stop, stop_proofs, answered, flushed, explain } = self;
         drop((stop, stop_proofs));
 
         let late = |limit| format!("not finished within {limit:?}");
         let error = match timeout(ANSWER_TIMEOUT, answered).await {
-            Err(_) => late(ANSWER_TIMEOUT),
+            Err(_) => Some(late(ANSWER_TIMEOUT)),
             Ok(_) => match timeout(FLUSH_TIMEOUT, flushed).await {
-                Ok(Ok(Ok(()))) => return,
-                Ok(Ok(Err(error))) => error.to_string(),
-                Ok(Err(_)) => "the archiver has stopped".to_owned(),
-                Err(_) => late(FLUSH_TIMEOUT),
+                Ok(Ok(flushed)) => flushed.err().map(|error| error.to_string()),
+                Ok(Err(_)) => Some("the archiver has stopped".to_owned()),
+                Err(_) => Some(late(FLUSH_TIMEOUT)),
             },
         };
-        tracing::warn!(
-            error,
-            revision = %archiver.applied_revision(),
-            "known-archived-revision" = %archiver.stats().archived.revision,
-            "the archive may lack the last entries until a leader runs again"
-        );
+        if let Some(refusal) = archiver.refusal() {
+            return Err(MemberError::Outdated(explain(&refusal)));
+        }
+
+        if let Some(error) = error {
+            tracing::warn!(
+                error,
+                revision = %archiver.applied_revision(),
+                "known-archived-revision" = %archiver.stats().archived.revision,
+                "the archive may lack the last entries until a leader runs again"
+            );
+        }
+        Ok(())
     }
 }
 

@@ -5,8 +5,8 @@ use std::fmt;
 use engine::{Engine, OpenError, StopReason};
 use journal::{JournalError, StoreFailure};
 
-/// Exit code: the journal's database has lost entries that this member applied. A restart does not
-/// help.
+/// Exit code: the journal lacks entries that this member has applied, or that the archive has. A
+/// restart does not help.
 pub const DIVERGED: u8 = 3;
 /// Exit code after a panic: the one that shells and container runtimes report for a program that
 /// aborts.
@@ -32,8 +32,8 @@ pub enum MemberError {
     Refused(String),
     /// See [`DIVERGED`]. The text describes the lost entries.
     Diverged(String),
-    /// On a host: the store is older than its archive, or than its member knows it to be. The text
-    /// has the remedy, and the exit code is [`DIVERGED`].
+    /// The store is older than its archive, or a copy of one that runs; on a host, also older than
+    /// its member knows it to be. The text has the remedy, and the exit code is [`DIVERGED`].
     Outdated(String),
     /// The journal takes no further entries from it. The log has the cause.
     Rejected,
@@ -88,6 +88,7 @@ impl From<OpenError> for MemberError {
     fn from(why: OpenError) -> Self {
         match why {
             OpenError::Journal(why @ JournalError::Diverged(_)) => Self::Diverged(why.to_string()),
+            OpenError::Outdated(why) => Self::Outdated(why),
             OpenError::Failed(failure) => Self::Failed(failure),
             why => Self::Refused(why.to_string()),
         }

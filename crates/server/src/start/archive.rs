@@ -1,233 +1,250 @@
-//! Binds the archive to the cluster and starts the archiver.
+//! Binds the archive to the store, checks the start against it, and makes the archiver.
 
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::fmt;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use backup::owner::{self, Owner};
-use backup::{Archiver, Catalog, Error, HeldJournal, KeyInventory, Options, Store};
+use backup::{
+    Archiver, Binding, Catalog, Clearance, Ends, Error, HeldJournal, KeyInventory, Options, Store,
+};
 use config::{ArchiveSettings, ArchiveUrl, Config};
 use encryption::{ArchiveKeys, Encryption};
-use journal::FolderObjects;
-use offline::restore::ARCHIVE;
-use services::ServerState;
-use state::Revision;
+use engine::{Engine, OpenError, StartCheck};
+use futures::FutureExt;
+use futures::future::{BoxFuture, try_join3};
+use journal::{Journal, Objects};
+use state::View;
 
 use super::StartError;
 use super::clients::Clients;
-use super::journal::Opened;
+use super::directory::Directory;
+use super::remedy::ArchiveRemedies;
 use crate::archive;
-use crate::member::{ArchiveThreads, ArchiverThread};
 
 /// How long a start waits to learn whether the store is behind its archive.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Refuses a wrong archive before a file journal is created, so that the data directory stays empty
-/// for a restore.
-pub(crate) async fn check(config: &Config, clients: &Clients) -> Result<(), StartError> {
+/// What a look at the archive may do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Look {
+    /// It also tests that the archive can be written.
+    Probing,
+    /// It changes nothing. A bucket can be tested only by writing to it, and is left out.
+    ReadOnly,
+}
+
+/// Adds to the facts whether a file journal's archive is in use, unless the directory is bound to
+/// one. A wrong archive is thus refused before the journal is created, and the directory stays
+/// empty for a restore.
+pub(crate) async fn survey(
+    directory: &mut Directory<'_>,
+    clients: &Clients,
+    look: Look,
+) -> Result<(), StartError> {
+    let config = directory.config;
     let Some(settings) = &config.archive else { return Ok(()) };
-    // A data directory that cannot be read is not an empty one. The next step says what is wrong.
-    let is_unbound = matches!(config.data_dir.join(ARCHIVE).try_exists(), Ok(false));
-    if config.journal.is_shared() || !is_unbound {
+    let url = &settings.url;
+    let is_bucket = matches!(url, ArchiveUrl::Bucket(_));
+    if config.journal.is_shared() || (is_bucket && look == Look::ReadOnly) {
         return Ok(());
     }
-    let url = &settings.url;
+
     let token = &config.initial_cluster_token;
-    let checked = async {
-        archive::create(url, token)?;
-        owner::check_unused(&Store::new(clients.backups(url, config)?, Encryption::default())).await
+    let is_account = directory.hosting.is_some_and(|hosting| hosting.service.is_some());
+    let is_used = async {
+        if let Some(local) = directory.data_dir.archive_objects() {
+            let location = archive::location(url, token);
+            if look == Look::ReadOnly && !owner::is_bound(&local, &location).await? {
+                archive::check_creatable(url, token)?;
+            }
+            return Ok(false);
+        }
+
+        let store = Store::new(clients.backups(url, config)?, Encryption::default());
+        // An account runs without its backup, and says so.
+        if is_account {
+            return Ok(owner::is_used(&store).await.unwrap_or(false));
+        }
+        archive::check_creatable(url, token)?;
+        let is_used = owner::is_used(&store).await?;
+        if !is_used && look == Look::Probing {
+            archive::create(url, token)?;
+            store.probe().await?;
+        }
+        Ok(is_used)
     };
-    checked.await.map_err(|error| failed(settings, &error))
+    let is_used = is_used.await.map_err(|error| failed(settings, &error))?;
+    directory.facts.is_archive_used = is_used;
+    Ok(())
 }
 
 /// True if the archive is known to belong to some cluster.
-pub(crate) async fn is_used(config: &Config, clients: &Clients) -> bool {
+pub(super) async fn is_used(config: &Config, clients: &Clients) -> bool {
     let Some(settings) = &config.archive else { return false };
     let Ok(backups) = clients.backups(&settings.url, config) else { return false };
-    matches!(Owner::of(&Store::new(backups, Encryption::default())).await, Ok(Some(_)))
-}
-
-/// The part of [`check`] and [`BoundArchive::bind`] that only reads, for a file journal. A bucket
-/// can be tested only by writing to it.
-pub(super) async fn foresee(config: &Config) -> Result<(), StartError> {
-    let Some(settings) = &config.archive else { return Ok(()) };
-    let url = &settings.url;
-    if config.journal.is_shared() || matches!(url, ArchiveUrl::Bucket(_)) {
-        return Ok(());
-    }
-
-    let token = &config.initial_cluster_token;
-    let local = config.data_dir.join(ARCHIVE);
-    let checked = async {
-        if !local.exists() {
-            archive::check_creatable(url, token)?;
-            let store = Store::new(archive::open(url, config)?, Encryption::default());
-            return owner::check_unowned(&store).await;
-        }
-        if owner::is_bound(&FolderObjects::at(local), &archive::location(url, token)).await? {
-            return Ok(());
-        }
-        archive::check_creatable(url, token)
-    };
-    checked.await.map_err(|error| failed(settings, &error))
+    owner::is_used(&Store::new(backups, Encryption::default())).await == Ok(true)
 }
 
 /// An archive that belongs to this cluster, before the engine is opened.
 pub(super) struct BoundArchive {
-    journal: Arc<HeldJournal>,
-    store: Store,
-    pub(super) owner: Owner,
-    options: Options,
-    /// The folder for the temporary files of a proof.
-    scratch: PathBuf,
-    /// The store has used this archive before this start.
-    was_bound: bool,
-    /// The start's lookup got no answer, so the archiver has to ask again.
-    has_lookup_failed: AtomicBool,
+    /// The member's journal, which is not trimmed past the archive.
+    pub(super) journal: Arc<HeldJournal>,
+    pub(super) binding: Binding,
+    pub(super) remedies: ArchiveRemedies,
+    pub(super) options: Options,
+    is_folder: bool,
 }
 
 impl BoundArchive {
-    /// Binds the configured archive, if there is one, and wraps the journal so that it is not
-    /// trimmed past the archive.
+    /// `local` has the objects beside `journal`; `None` if that is a file.
     pub(super) async fn bind(
-        config: &Config,
-        opened: &mut Opened,
-        encryption: &Encryption,
-        clients: &Clients,
-    ) -> Result<Option<Self>, StartError> {
-        let Some(settings) = &config.archive else { return Ok(None) };
-        let url = &settings.url;
+        directory: &Directory<'_>,
+        settings: &ArchiveSettings,
+        store: Store,
+        journal: Arc<dyn Journal>,
+        local: Option<Arc<dyn Objects>>,
+        clearance: Clearance,
+    ) -> Result<Self, Error> {
+        let Directory { config, hosting, .. } = *directory;
+        let local = match local {
+            Some(objects) => objects,
+            None => Arc::new(directory.data_dir.create_archive_objects()?),
+        };
         let token = &config.initial_cluster_token;
-        let bound = async {
-            let local = match opened.objects.clone() {
-                Some(objects) => objects,
-                None => Arc::new(FolderObjects::open(&config.data_dir, ARCHIVE)?),
-            };
-            let location = archive::location(url, token);
-            // A subfolder that disappears later indicates a missing mount, and is not created again
-            // on the local disk.
-            let was_bound = owner::is_bound(&*local, &location).await?;
-            if !was_bound {
-                archive::create(url, token)?;
-            }
-            let store = Store::new(clients.backups(url, config)?, encryption.clone());
-            Ok((owner::bind(&store, &*local, &location).await?, store, was_bound))
-        };
-        let (owner, store, was_bound) = bound.await.map_err(|error| failed(settings, &error))?;
-        let held = Arc::new(HeldJournal::new(Arc::clone(&opened.journal)));
-        opened.journal = held.clone();
-        let options = Options {
-            retention: settings.retention,
-            proof_interval: settings.proof_interval,
-            object_bytes: object_bytes(config),
-            ..Options::default()
-        };
-        let scratch = config.data_dir.clone();
-        Ok(Some(Self {
-            journal: held,
-            store,
-            owner,
-            options,
-            scratch,
-            was_bound,
-            has_lookup_failed: AtomicBool::new(false),
-        }))
-    }
+        let location = archive::location(&settings.url, token);
+        let was_bound = owner::is_bound(&*local, &location);
+        let (owner, ends, was_bound) =
+            try_join3(Owner::of_cluster(&*local), Ends::read(&*local), was_bound).await?;
 
-    /// The highest revision in the archive, if it has history that the journal does not continue. A
-    /// store that recovers to a lower one has gone back without a restore. The key rotation must
-    /// exist already: before that, reading an old entry changes the write key.
-    ///
-    /// The first start after a restore gets `None`, because the restore has chosen the revision.
-    pub(super) async fn lost_revision(&self) -> Option<Revision> {
-        if !self.was_bound {
-            return None;
+        let service = hosting.and_then(|hosting| hosting.service.as_ref());
+        if !was_bound {
+            // A subfolder that disappears later indicates a missing mount, and is not created again
+            // on the local disk. That of an account is created wherever its catalogue's is.
+            if service.is_none() {
+                archive::create(&settings.url, token)?;
+            }
+            match owner.bind(&store, &*local, &location).await {
+                Err(Error::Unavailable(_)) if service.is_some() => {}
+                bound => bound?,
+            }
         }
 
-        let lookup = async { backup::lost_revision(&self.list().await?, &*self.journal).await };
-        self.in_time(lookup).await.flatten()
+        let mut binding = Binding::new(store, owner, ends, clearance);
+        if let Some(catalogue) = service {
+            binding = binding.of_service(catalogue);
+        }
+        Ok(Self {
+            journal: Arc::new(HeldJournal::new(journal)),
+            binding,
+            remedies: ArchiveRemedies::new(config, hosting.map(|it| it.way_back.as_str())),
+            options: options(config, settings),
+            is_folder: matches!(settings.url, ArchiveUrl::Folder(_)),
+        })
     }
 
-    /// What the archive has now; `None` if it does not answer.
-    pub(super) async fn catalog(&self) -> Option<Catalog> {
-        self.in_time(self.list()).await
+    /// Refuses a store that is behind the archive. `journal` is the member's without its
+    /// encryption: before the key rotation exists, reading an old entry changes the write key.
+    pub(super) fn start_check(&self, journal: &Arc<dyn Journal>) -> Arc<dyn StartCheck> {
+        Arc::new(ArchiveCheck {
+            binding: self.binding.clone(),
+            journal: Arc::downgrade(journal),
+            remedies: self.remedies.clone(),
+            is_folder: self.is_folder,
+        })
     }
 
+    /// Lets the engine heal damaged values from the archive.
+    pub(super) fn copy(&self) -> Arc<dyn engine::Archive> {
+        let store = self.binding.store.clone();
+        Arc::new(backup::ArchiveCopy::new(store, tokio::runtime::Handle::current()))
+    }
+
+    /// Tells the key rotation which keys the archive needs.
+    pub(super) fn keys(&self) -> Arc<dyn ArchiveKeys> {
+        Arc::new(KeyInventory::new(self.binding.store.clone(), self.options.retention))
+    }
+
+    pub(super) fn archiver(&self, engine: &Engine, options: Options) -> Archiver {
+        Archiver::new(engine.clone(), Arc::clone(&self.journal), self.binding.clone(), options)
+    }
+}
+
+struct ArchiveCheck {
+    binding: Binding,
+    /// Weak, because the engine's options outlive the member, and a file journal is its lock.
+    journal: Weak<dyn Journal>,
+    remedies: ArchiveRemedies,
+    is_folder: bool,
+}
+
+impl ArchiveCheck {
     async fn list(&self) -> Result<Catalog, Error> {
+        if !self.is_folder {
+            return self.binding.catalog().await;
+        }
+
         // A hanging mount blocks the thread that asks. That thread must not keep the journal
         // locked.
-        let store = self.store.clone();
-        let owner = self.owner.clone();
+        let binding = self.binding.clone();
         let runtime = tokio::runtime::Handle::current();
         let (sender, listed) = tokio::sync::oneshot::channel();
-        let list = move || drop(sender.send(runtime.block_on(owner.catalog(&store))));
+        let list = move || drop(sender.send(runtime.block_on(binding.catalog())));
 
         let thread = std::thread::Builder::new().name("archive-lookup".to_owned());
         thread.spawn(list).map_err(|error| Error::Unavailable(error.to_string()))?;
         listed.await.map_err(|error| Error::Unavailable(error.to_string()))?
     }
+}
 
-    /// Leaves a lookup that fails or takes too long to the archiver.
-    async fn in_time<T>(&self, lookup: impl Future<Output = Result<T, Error>>) -> Option<T> {
-        let late = |_| Err(Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}")));
-        let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_else(late);
+impl StartCheck for ArchiveCheck {
+    fn check<'a>(&'a self, recovered: &'a View) -> BoxFuture<'a, Result<(), OpenError>> {
+        async move {
+            // A member that starts again within its process has served beside the archive as it is.
+            let is_due = self.binding.clearance().is_unchecked();
+            let Some(journal) = self.journal.upgrade().filter(|_| is_due) else { return Ok(()) };
 
-        if let Err(error) = &found {
-            tracing::warn!(%error,
-                "cannot tell whether the store is behind its archive; starting with its own \
-                 revision, and checking when the archive is back");
-            self.has_lookup_failed.store(true, Ordering::Relaxed);
+            let late = |_| Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}"));
+            let lookup = async {
+                let catalog = tokio::time::timeout(LOOKUP_TIMEOUT, self.list()).await;
+                self.binding.check_start(&catalog.map_err(late)??, &*journal, recovered).await
+            };
+            match lookup.await {
+                Ok(Some(refusal)) => {
+                    return Err(OpenError::Outdated(self.remedies.explain(&refusal)));
+                }
+                Ok(None) => {}
+                Err(error) => tracing::warn!(
+                    %error,
+                    "cannot tell whether the store is behind its archive; starting with its own \
+                     revision, and checking when the archive is back"
+                ),
+            }
+            Ok(())
         }
-        found.ok()
-    }
-
-    /// Tells how far the archive has got.
-    pub(super) fn held_journal(&self) -> Arc<HeldJournal> {
-        Arc::clone(&self.journal)
-    }
-
-    /// Lets the engine heal damaged values from the archive.
-    pub(super) fn copy(&self) -> Arc<dyn engine::Archive> {
-        Arc::new(backup::ArchiveCopy::new(self.store.clone(), tokio::runtime::Handle::current()))
-    }
-
-    /// Tells the key rotation which keys the archive needs.
-    pub(super) fn keys(&self) -> Arc<dyn ArchiveKeys> {
-        Arc::new(KeyInventory::new(self.store.clone(), self.options.retention))
-    }
-
-    /// Starts the archiver and gives it to the services. The key rotation must exist already:
-    /// before that, reading an old entry changes the write key.
-    pub(super) fn start(
-        self,
-        server: &ServerState,
-        cluster_id: u64,
-        threads: Option<&ArchiveThreads>,
-    ) -> Result<ArchiverThread, StartError> {
-        let Self { journal, store, owner, options, scratch, has_lookup_failed, .. } = self;
-        let mut options = Options { cluster_id, ..options };
-        if let Some(threads) = threads {
-            threads.share_turns(&mut options);
-        }
-
-        let engine = &server.engine;
-        let archiver = Arc::new(Archiver::new(engine.clone(), journal, store, owner, options));
-        if has_lookup_failed.into_inner() {
-            archiver.check_start_later();
-        }
-        server.archiver.get_or_init(|| Arc::downgrade(&archiver));
-        let thread = ArchiverThread::spawn(archiver, scratch, engine.failure(), threads);
-        thread.map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))
+        .boxed()
     }
 }
 
-/// Copying, a checkpoint and a proof each hold a few objects in memory, so a small limit needs
-/// small objects.
-fn object_bytes(config: &Config) -> usize {
-    let usual = Options::default().object_bytes;
-    let Some(limit) = super::values::options(config).memory_limit else { return usual };
-    usize::try_from(limit / 64).map_or(usual, |share| share.min(usual))
+impl fmt::Debug for ArchiveCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ArchiveCheck").finish_non_exhaustive()
+    }
+}
+
+fn options(config: &Config, settings: &ArchiveSettings) -> Options {
+    let usual = Options::default();
+    // Copying, a checkpoint and a proof each hold a few objects in memory, so a small limit needs
+    // small objects.
+    let share = super::values::options(config).memory_limit.map(|limit| limit / 64);
+    let share = share.and_then(|share| usize::try_from(share).ok()).unwrap_or(usize::MAX);
+    Options {
+        retention: settings.retention,
+        proof_interval: settings.proof_interval,
+        object_bytes: usual.object_bytes.min(share),
+        checkpoint_after: usual.checkpoint_after.min(config.checkpoint_bytes.unwrap_or(u64::MAX)),
+        ..usual
+    }
 }
 
 pub(super) fn failed(settings: &ArchiveSettings, error: &Error) -> StartError {

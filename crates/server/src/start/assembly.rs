@@ -4,54 +4,45 @@
 use std::sync::Arc;
 
 use audit::AuditLog;
-use backup::Catalog;
+use backup::Clearance;
 use boxed::boxed;
-use config::{AutoCompaction, Config, Identity as Ids};
+use config::{Config, Identity as Ids};
 use dashboard::Dashboard;
 use diagnosis::Examiner;
 use encryption::Encryption;
-use engine::timeline::Bases;
-use engine::{Options, SystemClock, Threads};
-use futures::future::{OptionFuture, join3};
 use journal::FailureSignal;
-use journal::Objects;
 use journal::file::{Disk, Footprint, RealDisk, Reserve};
 use observe::metrics::{Metrics, Settings};
 use observe::spans::Spans;
 use observe::store::StoreMetrics;
+use offline::data_dir::Start;
 use peers::Dialer;
-use services::{Audience, Authentication, Identity, Limits, Services};
-use state::MemberId;
+use services::{Audience, Authentication, Identity, Services};
 
-use super::archive::{self, BoundArchive};
-use super::directory::{self, Directory, SharedDirectory};
-use super::hosting::Hosting;
-use super::journal::{Context, Opened, check_checkpoints};
-use super::moves::{self, Moves, Switch};
-use super::rotation::Encrypted;
-use super::store::ConfirmedStore;
-use super::{RECORD_APPLIED_EVERY, access, authorities, backend, behind, cluster, texts, values};
+use super::archive::BoundArchive;
+use super::directory::Directory;
+use super::journal::Context;
+use super::moves::{Movable, Moves};
+use super::storage::{Progress, Storage};
+use super::{StartError, access, cluster, limits, texts};
 use crate::announce::{Arrival, Origin};
 use crate::http::WaitsFor;
-use crate::member::{Committer, DirectoryLock, Member, MemberError, Setup};
-
-/// Is told what a start waits for from now on.
-type Progress<'a> = &'a (dyn Fn(WaitsFor) + Sync);
+use crate::member::{ArchiverThread, Committer, Member, MemberError, Setup};
 
 /// The parts of a member that a single server and a host each provide in their own way.
 pub(crate) struct Assembly<'a> {
-    pub(crate) config: &'a Config,
     pub(crate) keys: &'a Encryption,
     /// The file system of a file journal.
     pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) directory: Directory,
+    /// It must be open.
+    pub(crate) directory: Directory<'a>,
+    /// The right of this process to write the store's archive.
+    pub(crate) clearance: &'a Clearance,
     pub(crate) failure: FailureSignal,
     pub(crate) audit_log: Option<AuditLog>,
     pub(crate) authentication: Authentication,
     pub(crate) dialer: Dialer,
     pub(crate) committer: Committer,
-    /// `None` for a single server.
-    pub(crate) hosting: Option<Hosting>,
 }
 
 impl Assembly<'_> {
@@ -63,9 +54,9 @@ impl Assembly<'_> {
         waits_for: Progress<'_>,
         on_recovery: Box<dyn FnOnce() + Send + '_>,
     ) -> Result<Member, MemberError> {
-        let Self { config, keys, dialer, hosting, .. } = self;
-        let ids = self.directory.ids;
-        let is_account = hosting.as_ref().is_some_and(|hosting| hosting.is_account);
+        let Self { keys, dialer, directory, clearance, .. } = self;
+        let Directory { config, hosting, .. } = directory;
+        let is_account = hosting.is_some_and(|hosting| hosting.is_account);
         let mut metrics = Services::metrics(metrics_settings(config));
         let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
         metrics.spans = spans;
@@ -74,7 +65,7 @@ impl Assembly<'_> {
         }
         let metrics = Arc::new(metrics);
 
-        let (reserve, footprint) = match &hosting {
+        let (reserve, footprint) = match hosting {
             Some(hosting) => (hosting.reserve.clone(), Footprint::Small),
             None => (Reserve::new(Arc::new(RealDisk), &config.data_dir), Footprint::Full),
         };
@@ -85,19 +76,21 @@ impl Assembly<'_> {
             disk: self.disk,
             reserve,
             footprint,
-            pool: hosting.as_ref().and_then(|hosting| hosting.pool.clone()),
-            clients: hosting.as_ref().map(|hosting| hosting.clients.clone()).unwrap_or_default(),
-            supplier: None,
+            pool: hosting.and_then(|hosting| hosting.pool.clone()),
+            clients: hosting.map(|hosting| hosting.clients.clone()).unwrap_or_default(),
         };
-        let shared_dir = self.directory.shared;
-        let storage =
-            Storage::open(config, keys, context, shared_dir, hosting.as_ref(), waits_for).await?;
+        let mut storage = Storage::open(directory, keys, context, clearance, waits_for).await?;
+
+        let known = storage.shared.as_ref().map(|shared| shared.known.clone()).unwrap_or_default();
+        let peers = cluster::client(config, known.clone(), &metrics.peers, dialer.clone());
+        let mut engine = storage.engine_parts(peers, cluster::process(config, hosting));
+        engine.observer = Arc::<StoreMetrics>::clone(&metrics.store);
 
         waits_for(WaitsFor::Recovery);
         on_recovery();
         let mut member = Member::open(Setup {
-            engine: storage.engine_parts(config, ids, &metrics, &dialer, hosting.as_ref()),
-            identity: identity(config, ids),
+            engine,
+            identity: identity(config, storage.ids),
             limits: limits(config),
             metrics: Arc::clone(&metrics),
             authentication: self.authentication,
@@ -108,13 +101,14 @@ impl Assembly<'_> {
             gateway: config.flags.enable_grpc_gateway,
         })
         .await?;
-        member.serving.peers =
-            member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
+        storage.record(member.engine()).await?;
+        let peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
+        member.serving.peers = peers.map(|peers| peers.of_store(known));
 
         let encryption = storage.encrypted.encryption.clone();
-        let bases = Bases::new(&checkpoints(config), storage.objects.clone(), &encryption);
-        let movable = storage.movable(config);
-        storage.hand_over(config, ids, &mut member, &metrics, hosting.as_ref()).await?;
+        let bases = storage.bases();
+        let movable = movable(&storage);
+        hand_over(storage, &mut member, &metrics).await?;
 
         let services = member.serving.services.clone().with_audit_log(self.audit_log);
         let (examiner, audience) = if is_account {
@@ -147,217 +141,54 @@ impl Assembly<'_> {
     }
 }
 
-/// The journal of one start of a member, with its encryption and its archive.
-struct Storage {
-    opened: Opened,
-    /// The bottom of `opened`, which lets it move. An account has none.
-    switch: Option<Arc<Switch>>,
-    /// The objects beside the journal, now or after a move.
-    objects: Option<Arc<dyn Objects>>,
-    encrypted: Encrypted,
-    archive: Option<BoundArchive>,
-    /// On a host, what the archive had before the journal was read.
-    archived: Option<Catalog>,
-    /// `None` for a file journal.
-    store: Option<ConfirmedStore>,
-    lock: DirectoryLock,
-    reserve: Reserve,
-    failure: FailureSignal,
+fn movable(storage: &Storage<'_>) -> Option<Movable> {
+    Some(Movable {
+        switch: storage.switch.clone()?,
+        config: storage.config.clone(),
+        store_id: storage.store_id,
+        journal: Arc::downgrade(&storage.opened.journal),
+        held: storage.archive.as_ref().map(|archive| Arc::downgrade(&archive.journal)),
+    })
 }
 
-impl Storage {
-    async fn open(
-        config: &Config,
-        keys: &Encryption,
-        context: Context,
-        shared_dir: Option<SharedDirectory>,
-        hosting: Option<&Hosting>,
-        waits_for: Progress<'_>,
-    ) -> Result<Self, MemberError> {
-        let reserve = context.reserve.clone();
-        let failure = context.failure.clone();
-        let clients = context.clients.clone();
-        waits_for(backend::waits_for(config));
-        let mut opened = backend::open_unchecked(config, context.clone()).await?;
-        let unchecked = opened.unchecked.take();
+/// Starts the work that needs the member's engine, and leaves the storage to the member.
+async fn hand_over(
+    storage: Storage<'_>,
+    member: &mut Member,
+    metrics: &Metrics,
+) -> Result<(), StartError> {
+    let config = storage.config;
+    let engine = member.engine().clone();
+    let origin = match storage.start {
+        Start::Create => Origin::Created,
+        Start::Join => Origin::Joined,
+        Start::Resume | Start::Convert => Origin::Resumed,
+    };
+    let arrival = Arrival::new(origin, storage.ids.cluster_id, &engine);
+    arrival.log(config, storage.store_id);
+    member.extras.arrival = Some(arrival);
 
-        let known_id = shared_dir.as_ref().and_then(|dir| dir.member);
-        let file_lock = shared_dir.map(|dir| dir.lock);
-        let mut switch = None;
-        let lock = match (hosting, file_lock) {
-            (Some(_), Some(file)) => DirectoryLock::File(file),
-            (Some(_), None) => DirectoryLock::Journal(Arc::clone(&opened.journal)),
-            (None, file) => switch.insert(Switch::wrap(&mut opened, config, context, file)).lock(),
-        };
-
-        // The journal may have moved, and must then not be taken for a store of its own.
-        let arrival =
-            OptionFuture::from(switch.as_ref().map(|it| moves::check_arrival(it, config)));
-        let store = ConfirmedStore::check(config, &opened, known_id, hosting);
-        let (arrival, store, ()) = join3(arrival, store, check_checkpoints(unchecked)).await;
-        arrival.transpose()?;
-        let mut store = store?;
-        if let Some(store) = &store
-            && hosting.is_none()
-            && matches!(store.origin(), Origin::Joined)
-        {
-            authorities::check(config, &*store.objects).await?;
-        }
-
-        let objects = switch.clone().map(|it| it as Arc<dyn Objects>).or(opened.objects.clone());
-        let unwrapped = Arc::clone(&opened.journal);
-        let key = hosting.and_then(|it| it.key);
-        let encrypted = Encrypted::wrap(&mut opened, objects.clone(), keys, key);
-        waits_for(WaitsFor::Archive);
-        let bound = BoundArchive::bind(config, &mut opened, &encrypted.encryption, &clients).await;
-
-        // An empty journal beside an archive that is in use is no new store, but a lost one.
-        let is_empty = store.as_ref().is_some_and(|it| matches!(it.origin(), Origin::Created));
-        if let Some(hosting) = hosting
-            && is_empty
-            && bound.is_err()
-            && archive::is_used(config, &clients).await
-        {
-            return Err(MemberError::Refused(hosting.lost.clone()));
-        }
-        let archive = bound?;
-        if let (Some(store), Some(archive)) = (&mut store, &archive) {
-            store.archive_owner = Some(archive.owner.clone());
-        }
-
-        let archived = match (&archive, hosting) {
-            (Some(archive), Some(_)) => archive.catalog().await,
-            _ => None,
-        };
-        // An account may be too large to be read twice, and a claim changes none of its keys.
-        if let (Some(archived), Some(hosting)) = (&archived, hosting)
-            && !hosting.is_account
-        {
-            Box::pin(behind::foresee(archived, unwrapped, config, keys, hosting)).await?;
-        }
-        Ok(Self {
-            opened,
-            switch,
-            objects,
-            encrypted,
-            archive,
-            archived,
-            store,
-            lock,
-            reserve,
-            failure,
-        })
+    let archive = storage.archive.as_ref();
+    let keys = archive.map(BoundArchive::keys);
+    if let Some(rotation) = storage.encrypted.rotation(config, &engine, metrics, keys).await {
+        member.add_task("the key rotation", rotation);
     }
 
-    fn engine_parts(
-        &self,
-        config: &Config,
-        ids: Ids,
-        metrics: &Metrics,
-        dialer: &Dialer,
-        hosting: Option<&Hosting>,
-    ) -> engine::Parts {
-        let cluster =
-            |store| cluster::options(config, store, &metrics.peers, dialer.clone(), hosting);
-        let mut options = Options {
-            encryption: self.encrypted.encryption.clone(),
-            archive: self.archive.as_ref().map(BoundArchive::copy),
-            database: self.opened.database.clone(),
-            later_objects: self.objects.clone(),
-            failure: self.failure.clone(),
-            reserve: self.reserve.clone(),
-            ..engine_options(config)
-        };
-        if let Some(hosting) = hosting {
-            hosting.adjust_engine(&mut options);
-        }
-
-        engine::Parts {
-            journal: Arc::clone(&self.opened.journal),
-            checkpoints: Some(checkpoints(config)),
-            clock: Arc::new(SystemClock::new()),
-            spawner: Arc::new(Threads),
-            member: MemberId(ids.member_id),
-            cluster: self.store.as_ref().map(cluster),
-            observer: Arc::<StoreMetrics>::clone(&metrics.store),
-            options,
-        }
+    let threads = storage.hosting.and_then(|hosting| hosting.archive_threads.as_ref());
+    let archiver = storage.archiver(&engine, |options| {
+        threads.into_iter().for_each(|threads| threads.share_turns(options));
+    });
+    if let (Some(archiver), Some(archive)) = (archiver.map(Arc::new), archive) {
+        member.serving.services.archiver.get_or_init(|| Arc::downgrade(&archiver));
+        let scratch = config.data_dir.clone();
+        let thread = ArchiverThread::spawn(archiver, scratch, engine.failure(), threads)
+            .map_err(|error| StartError(format!("cannot start the archiver thread: {error}")))?;
+        let remedies = archive.remedies.clone();
+        member.extras.archiver = Some(thread.explaining(move |refusal| remedies.explain(refusal)));
+        member.extras.binding = Some(archive.binding.clone());
     }
-
-    fn movable(&self, config: &Config) -> Option<moves::Movable> {
-        Some(moves::Movable {
-            switch: self.switch.clone()?,
-            config: config.clone(),
-            journal: Arc::downgrade(&self.opened.journal),
-            held: self.archive.as_ref().map(|archive| Arc::downgrade(&archive.held_journal())),
-        })
-    }
-
-    fn origin(&self) -> Origin {
-        match &self.store {
-            Some(store) => store.origin(),
-            None if self.opened.is_new_file => Origin::Created,
-            None => Origin::Resumed,
-        }
-    }
-
-    /// Records the member's id, starts the work that needs its engine, and leaves the rest to the
-    /// member.
-    async fn hand_over(
-        self,
-        config: &Config,
-        ids: Ids,
-        member: &mut Member,
-        metrics: &Metrics,
-        hosting: Option<&Hosting>,
-    ) -> Result<(), MemberError> {
-        let engine = member.engine().clone();
-        let mut store_id = None;
-        if let Some(store) = &self.store {
-            store_id = store.record(config).await?;
-            member.serving.peers =
-                member.serving.peers.take().map(|peers| peers.of_store(store.known.clone()));
-            let ids = Ids { member_id: engine.status().member.0, ..config.identity };
-            directory::save_ids(config, ids, store.keeping)?;
-            if hosting.is_none() {
-                authorities::record(config, &*store.objects).await;
-            }
-        }
-
-        let arrival = Arrival::new(self.origin(), ids.cluster_id, &engine);
-        arrival.log(config, store_id);
-        member.extras.arrival = Some(arrival);
-
-        let archive = self.archive;
-        let rotation = self.encrypted.rotation(config, &engine, metrics, archive.as_ref()).await;
-        if let Some(rotation) = rotation {
-            member.add_task("the key rotation", rotation);
-        }
-
-        if let Some(hosting) = hosting {
-            if let Some(archived) = &self.archived {
-                let revision = engine.view().revision();
-                behind::check(archived, &*self.opened.journal, revision, hosting).await?;
-            }
-        } else if let Some(archive) = &archive
-            && let Some(revision) = archive.lost_revision().await
-        {
-            engine.stay_above(revision);
-        }
-
-        let threads = hosting.and_then(|hosting| hosting.archive_threads.as_ref());
-        let services = &member.serving.services;
-        let start = |archive: BoundArchive| archive.start(services, ids.cluster_id, threads);
-        let archiver = archive.map(start).transpose()?;
-
-        member.extras.archiver = archiver;
-        member.extras.lock = Some(self.lock);
-        Ok(())
-    }
-}
-
-fn checkpoints(config: &Config) -> std::path::PathBuf {
-    config.data_dir.join("checkpoints")
+    member.extras.lock = Some(storage.lock);
+    Ok(())
 }
 
 fn identity(config: &Config, ids: Ids) -> Identity {
@@ -367,17 +198,6 @@ fn identity(config: &Config, ids: Ids) -> Identity {
         name: config.flags.name.clone(),
         client_urls: texts(&config.flags.advertise_client_urls),
         peer_urls: texts(&config.initial_advertise_peer_urls),
-    }
-}
-
-fn limits(config: &Config) -> Limits {
-    let clamp = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
-    Limits {
-        max_request_bytes: clamp(config.max_request_bytes.0),
-        max_txn_ops: clamp(config.flags.max_txn_ops),
-        max_learners: config.max_learners,
-        min_lease_ttl: config.min_lease_ttl_seconds,
-        warn_request_after: config.flags.warning_unary_request_duration,
     }
 }
 
@@ -400,26 +220,4 @@ fn settings(config: &Config) -> grpc::Settings {
         settings.keepalive_timeout = keepalive.timeout;
     }
     settings
-}
-
-fn engine_options(config: &Config) -> Options {
-    let auto_compaction = match config.auto_compaction {
-        AutoCompaction::Off => engine::AutoCompaction::Off,
-        AutoCompaction::Periodic(retention) => engine::AutoCompaction::Periodic(retention),
-        AutoCompaction::Revision(keep) => engine::AutoCompaction::Revision(keep),
-    };
-    let watch = engine::watch::Options {
-        progress_interval: config.watch_progress_notify_interval,
-        max_response_bytes: limits(config).max_message(),
-        ..engine::watch::Options::default()
-    };
-    Options {
-        quota: config.quota_backend_bytes.map(|bytes| bytes.0),
-        auto_compaction,
-        level: config.level,
-        record_applied_every: RECORD_APPLIED_EVERY,
-        values: values::options(config),
-        watch,
-        ..Options::default()
-    }
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use config::Config;
+use config::{Config, InitialClusterState};
 use journal::JournalError;
 use object_journal::{Address, BucketJournal};
+use offline::data_dir::DataDir;
 
-use super::journal::{Context, Opened, archive, known_by};
-use super::{StartError, directory, store};
+use super::journal::{Context, Opened, known_by, objects};
+use super::{StartError, remedy};
 use crate::backends::Status;
 
 /// Checks the bucket and opens the journal. Waits up to a minute for a store that does not answer.
@@ -19,10 +20,11 @@ pub(super) async fn open(
     tracing::info!(journal = %address, "opening the journal");
     // Opening reserves an unused prefix for this token, which would lock the right one out if this
     // one is mistyped.
-    if directory::must_join(config) {
+    let must_exist = config.initial_cluster_state == InitialClusterState::Existing;
+    if must_exist && !DataDir::at(&config.data_dir).has_role() {
         let exists = BucketJournal::exists(address).await;
         if !exists.map_err(|error| StartError(format!("--journal={address}: {error}")))? {
-            return Err(store::nothing_to_join(config));
+            return Err(StartError(remedy::nothing_to_join(config)));
         }
     }
 
@@ -37,14 +39,13 @@ pub(super) async fn open(
     })?;
     tracing::info!(store = journal.store_name(), "opened the journal");
     let journal = Arc::new(journal);
-    let objects = archive(config, Arc::<BucketJournal>::clone(&journal)).await?;
+    let objects = objects(config, Arc::<BucketJournal>::clone(&journal));
     let shared = Arc::new(Status(Arc::clone(&journal)));
     Ok(Opened {
         journal,
         shared: Some(shared),
-        objects: Some(Arc::new(objects.clone())),
-        unchecked: Some(objects),
+        objects: Some(objects),
         database: Some(known_by(address)),
-        is_new_file: false,
+        log: None,
     })
 }

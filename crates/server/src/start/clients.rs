@@ -8,6 +8,7 @@ use journal::Objects;
 use object_journal::Prefix;
 
 use super::StartError;
+use super::supplier::Supplier;
 use crate::archive;
 
 /// The shared clients, as far as the host's settings need any. A single server has none, and its
@@ -21,6 +22,10 @@ pub(crate) struct Clients {
     pub(crate) journal: Option<Prefix>,
     /// The same for `--archive`.
     pub(crate) archive: Option<Prefix>,
+    /// For an account, the token of its catalogue, whose backups show that a folder is mounted.
+    pub(crate) catalogue: Option<String>,
+    /// Opens every journal and the archive in place of the real backends.
+    pub(crate) supplier: Option<Arc<dyn Supplier>>,
 }
 
 impl Clients {
@@ -69,9 +74,12 @@ impl Clients {
         url: &ArchiveUrl,
         config: &Config,
     ) -> Result<Arc<dyn Objects>, backup::Error> {
+        if let Some(supplied) = self.supplier.as_ref().and_then(|supplier| supplier.archive()) {
+            return Ok(supplied);
+        }
         match &self.archive {
             Some(prefix) => Ok(Arc::new(prefix.join(archive::BACKUP).objects())),
-            None => archive::open(url, config),
+            None => archive::open(url, &config.initial_cluster_token, self.catalogue.as_deref()),
         }
     }
 }

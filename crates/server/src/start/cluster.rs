@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use config::Config;
 use diagnosis::Surroundings;
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place, Process};
+use engine::replication::{
+    ClusterOptions, FoundingMember, Joining, LocalMember, Peers, Place, Process,
+};
 use observe::peers::PeerMetrics;
 use parking_lot::Mutex;
 use peers::progress::{Caller, Inquirer};
-use peers::{Dialer, PeerClient, Timing};
+use peers::{Dialer, KnownStore, PeerClient, Timing};
 use security::Credentials;
 use services::{Identity, VERSION};
 use state::MemberId;
@@ -31,21 +33,34 @@ pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, S
 /// starts again within the process, as after a rollback, is not a second process.
 static PROCESSES: Mutex<BTreeMap<PathBuf, Process>> = Mutex::new(BTreeMap::new());
 
+/// This process as the member with these settings.
+pub(super) fn process(config: &Config, hosting: Option<&Hosting>) -> Process {
+    // Each load of a hosted store counts as a new process. The host's lock and name make sure that
+    // no other process runs as this member, and nothing is left behind when the store is unloaded.
+    match hosting {
+        Some(_) => Process::default(),
+        None => PROCESSES.lock().entry(config.data_dir.clone()).or_default().clone(),
+    }
+}
+
+/// The way to the other members of `store`.
+pub(super) fn client(
+    config: &Config,
+    store: KnownStore,
+    metrics: &PeerMetrics,
+    dialer: Dialer,
+) -> Arc<dyn Peers> {
+    let client = PeerClient::new(config.identity.cluster_id, dialer, Handle::current());
+    Arc::new(client.of_store(store).counting(metrics.clone()).timed(timing(config)))
+}
+
 pub(super) fn options(
     config: &Config,
     store: &ConfirmedStore,
-    metrics: &PeerMetrics,
-    dialer: Dialer,
+    peers: Arc<dyn Peers>,
+    process: Process,
     hosting: Option<&Hosting>,
 ) -> ClusterOptions {
-    let client = PeerClient::new(config.identity.cluster_id, dialer, Handle::current())
-        .of_store(store.known.clone());
-    // Each load of a hosted store counts as a new process. The host's lock and name make sure that
-    // no other process runs as this member, and nothing is left behind when the store is unloaded.
-    let process = match hosting {
-        Some(_) => Process::default(),
-        None => PROCESSES.lock().entry(config.data_dir.clone()).or_default().clone(),
-    };
     let mut joining = Joining {
         process,
         listing: config.membership.listing,
@@ -71,7 +86,7 @@ pub(super) fn options(
         peer_urls: texts(&member.peer_urls),
     });
     ClusterOptions {
-        peers: Arc::new(client.counting(metrics.clone()).timed(timing(config))),
+        peers,
         objects: Arc::clone(&store.objects),
         local,
         joining,

@@ -3,29 +3,52 @@
 
 use std::time::{Duration, Instant};
 
+use backup::owner::Owner;
+use backup::{Catalog, Ends, Heritage, Store};
 use config::{Config, Identity};
 use encryption::{Encryption, unblock};
 use observe::jobs::Estimate;
-use offline::conversion::{self, Conversion, ORIGINAL};
+use offline::conversion::Conversion;
+use offline::data_dir::names::ETCD_ORIGINAL;
+use offline::data_dir::{DataDir, Role};
 use offline::restore::{Loaded, Member, StoreError};
+use tokio::runtime::Handle;
 
-use super::{IDENTITY, StartError, write_identity};
+use super::StartError;
+use super::clients::Clients;
 use crate::archive::shell_word;
 use crate::etcd_log;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// True if the start has to convert the data directory, or to complete a conversion.
-pub(super) fn is_due(config: &Config) -> Result<bool, StartError> {
-    let dir = &config.data_dir;
-    if dir.join("snap/db").exists() && !dir.join(IDENTITY).exists() {
-        return Err(StartError(format!(
-            "{} holds etcd's own files, as the folder `member` of its data directory does: give \
-             the folder above it as --data-dir",
-            dir.display()
-        )));
+/// The archive of a store that was converted here before, and has gone back to etcd since.
+pub(super) struct EarlierArchive {
+    owner: Owner,
+    catalog: Catalog,
+}
+
+impl EarlierArchive {
+    /// `None` unless the files that `meridian revert` has left know `--archive` as theirs.
+    pub(super) async fn find(config: &Config) -> Option<Self> {
+        let backups = Clients::default().backups(&config.archive.as_ref()?.url, config).ok()?;
+        let store = Store::new(backups, Encryption::default());
+        let owner = Owner::of(&store).await.ok()??;
+        let data_dir = DataDir::at(&config.data_dir);
+        for local in Vec::from_iter(data_dir.reverted().filter_map(|it| it.archive_objects())) {
+            if Owner::known_to(&local).await.is_ok_and(|known| known.as_ref() == Some(&owner)) {
+                return Some(Self { owner, catalog: store.catalog().await.ok()? });
+            }
+        }
+        None
     }
-    Ok(!config.journal.is_shared() && conversion::is_due(&config.data_dir)?)
+
+    /// The claim of a store with this `revision`. One that lacks some of the archive's gets the
+    /// owner alone, and its start then says that it is behind.
+    fn heritage(self, revision: state::Revision) -> Heritage {
+        let has_all = self.catalog.highest_revision() <= Some(revision);
+        let ends = if has_all { Ends::of(&self.catalog) } else { Ends::default() };
+        Heritage { owner: Some(self.owner), ends }
+    }
 }
 
 /// Refuses what [`convert`] would refuse before it reads the keys.
@@ -37,14 +60,24 @@ pub(super) fn foresee(config: &Config) -> Result<(), StartError> {
 }
 
 /// Replaces etcd's files by Meridian's. It may be interrupted at any point.
-pub(super) async fn convert(config: &Config, keys: &Encryption) -> Result<(), StartError> {
+pub(super) async fn convert(
+    config: &Config,
+    keys: &Encryption,
+    archive: Option<EarlierArchive>,
+) -> Result<(), StartError> {
     let config = config.clone();
     let keys = keys.clone();
-    let converted = unblock(move || convert_blocking(&config, &keys)).await;
+    let runtime = Handle::current();
+    let converted = unblock(move || convert_blocking(&config, &keys, archive, &runtime)).await;
     Ok(converted.map_err(|error| StartError(error.to_string()))??)
 }
 
-fn convert_blocking(config: &Config, keys: &Encryption) -> Result<(), StoreError> {
+fn convert_blocking(
+    config: &Config,
+    keys: &Encryption,
+    archive: Option<EarlierArchive>,
+    runtime: &Handle,
+) -> Result<(), StoreError> {
     let dir = &config.data_dir;
     let conversion = Conversion::lock(dir)?;
     if !conversion.needs_building() {
@@ -75,16 +108,20 @@ fn convert_blocking(config: &Config, keys: &Encryption) -> Result<(), StoreError
 
     let owner = etcd.owner();
     let ids = Identity { member_id: owner.member, cluster_id: owner.cluster };
-    let file = conversion.folder().join(IDENTITY);
-    write_identity(&file, ids)
-        .map_err(|error| StoreError(format!("cannot write {}: {error}", file.display())))?;
+    destination.data_dir().set_role(&Role::File(ids)).map_err(unfinished)?;
+    if let Some(archive) = archive {
+        let heritage = archive.heritage(state.revision());
+        let give =
+            async { heritage.give_to(&destination.data_dir().create_archive_objects()?).await };
+        runtime.block_on(give).map_err(|error| unfinished(StoreError(error.to_string())))?;
+    }
     destination.finish().map_err(unfinished)?;
     conversion.switch()?;
 
     tracing::info!(
         revision = %state.revision(),
         hash = saved.digest.keys,
-        original = %dir.join(ORIGINAL).display(),
+        original = %dir.join(ETCD_ORIGINAL).display(),
         way_back = format!("meridian revert {}", shell_word(&dir.to_string_lossy())),
         "converted the data directory of etcd"
     );

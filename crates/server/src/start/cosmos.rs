@@ -6,7 +6,7 @@ use config::Config;
 use cosmos_journal::{Address, CosmosJournal, Options};
 
 use super::StartError;
-use super::journal::{Context, Opened, archive, known_by};
+use super::journal::{Context, Opened, known_by, objects};
 use crate::backends::Status;
 
 /// Opens the journal. Waits up to a minute for an account that does not answer.
@@ -38,15 +38,8 @@ pub(super) async fn open(
         tracing::warn!(%guarantee, %throughput, "opened the journal");
     }
     let journal = Arc::new(journal);
-    let objects = archive(config, Arc::<CosmosJournal>::clone(&journal)).await?;
+    let objects = objects(config, Arc::<CosmosJournal>::clone(&journal));
     let shared = Arc::new(Status(Arc::clone(&journal)));
     let database = Some(known_by(&address.container_name()));
-    Ok(Opened {
-        journal,
-        shared: Some(shared),
-        objects: Some(Arc::new(objects.clone())),
-        unchecked: Some(objects),
-        database,
-        is_new_file: false,
-    })
+    Ok(Opened { journal, shared: Some(shared), objects: Some(objects), database, log: None })
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use backup::Binding;
 use engine::replication::Joining;
 use engine::{AutoCompaction, MemoryPool, Options};
 use journal::file::Reserve;
@@ -32,6 +33,8 @@ pub(crate) struct Hosting {
     pub(crate) key: Option<AccountKey>,
     /// `None` for the catalogue, whose backup never waits behind those of accounts.
     pub(crate) archive_threads: Option<ArchiveThreads>,
+    /// The archive of the catalogue; `None` for the catalogue itself, and without an archive.
+    pub(crate) service: Option<Binding>,
     /// `None` without a memory limit.
     pub(crate) memory_pool: Option<MemoryPool>,
     pub(crate) auto_compaction: AutoCompaction,
@@ -43,6 +46,8 @@ pub(crate) struct Hosting {
     pub(crate) may_found: bool,
     /// The error for an empty journal that should hold the store.
     pub(crate) lost: String,
+    /// The error for a folder that another store has written.
+    pub(crate) foreign: String,
     /// The remedy for a store that is behind its archive.
     pub(crate) way_back: String,
 }

@@ -1,13 +1,13 @@
-//! Opens the file journal, and the checkpoint storage that the shared backends have in common.
+//! Opens the file journal, and has what the shared backends have in common.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use config::{ArchiveUrl, Config, JournalPlace};
-use engine::{Database, Incarnation};
+use config::{ArchiveUrl, Config};
+use engine::{Database, Incarnation, StoreId};
 use journal::file::{Disk, Footprint, RealDisk, Reserve};
 use journal::{
-    Archive, FailureSignal, FileJournal, FileOptions, FolderObjects, Journal, Objects, Slot,
+    FailureSignal, FileJournal, FileOptions, FolderObjects, FollowingPointers, Journal, Objects,
+    Slot,
 };
 use observe::journal::SharedJournal;
 use observe::logs::SUMMARIZED;
@@ -22,6 +22,8 @@ use super::clients::Clients;
 /// The size to which the segments of a hosted store grow. Only whole segments are trimmed, so this
 /// is about the space that an account keeps after it was busy once.
 const HOSTED_SEGMENT_BYTES: u64 = 4 << 20;
+/// The least size to which a small `--checkpoint-bytes` brings segments down.
+const MIN_SEGMENT_BYTES: u64 = 16 << 10;
 
 /// An open journal and, if it is shared, its additional interfaces.
 #[derive(Clone)]
@@ -31,12 +33,10 @@ pub(crate) struct Opened {
     pub(crate) shared: Option<Arc<dyn SharedJournal>>,
     /// Storage for shared checkpoints.
     pub(crate) objects: Option<Arc<dyn Objects>>,
-    /// The same storage, until [`check_checkpoints`] has looked at it.
-    pub(super) unchecked: Option<Archive>,
     /// Tells when the journal may have gone back in time.
     pub(crate) database: Option<Arc<dyn Database>>,
-    /// This is a file journal, and it did not exist before.
-    pub(crate) is_new_file: bool,
+    /// The random id of a file journal.
+    pub(crate) log: Option<StoreId>,
 }
 
 /// A database of which only the address is known. A restored copy has another one.
@@ -59,8 +59,6 @@ pub(crate) struct Context {
     /// The connections to PostgreSQL that the journals of a host share.
     pub(crate) pool: Option<Pool>,
     pub(crate) clients: Clients,
-    /// Opens every journal in place of the real backends.
-    pub(crate) supplier: Option<Arc<dyn Supplier>>,
 }
 
 impl Context {
@@ -75,7 +73,6 @@ impl Context {
             footprint: Footprint::Full,
             pool: None,
             clients: Clients::default(),
-            supplier: None,
         }
     }
 }
@@ -95,9 +92,10 @@ pub(super) fn file_from(
         Footprint::Full => FileOptions::default().segment_bytes,
         Footprint::Small => HOSTED_SEGMENT_BYTES,
     };
+    let between_checkpoints = config.checkpoint_bytes.unwrap_or(u64::MAX).max(MIN_SEGMENT_BYTES);
     let options = FileOptions {
         first,
-        segment_bytes,
+        segment_bytes: segment_bytes.min(between_checkpoints),
         footprint,
         failure,
         reserve,
@@ -121,62 +119,18 @@ pub(super) fn file_from(
         journal: Arc::new(journal),
         shared: None,
         objects: None,
-        unchecked: None,
         database: None,
-        is_new_file: opening.created,
+        log: Some(StoreId(opening.log)),
     })
 }
 
-/// Opens the storage for shared checkpoints. Their list is always kept with the journal;
-/// `--archive` can move their contents elsewhere.
-pub(super) async fn archive(
-    config: &Config,
-    list: Arc<dyn Objects>,
-) -> Result<Archive, StartError> {
-    let archive = match config.archive.as_ref().map(|archive| &archive.url) {
-        // Members must be able to start during an outage of the bucket.
-        None | Some(ArchiveUrl::Bucket(_)) => Archive::beside(list),
-        Some(url @ ArchiveUrl::Folder(mounted)) => {
-            let name = format!("file://{}", mounted.display());
-            let place = checkpoint_folder(config, url, mounted, &*list).await;
-            let place = place.map_err(|why| StartError(format!("--archive={name}: {why}")))?;
-            Archive::elsewhere(list, Arc::new(place), name)
+/// The objects beside a shared journal, with those that an earlier release has put into a folder.
+pub(super) fn objects(config: &Config, beside: Arc<dyn Objects>) -> Arc<dyn Objects> {
+    let folder = match config.archive.as_ref().map(|archive| &archive.url) {
+        Some(ArchiveUrl::Folder(mounted)) => {
+            FolderObjects::subfolder(mounted, &config.initial_cluster_token).ok()
         }
+        None | Some(ArchiveUrl::Bucket(_)) => None,
     };
-    Ok(archive)
-}
-
-/// Logs an error if the contents of a shared checkpoint are missing. That is not fatal: a member
-/// with a local checkpoint needs the archive only to upload the next one.
-pub(super) async fn check_checkpoints(archive: Option<Archive>) {
-    if let Some(archive) = archive
-        && let Err(why) = archive.check().await
-    {
-        tracing::error!(%why, "cannot read the shared checkpoints");
-    }
-}
-
-/// The subfolder for the contents of shared checkpoints. Only a cluster's first start with the
-/// folder creates it. Later its absence means a missing mount, in which the member must start, and
-/// must put nothing on the local disk.
-async fn checkpoint_folder(
-    config: &Config,
-    url: &ArchiveUrl,
-    mounted: &Path,
-    list: &dyn Objects,
-) -> Result<FolderObjects, backup::Error> {
-    let token = &config.initial_cluster_token;
-    if backup::owner::is_bound(list, &crate::archive::location(url, token)).await? {
-        return Ok(FolderObjects::at(FolderObjects::subfolder(mounted, token)?));
-    }
-    FolderObjects::open(mounted, token).map_err(crate::archive::cannot_create)
-}
-
-/// Stands in for the shared backends in the simulation. Each call returns a new client.
-pub trait Supplier: Send + Sync {
-    /// The journal at `place`.
-    fn journal(&self, place: &JournalPlace) -> Arc<dyn Journal>;
-
-    /// The objects beside it.
-    fn objects(&self, place: &JournalPlace) -> Arc<dyn Objects>;
+    Arc::new(FollowingPointers::new(beside, folder.map(FolderObjects::at)))
 }

@@ -13,13 +13,13 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use observe::logs::SUMMARIZED;
 use observe::writable::{self, MissingFolders};
+use offline::data_dir::DataDir;
 use rustix::io::Errno;
 use security::Credentials;
 use state::{ImportPhase, Revision};
 use tokio::net::TcpSocket;
 
 use super::StartError;
-use super::directory::{self, IDENTITY};
 use crate::serve::{Encryption, LateListener, Listener, Lobby, Socket, Traffic, UnixSocket};
 
 /// Connections that may wait to be accepted.
@@ -69,7 +69,7 @@ impl<'a> Sockets<'a> {
         // --auto-tls writes its certificate to the data directory, which may still be refused at a
         // first start.
         let generates = config.tls.as_ref().is_some_and(|tls| tls.self_signed.is_some());
-        if !generates || config.data_dir.join(IDENTITY).exists() {
+        if !generates || DataDir::at(&config.data_dir).has_role() {
             sockets.load_credentials()?;
         }
 
@@ -185,7 +185,7 @@ pub(super) fn foresee(config: &Config) -> Result<(), StartError> {
         };
         let Err(error) = tried else { continue };
         let is_taken = error.kind() == io::ErrorKind::AddrInUse;
-        if !(is_taken && directory::may_be_in_use(&config.data_dir)) {
+        if !(is_taken && DataDir::at(&config.data_dir).may_be_in_use()) {
             return Err(cannot_listen(listen, &error));
         }
     }

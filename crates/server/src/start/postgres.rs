@@ -7,7 +7,7 @@ use engine::{Database, Incarnation};
 use postgres_journal::{Address, Lifetime, Pool, PostgresJournal};
 
 use super::StartError;
-use super::journal::{Context, Opened, archive};
+use super::journal::{Context, Opened, objects};
 use crate::backends::Status;
 
 /// Opens the connections that the journals of a host share.
@@ -42,16 +42,15 @@ pub(super) async fn open(
     // The backend logs what an acknowledged write survives, now and whenever that changes.
     tracing::info!("opened the journal");
     let journal = Arc::new(journal);
-    let objects = archive(config, Arc::<PostgresJournal>::clone(&journal)).await?;
+    let objects = objects(config, Arc::<PostgresJournal>::clone(&journal));
     let shared = Arc::new(Status(Arc::clone(&journal)));
     let database = Arc::new(Postgres(Arc::clone(&journal)));
     Ok(Opened {
         journal,
         shared: Some(shared),
-        objects: Some(Arc::new(objects.clone())),
-        unchecked: Some(objects),
+        objects: Some(objects),
         database: Some(database),
-        is_new_file: false,
+        log: None,
     })
 }
 

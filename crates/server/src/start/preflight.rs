@@ -7,21 +7,23 @@
 use std::time::Duration;
 
 use ::audit::AuditLog;
-use ::journal::FolderObjects;
 use backup::owner::bound_name;
 use boxed::boxed;
-use config::{ArchiveUrl, Config, JournalPlace, Tls};
+use config::{Config, JournalPlace, Tls};
 use engine::{JournalContents, StoreId};
+use offline::data_dir::Start;
 use postgres_journal::Reader;
 use security::Credentials;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::archive::Look;
 use super::authorities::{self, Authorities};
+use super::directory::Directory;
 use super::{
-    StartError, archive, audit, authentication, check_request_limit, conversion, directory, listen,
-    store,
+    StartError, archive, audit, authentication, check_request_limit, conversion, decide_start,
+    listen,
 };
 use crate::keys;
 use crate::member::MemberError;
@@ -71,40 +73,33 @@ async fn check(config: &Config, stored: Option<Stored>) -> Result<(), StartError
     if let Some(path) = &config.flags.encryption_config {
         keys::check(path).map_err(|error| StartError(error.to_string()))?;
     }
-    archive::foresee(config).await?;
 
-    let member = if config.journal.is_shared() {
-        directory::examine_shared(config)?
-    } else if conversion::is_due(config)? {
+    let mut directory = Directory::survey(config, None)?;
+    directory.facts.journal = stored.as_ref().map(|stored| stored.contents);
+    let decided = decide_start(&mut directory, Look::ReadOnly, &|_| {}).await;
+    let (start, _) = decided.map_err(|error| match error {
+        MemberError::Diverged(why) => StartError(why),
+        error => StartError(error.to_string()),
+    })?;
+    if start == Start::Convert {
         conversion::foresee(config)?;
-        None
-    } else {
-        directory::foresee(config)?;
-        None
-    };
+    }
     check_credentials(config.peer_tls.as_ref())?;
     if let Some(policy) = &audit_policy {
         AuditLog::check(policy).map_err(|error| StartError(error.to_string()))?;
     }
-    if !config.journal.is_shared() {
-        return Ok(());
-    }
 
-    if stored.as_ref().is_some_and(|stored| !stored.is_archive_bound) {
-        check_checkpoint_folder(config)?;
-    }
-    if let Some(stored) = &stored
-        && member.is_none()
-        && stored.contents != JournalContents::Empty
-    {
+    let Some(stored) = stored else { return Ok(()) };
+    if start == Start::Join {
         stored.authorities.admit(config)?;
     }
-    let contents = stored.map(|stored| stored.contents);
-    store::foresee(config, member, contents).map_err(|error| match error {
-        // Only the operator knows whether an empty journal is the wrong one or has lost everything.
-        MemberError::Refused(why) | MemberError::Diverged(why) => StartError(why),
-        error => StartError(error.to_string()),
-    })
+    match &config.archive {
+        Some(settings) if !stored.is_archive_bound => {
+            crate::archive::check_creatable(&settings.url, &config.initial_cluster_token)
+                .map_err(|error| archive::failed(settings, &error))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Leaves out a self-signed certificate, which opening may generate.
@@ -115,14 +110,6 @@ fn check_credentials(tls: Option<&Tls>) -> Result<(), StartError> {
         }
         _ => Ok(()),
     }
-}
-
-/// A store's first start with an archive folder creates the subfolder for shared checkpoints.
-fn check_checkpoint_folder(config: &Config) -> Result<(), StartError> {
-    let Some(settings) = &config.archive else { return Ok(()) };
-    let ArchiveUrl::Folder(mounted) = &settings.url else { return Ok(()) };
-    FolderObjects::check(mounted, &config.initial_cluster_token)
-        .map_err(|error| archive::failed(settings, &crate::archive::cannot_create(error)))
 }
 
 /// Returns `None` if the journal cannot be read. Only PostgreSQL's can be without opening it, which

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use config::Config;
-use encryption::Encryption;
 use encryption::rotation::{Rotation, Status, Storage};
+use encryption::{ArchiveKeys, Encryption};
 use engine::{CheckpointKeys, Engine};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Journal, Objects};
 use observe::metrics::Metrics;
+use offline::data_dir::DataDir;
 
-use super::archive::BoundArchive;
 use super::journal::Opened;
 use crate::keys::{EngineStore, RotationTask, encrypt_old_data};
 
@@ -25,10 +25,13 @@ pub(crate) enum AccountKey {
 }
 
 /// The encryption of one start of a member, and the storage below it.
-pub(super) struct Encrypted {
-    pub(super) encryption: Encryption,
-    journal: Arc<dyn Journal>,
-    objects: Option<Arc<dyn Objects>>,
+pub struct Encrypted {
+    /// The member's keys.
+    pub encryption: Encryption,
+    /// The journal with its entries as they are stored.
+    pub journal: Arc<dyn Journal>,
+    /// The objects beside it, now or after a move.
+    pub objects: Option<Arc<dyn Objects>>,
     account_key: Option<AccountKey>,
 }
 
@@ -53,11 +56,11 @@ impl Encrypted {
 
     /// The task to run beside `engine`; `None` if there can be nothing to rotate.
     pub(super) async fn rotation(
-        self,
+        &self,
         config: &Config,
         engine: &Engine,
         metrics: &Metrics,
-        archive: Option<&BoundArchive>,
+        archive: Option<Arc<dyn ArchiveKeys>>,
     ) -> Option<BoxFuture<'static, ()>> {
         let status = Arc::clone(&metrics.encryption);
         match self.account_key {
@@ -67,13 +70,13 @@ impl Encrypted {
             }
             // No key of an account is ever retired, so nobody asks which ones its archive needs.
             Some(AccountKey::CameLate) => {
-                let mut rotation = self.into_rotation(config, engine, None);
+                let mut rotation = self.new_rotation(config, engine, None);
                 status.update(rotation.announce().await);
                 Some(encrypt_old_data(rotation, engine.clone(), status).boxed())
             }
             None => {
                 let path = config.flags.encryption_config.clone()?;
-                let rotation = self.into_rotation(config, engine, archive);
+                let rotation = self.new_rotation(config, engine, archive);
                 Some(
                     RotationTask::start(path, rotation, engine.clone(), status).await.run().boxed(),
                 )
@@ -81,16 +84,18 @@ impl Encrypted {
         }
     }
 
-    fn into_rotation(
-        self,
+    fn new_rotation(
+        &self,
         config: &Config,
         engine: &Engine,
-        archive: Option<&BoundArchive>,
+        archive: Option<Arc<dyn ArchiveKeys>>,
     ) -> Rotation {
-        let Self { encryption, journal, objects, .. } = self;
-        let checkpoints = CheckpointKeys::new(config.data_dir.join("checkpoints"), objects.clone());
+        let encryption = self.encryption.clone();
+        let journal = Arc::clone(&self.journal);
+        let objects = self.objects.clone();
+        let checkpoints = DataDir::at(&config.data_dir).checkpoints();
+        let checkpoints = CheckpointKeys::new(checkpoints, objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
-        let archive = archive.map(BoundArchive::keys);
         let mut rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
         if config.holds_level {
             rotation.hold_format();

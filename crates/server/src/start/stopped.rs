@@ -7,16 +7,16 @@ use backup::owner::Owner;
 use boxed::boxed;
 use config::{Config, JournalPlace};
 use encryption::Encryption;
-use engine::SystemClock;
+use engine::{JournalContents, StoreId, SystemClock};
 use journal::{Journal, Objects};
 use observe::store::StoreMetrics;
+use offline::data_dir::{DataDir, Intent, Record, decide};
 use offline::repair::{Comparison, Keep, Repair, Repaired};
 use offline::restore::StoreError;
 use offline::timeline::SharedStore;
 
 use super::journal::Context;
-use super::store::{check_directory, remembered_archive_owner};
-use super::{StartError, backend, directory, moves};
+use super::{StartError, backend, moves};
 use crate::keys;
 
 /// A stopped member and its journal, opened for `meridian repair`.
@@ -24,6 +24,7 @@ pub struct StoppedMember {
     repair: Repair,
     /// The objects beside the journal.
     objects: Arc<dyn Objects>,
+    store_id: Option<StoreId>,
     archive_owner: Option<Owner>,
     unfinished_move: Option<String>,
     /// Keeps the member from starting.
@@ -50,18 +51,21 @@ impl StoppedMember {
     /// As [`Repair::keep`].
     #[boxed]
     pub async fn keep(self, keep: Keep) -> Result<Repaired, StartError> {
-        let Self { repair, objects, archive_owner, unfinished_move, lock: _held } = self;
+        let Self { repair, objects, store_id, archive_owner, unfinished_move, lock: _held } = self;
         let failed = |error: StoreError| StartError(error.to_string());
 
-        // With its entries, the database may have lost the id by which the archive knows the store.
-        // Every start would then take that archive for another cluster's. The id goes back before
-        // the timeline begins, because a finished repair cannot be repeated; and only after the
-        // check, so that a repair that is refused changes nothing.
+        // With its entries, the database may have lost the ids by which members and the archive
+        // know the store. They go back before the timeline begins, because a finished repair cannot
+        // be repeated; and only after the check, so that a repair that is refused changes nothing.
         repair.check(keep).map_err(failed)?;
+        let not_begun = |error: backup::Error| {
+            StartError(format!("no timeline has begun: {error}; run the command again"))
+        };
+        if let Some(id) = store_id {
+            id.assign(&*objects).await.map_err(|error| not_begun(error.into()))?;
+        }
         if let Some(owner) = archive_owner {
-            owner.return_to(&*objects).await.map_err(|error| {
-                StartError(format!("no timeline has begun: {error}; run the command again"))
-            })?;
+            owner.return_to(&*objects).await.map_err(not_begun)?;
         }
         let repaired = repair.keep(keep).await.map_err(failed)?;
 
@@ -89,19 +93,36 @@ pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
             "repair is for members that share a journal in a database: name it with --journal";
         return Err(StartError(why.to_owned()));
     }
-    let lock = directory::open_shared(config)?.lock;
+    let data_dir = DataDir::at(&config.data_dir);
+    let mut facts = data_dir.survey()?;
+    let intent = Intent::Repair { cluster_id: config.identity.cluster_id };
+    decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
+    data_dir.create()?;
+    let lock = data_dir.lock()?;
     let keys = keys::load(config.flags.encryption_config.as_deref())
         .map_err(|error| StartError(error.to_string()))?;
 
     let store = open_unsealed(config, &keys).await?;
-    check_directory(config, &store).await?;
+    let contents = JournalContents::of(&*store.journal, &*store.objects).await;
+    facts.journal = Some(contents.map_err(|error| StartError(error.to_string()))?);
+    decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
 
     let objects = Arc::clone(&store.objects);
-    let archive_owner = remembered_archive_owner(config)?;
+    let store_id = facts.record.store.as_ref().map(|store| store.id);
+    let archive_owner = archive_owner(&data_dir, &facts.record).await;
     let unfinished_move = moves::unfinished_move(&*objects).await?;
-    let repair = Repair::open(store, &config.data_dir.join("checkpoints")).await;
+    let repair = Repair::open(store, &data_dir.checkpoints()).await;
     let repair = repair.map_err(|why| StartError(why.to_string()))?;
-    Ok(StoppedMember { repair, objects, archive_owner, unfinished_move, lock })
+    Ok(StoppedMember { repair, objects, store_id, archive_owner, unfinished_move, lock })
+}
+
+/// The id by which the archive knows the store. A member that has not recorded it since its store
+/// left the file still has it from then.
+async fn archive_owner(data_dir: &DataDir, record: &Record) -> Option<Owner> {
+    match record.store.as_ref().and_then(|store| store.archive_owner.as_deref()) {
+        Some(word) => Some(Owner::from_word(word)),
+        None => Owner::known_to(&data_dir.archive_objects()?).await.ok()?,
+    }
 }
 
 /// Opens the shared journal that `config` names.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use backup::owner::Owner;
-use backup::{Restored, Selection, Store, Target};
+use backup::{Heritage, Restored, Selection, Store, Target, TimelineId};
 use engine::Clock;
 use engine::timeline::RolledBack;
 use journal::FailureSignal;
@@ -115,8 +115,9 @@ impl Terminal {
         let scratch = Destination::claim(&self.context.new_folder(), &keys).map_err(text)?;
 
         let store = self.open_archive(archive);
-        let Restored { mut state, highest_revision, .. } = self.rebuild(&store, selection).await?;
-        let owner = Owner::of(&store).await.map_err(text)?;
+        let Restored { mut state, highest_revision, ends, .. } =
+            self.rebuild(&store, selection).await?;
+        let heritage = Heritage { owner: Owner::of(&store).await.map_err(text)?, ends };
         let before = state.revision();
         let content = ledger::content(&state.view());
         state.start_new_journal();
@@ -124,9 +125,7 @@ impl Terminal {
         state.bump_revision(first.0.abs_diff(before.0)).map_err(text)?;
 
         let reserved = empty.reserve().await.map_err(text)?;
-        if let Some(owner) = owner {
-            owner.copy_to(reserved.objects()).await.map_err(text)?;
-        }
+        heritage.give_to(reserved.objects()).await.map_err(text)?;
         reserved.fill(&mut state, &scratch, &mut |_, _| {}).await.map_err(text)?;
 
         self.context.say(format_args!("restored revision {before} as {first}"));
@@ -144,8 +143,11 @@ impl Terminal {
     ) -> Result<(), String> {
         let store = self.open_store(spec).await?;
         let store = OpenStore::open(store, &self.context.new_folder()).await.map_err(text)?;
-        let Restored { mut state, highest_revision, .. } =
-            self.rebuild(&self.open_archive(archive), selection).await?;
+        let objects = store.objects();
+        let archive = self.open_archive(archive);
+        let Restored { mut state, highest_revision, ends, .. } =
+            self.rebuild(&archive, selection).await?;
+        let heritage = Heritage { owner: Owner::of(&archive).await.map_err(text)?, ends };
         state.start_new_journal();
 
         let content = ledger::content(&state.view());
@@ -155,7 +157,21 @@ impl Terminal {
         self.context.ordered.fetch_max(begun.revision.0, Relaxed);
         self.context.ledger.note_view(&begun.before, "the database before a restore");
         self.context.ledger.note_content(begun.revision, &content, "the promise of a restore");
-        Ok(())
+        heritage.give_to(&*objects).await.map_err(text)
+    }
+
+    /// Runs `meridian backup abandon`.
+    pub(super) async fn abandon(
+        self,
+        archive: &Bucket,
+        timelines: &[TimelineId],
+    ) -> Result<(), String> {
+        self.context.say(format_args!("abandon {timelines:?}"));
+        let interval = backup::Options::default().interval;
+        backup::abandon(&self.open_archive(archive), timelines, interval)
+            .await
+            .map(drop)
+            .map_err(text)
     }
 
     /// True if a restore into this database is refused.

@@ -1,34 +1,28 @@
-//! The process of a member. It puts the same parts together as `server::start`, in the same
-//! order, but on simulated buckets and without sockets.
+//! The process of a member. It opens its storage as a server does, but on simulated buckets, and
+//! runs its engine without sockets.
 
-use std::fmt::Display;
-use std::fs;
 use std::future::pending;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use backup::owner::{self, Owner};
-use backup::{Archiver, HeldJournal, Store};
-use config::Config;
-use config::Parsed;
-use encryption::Encryption;
-use encryption::rotation::{Rotation, Storage};
-use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place, Process};
-use engine::timeline::Bases;
-use engine::{CheckpointKeys, Engine, Options, Parts, StopReason, Tasks, Threads, ValueOptions};
-use journal::{FailureSignal, Journal, Objects};
+use backup::Clearance;
+use config::{Config, JournalPlace, Parsed};
+use encryption::rotation::{self, Rotation};
+use engine::replication::Process;
+use engine::{CheckpointKeys, Engine, StopReason, Tasks};
+use futures::future::BoxFuture;
+use journal::{FailureSignal, JournalError, Objects};
 use object_journal::service;
 use parking_lot::Mutex;
 use server::keys::EngineStore;
 use server::member::MemberError;
-use server::start::{ConfirmedStore, RECORD_APPLIED_EVERY};
-use services::VERSION;
-use state::{MemberId, Revision};
+use server::start::{Encrypted, Storage, Supplied, Supplier};
+use state::Revision;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::bucket::{Bucket, Client};
+use super::bucket::Bucket;
 use super::context::Context;
 use super::fetches::MemberObjects;
 use super::ledger::lacks_values;
@@ -40,12 +34,8 @@ use crate::world::{Node, capture};
 
 /// The cluster id, as a bucket has it.
 pub(super) const CLUSTER: &str = "c1";
-/// The file in which a data directory has its member's id.
-const MEMBER_FILE: &str = "simulated-member";
-/// What a store remembers of its `--archive`.
-const ARCHIVE_URL: &str = "s3://archive";
-/// The time that a start or a stop gives the archive.
-const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time that a stop gives the archive.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(8);
 const ROTATION_STEP: Duration = Duration::from_secs(2);
 
 /// The inputs of a member's process.
@@ -88,15 +78,20 @@ impl Spec {
     fn config(&self) -> Config {
         let nodes = (1..=self.context.settings.members).map(|number| Node(number as u8));
         let members: Vec<String> = nodes.map(|node| format!("{node}={}", peer_url(node))).collect();
+        let archive = if self.archive.is_some() { "s3://simulated/archive" } else { "" };
+        let region = self.region().map(|region| format!("--region={region}"));
         let arguments = [
             "meridian".to_owned(),
             "--journal=s3://simulated/store".to_owned(),
+            format!("--archive={archive}"),
             format!("--name={}", self.node),
+            format!("--advertise-client-urls={}", client_url(self.node)),
             format!("--data-dir={}", self.folder.display()),
             format!("--initial-advertise-peer-urls={}", peer_url(self.node)),
             format!("--initial-cluster={}", members.join(",")),
             format!("--initial-cluster-state={}", if self.is_joining { "existing" } else { "new" }),
         ];
+        let arguments = arguments.into_iter().chain(region);
         match config::from_process(arguments.map(Into::into), [], |_| Ok(String::new())) {
             Parsed::Serve(config, _) => *config,
             other => panic!("the flags of a simulated member are refused: {other:?}"),
@@ -113,17 +108,26 @@ pub(super) async fn run(
     observed: Arc<Mutex<Observed>>,
 ) -> Result<(), MemberError> {
     let keys = spec.context.load_keys();
+    let config = spec.config();
     let process = Process::default();
+    let clearance = Clearance::default();
+    let backends = Arc::new(Backends { spec: spec.clone(), line: line.clone() });
     let terminated = || async { drop(terminated.clone().wait_for(|is_set| *is_set).await) };
 
     let error = loop {
+        let start = async {
+            let mut storage =
+                Storage::supplied(&config, &keys, backends.clone(), &clearance).await?;
+            let member = Member::start(&spec, &line, &mut storage, process.clone()).await?;
+            Ok((storage, member))
+        };
         let started = tokio::select! {
             biased;
             () = terminated() => return Ok(()),
-            started = Start::run(&spec, &line, &keys, &process) => started,
+            started = start => started,
         };
-        let member = match started {
-            Ok(member) => member,
+        let (storage, member) = match started {
+            Ok(started) => started,
             Err(error) => break error,
         };
 
@@ -136,6 +140,9 @@ pub(super) async fn run(
             spec.context.ledger.note_view(&engine.view(), &format!("the stop of {}", spec.label()));
         }
 
+        if let Some(refusal) = storage.refusal() {
+            break refusal;
+        }
         match (engine.status().stop_reason, engine.failure().get()) {
             (Some(StopReason::Diverged), _) => {
                 break MemberError::Diverged(engine.diverged().unwrap_or_default().to_owned());
@@ -155,186 +162,36 @@ pub(super) async fn run(
     Err(error)
 }
 
-/// The storage of one start of a member.
-struct Start<'a> {
-    spec: &'a Spec,
-    line: &'a Line,
-    config: Config,
-    failure: FailureSignal,
-    database: Arc<Client>,
-    objects: Arc<dyn Objects>,
-    encryption: Encryption,
-    /// The journal that the engine uses.
-    journal: Arc<dyn Journal>,
-    archive: Option<BoundArchive>,
+/// The buckets that a member's flags name.
+struct Backends {
+    spec: Spec,
+    line: Line,
 }
 
-struct BoundArchive {
-    journal: Arc<HeldJournal>,
-    store: Store,
-    owner: Owner,
-    was_bound: bool,
-}
-
-impl Start<'_> {
-    async fn run(
-        spec: &Spec,
-        line: &Line,
-        keys: &Encryption,
-        process: &Process,
-    ) -> Result<Member, MemberError> {
-        let config = spec.config();
-        let failure = FailureSignal::default();
-        fs::create_dir_all(&spec.folder).map_err(refused)?;
-        let database = spec.database.client(&spec.context, line);
-        let opened = service::open_journal(database.clone(), CLUSTER, failure.clone()).await;
-        let opened = Arc::new(opened.map_err(refused)?);
-
-        let member_file = spec.folder.join(MEMBER_FILE);
-        let known = fs::read_to_string(&member_file).ok().and_then(|id| id.parse().ok());
-        let store = ConfirmedStore::check_shared(&config, &*opened, opened.clone(), known).await?;
-
-        let encryption = keys.for_other_store();
-        encryption.adopt_stored_key();
-        let journal = encryption.journal(opened.clone());
-        let objects = Arc::new(MemberObjects {
-            journal: opened.clone(),
-            database: database.clone(),
-            cluster: CLUSTER,
-            context: Arc::clone(&spec.context),
-        });
-        let mut start = Start {
-            spec,
-            line,
-            config,
-            failure,
-            database,
-            objects,
-            encryption,
-            journal,
-            archive: None,
-        };
-        start.bind_archive().await.map_err(refused)?;
-
-        let (engine, tasks) = Engine::open(start.parts(known, process)).await?;
-        store.record(&start.config).await?;
-        fs::write(member_file, engine.status().member.0.to_string()).map_err(refused)?;
-
-        let rotation = start.rotation(&engine, opened).await;
-        let archiver = start.archiver(&engine).await;
-        let (listening, open) = watch::channel(());
-        let endpoint = Arc::new(Endpoint {
-            label: spec.label(),
-            site: spec.site,
-            peer_url: peer_url(spec.node),
-            line: line.clone(),
-            engine,
-            archiver,
-            bases: Bases::new(&spec.checkpoints(), Some(start.objects), &start.encryption),
-            open,
-        });
-        Ok(Member { endpoint, tasks, rotation, listening })
+impl Supplier for Backends {
+    fn open<'a>(
+        &'a self,
+        _: &'a JournalPlace,
+        failure: FailureSignal,
+    ) -> BoxFuture<'a, Result<Supplied, JournalError>> {
+        Box::pin(async move {
+            let context = Arc::clone(&self.spec.context);
+            let database = self.spec.database.client(&context, &self.line);
+            let journal =
+                Arc::new(service::open_journal(database.clone(), CLUSTER, failure).await?);
+            let objects = Arc::new(MemberObjects {
+                journal: journal.clone(),
+                database: database.clone(),
+                cluster: CLUSTER,
+                context,
+            });
+            Ok(Supplied { journal, objects, database: Some(database) })
+        })
     }
 
-    async fn bind_archive(&mut self) -> Result<(), backup::Error> {
-        let Some(bucket) = &self.spec.archive else { return Ok(()) };
-        let objects = service::open_objects(bucket.client(&self.spec.context, self.line));
-        let store = Store::new(Arc::new(objects), self.encryption.clone());
-        let was_bound = owner::is_bound(&*self.objects, ARCHIVE_URL).await?;
-        let owner = owner::bind(&store, &*self.objects, ARCHIVE_URL).await?;
-
-        let journal = Arc::new(HeldJournal::new(Arc::clone(&self.journal)));
-        self.journal = journal.clone();
-        self.archive = Some(BoundArchive { journal, store, owner, was_bound });
-        Ok(())
-    }
-
-    fn parts(&self, known: Option<u64>, process: &Process) -> Parts {
-        let Self { spec, config, .. } = self;
-        let dialer =
-            Dialer { context: Arc::clone(&spec.context), site: spec.site, line: self.line.clone() };
-        let initial_members = config.initial_members.iter().map(|member| {
-            let urls = member.peer_urls.iter().map(|url| url.as_str().to_owned());
-            FoundingMember { id: MemberId(member.member_id), peer_urls: urls.collect() }
-        });
-        let cluster = ClusterOptions {
-            peers: Arc::new(dialer),
-            objects: Arc::clone(&self.objects),
-            local: LocalMember {
-                member: known.map(MemberId),
-                name: config.flags.name.clone(),
-                peer_urls: vec![peer_url(spec.node)],
-                client_urls: vec![client_url(spec.node)],
-                version: VERSION,
-                place: Place {
-                    region: spec.region().map(|region| region.to_string()).unwrap_or_default(),
-                    is_observer: false,
-                },
-            },
-            initial_members: initial_members.collect(),
-            joining: Joining {
-                process: process.clone(),
-                listing: config.membership.listing,
-                ..Joining::default()
-            },
-            digest_every: Duration::from_secs(5),
-            election_timeout: config.election_timeout,
-        };
-
-        let settings = &spec.context.settings;
-        let options = Options {
-            checkpoint_after: settings.checkpoint_after,
-            values: ValueOptions { recent_bytes: settings.recent_bytes, ..ValueOptions::default() },
-            database: Some(self.database.clone()),
-            record_applied_every: RECORD_APPLIED_EVERY,
-            encryption: self.encryption.clone(),
-            failure: self.failure.clone(),
-            ..Options::default()
-        };
-        Parts {
-            journal: Arc::clone(&self.journal),
-            checkpoints: Some(spec.checkpoints()),
-            clock: spec.clock.clone(),
-            spawner: Arc::new(Threads),
-            member: MemberId(0),
-            cluster: Some(cluster),
-            observer: Arc::new(()),
-            options,
-        }
-    }
-
-    /// `journal` is the one below the encryption.
-    async fn rotation(&self, engine: &Engine, journal: Arc<dyn Journal>) -> Option<Rotation> {
-        if self.spec.context.keys.lock().is_empty() {
-            return None;
-        }
-        let objects = Some(Arc::clone(&self.objects));
-        let checkpoints = CheckpointKeys::new(self.spec.checkpoints(), objects.clone());
-        let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
-        let storage = Storage { store, journal, objects, archive: None };
-
-        let mut rotation = Rotation::new(self.encryption.clone(), storage);
-        rotation.announce().await;
-        Some(rotation)
-    }
-
-    /// Also tells the engine if its journal is behind the archive.
-    async fn archiver(&mut self, engine: &Engine) -> Option<Arc<Archiver>> {
-        let BoundArchive { journal, store, owner, was_bound } = self.archive.take()?;
-        let lookup =
-            async { backup::lost_revision(&owner.catalog(&store).await?, &*journal).await };
-        let lookup = timeout(ARCHIVE_TIMEOUT, lookup).await;
-        if was_bound && let Ok(Ok(Some(revision))) = lookup {
-            engine.stay_above(revision);
-        }
-
-        let options = backup::Options {
-            merge_segments: 6,
-            checkpoint_after: 4 << 10,
-            clock: self.spec.clock.clone(),
-            ..backup::Options::default()
-        };
-        Some(Arc::new(Archiver::new(engine.clone(), journal, store, owner, options)))
+    fn archive(&self) -> Option<Arc<dyn Objects>> {
+        let client = self.spec.archive.as_ref()?.client(&self.spec.context, &self.line);
+        Some(Arc::new(service::open_objects(client)))
     }
 }
 
@@ -348,6 +205,45 @@ struct Member {
 }
 
 impl Member {
+    async fn start(
+        spec: &Spec,
+        line: &Line,
+        storage: &mut Storage<'_>,
+        process: Process,
+    ) -> Result<Self, MemberError> {
+        let context = Arc::clone(&spec.context);
+        let dialer = Dialer { context, site: spec.site, line: line.clone() };
+        let mut parts = storage.engine_parts(Arc::new(dialer), process);
+        parts.clock = spec.clock.clone();
+        parts.options.checkpoint_after = spec.context.settings.checkpoint_after;
+        parts.options.values.recent_bytes = spec.context.settings.recent_bytes;
+        // Healing from the archive blocks a thread on the runtime, which here is the only one.
+        parts.options.archive = None;
+        parts.cluster.iter_mut().for_each(|cluster| cluster.digest_every = Duration::from_secs(5));
+
+        let (engine, tasks) = Engine::open(parts).await?;
+        storage.record(&engine).await?;
+        let rotation = rotation(spec, &engine, storage.encrypted()).await;
+        let archiver = storage.archiver(&engine, |options| {
+            options.merge_segments = 6;
+            options.checkpoint_after = 4 << 10;
+            options.clock = spec.clock.clone();
+        });
+
+        let (listening, open) = watch::channel(());
+        let endpoint = Arc::new(Endpoint {
+            label: spec.label(),
+            site: spec.site,
+            peer_url: peer_url(spec.node),
+            line: line.clone(),
+            engine,
+            archiver: archiver.map(Arc::new),
+            bases: storage.bases(),
+            open,
+        });
+        Ok(Self { endpoint, tasks, rotation, listening })
+    }
+
     /// Serves until the engine stops by itself, or the process is terminated.
     async fn serve(self, context: &Context, terminated: impl Future<Output = ()>) {
         let Self { endpoint, tasks, rotation, listening } = self;
@@ -390,6 +286,21 @@ impl Member {
     }
 }
 
+async fn rotation(spec: &Spec, engine: &Engine, encrypted: &Encrypted) -> Option<Rotation> {
+    if spec.context.keys.lock().is_empty() {
+        return None;
+    }
+    let objects = encrypted.objects.clone();
+    let checkpoints = CheckpointKeys::new(spec.checkpoints(), objects.clone());
+    let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
+    let journal = Arc::clone(&encrypted.journal);
+    let storage = rotation::Storage { store, journal, objects, archive: None };
+
+    let mut rotation = Rotation::new(encrypted.encryption.clone(), storage);
+    rotation.announce().await;
+    Some(rotation)
+}
+
 /// Follows the list of keys, as a member follows its `--encryption-config`.
 async fn rotate(rotation: Option<Rotation>, context: &Context) {
     let Some(mut rotation) = rotation else { return pending().await };
@@ -402,8 +313,4 @@ async fn rotate(rotation: Option<Rotation>, context: &Context) {
         rotation.step().await;
         sleep(ROTATION_STEP).await;
     }
-}
-
-fn refused(error: impl Display) -> MemberError {
-    MemberError::Refused(error.to_string())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use backup::{Point, Selection, Target};
+use backup::{Point, Selection, Target, TimelineId};
 use futures::future::join_all;
 use offline::repair::Keep;
 use server::member::MemberError;
@@ -66,6 +66,10 @@ pub(super) async fn settle(context: &Arc<Context>, site: &mut Site) {
                     has_repaired = true;
                 }
             }
+            if let (Some(MemberError::Outdated(why)), false) = (&exit, has_repaired) {
+                catch_up_with_archive(context, machine, why).await;
+                has_repaired = true;
+            }
             if let Some(exit) = exit {
                 last_exit = format!("; the last exit was that of {}: {exit}", machine.spec.label());
             }
@@ -82,6 +86,24 @@ pub(super) async fn settle(context: &Arc<Context>, site: &mut Site) {
             }
         }
         patience.wait(|| format!("not all members of site {} serve{last_exit}", site.id)).await;
+    }
+}
+
+/// Runs one of the two commands that the message of a store that is behind its archive prints.
+async fn catch_up_with_archive(context: &Arc<Context>, machine: &Machine, message: &str) {
+    let numbers = message.split("--timeline ").skip(1).filter_map(|rest| {
+        rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(TimelineId)
+    });
+    let timelines: Vec<_> = numbers.collect();
+    let (Some(archive), Some(&newest)) = (&machine.spec.archive, timelines.first()) else { return };
+
+    let terminal = Terminal::new(context);
+    if context.chance(500) {
+        perhaps_interrupted(context, 800, terminal.abandon(archive, &timelines)).await;
+    } else {
+        let selection = Selection { target: Target::Latest, timeline: Some(newest) };
+        perhaps_interrupted(context, 800, terminal.replace(archive, selection, &machine.spec))
+            .await;
     }
 }
 

@@ -328,6 +328,7 @@ impl<'a> Step<'a> {
             applied: self.applied(),
             proof: None,
             reach: Some(reach),
+            processes: None,
         };
         let urls = self.cluster().peer_urls(member).unwrap_or_default().to_vec();
         Dial { member, urls, hello, timeout: self.config.election_timeout, overlap: None }

@@ -150,6 +150,7 @@ impl TestMember {
             applied: status.applied,
             proof: None,
             reach: None,
+            processes: None,
         }
     }
 

@@ -105,13 +105,19 @@ async fn late_member_starts_from_a_shared_checkpoint() {
     std::fs::remove_dir_all(folder.path().join("4")).unwrap();
     let fourth = cluster.start(4).await;
     assert_agree(&[&first, &second, &third, &fourth]).await;
-    let kept = cluster.objects.list().await.unwrap().len();
+    let names = cluster.objects.names().await.unwrap();
+    let kept = names.iter().filter(|name| name.ends_with(".checkpoint")).count();
     assert!((1..=2).contains(&kept), "{kept} are kept");
-    // A member with a different archive.
+    // The backend has lost its checkpoints.
     cluster.objects = journal::MemoryObjects::default();
     let refused = cluster.try_start(5).await.err().expect("no checkpoint is available");
     let message = refused.to_string();
-    assert!(message.contains("the same --archive"), "{message}");
+    assert!(message.contains("no shared checkpoint lies between"), "{message}");
+    // It is a copy whose checkpoints were taken long after its entries.
+    let later = format!("{:020}.checkpoint", u32::MAX);
+    cluster.objects.put(&later, Box::pin(futures::stream::empty())).await.unwrap();
+    let message = cluster.try_start(5).await.err().expect("none fits").to_string();
+    assert!(message.contains("from different moments"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]

@@ -4,6 +4,7 @@
 mod altered_journal;
 mod cache;
 mod cluster;
+mod copies;
 mod digests;
 mod hosted;
 mod journal_link;

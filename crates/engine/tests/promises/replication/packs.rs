@@ -73,6 +73,7 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::new(memory());
         cluster.options = small_memory();
+        cluster.options.look_for_reports_every = Duration::from_millis(500);
         cluster.options.level = level;
         cluster.initial_members = 2;
         cluster.folder = Some(dir.path().to_owned());
@@ -200,13 +201,12 @@ async fn values_whose_pack_is_deleted_before_they_arrive_are_healed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
-    let (site, leader) = Site::filled(300, Level::NEWEST).await;
+    let (site, _leader) = Site::filled(300, Level::NEWEST).await;
     site.damage_a_pack().await;
 
     let member = site.start(2).await;
     until("the damage", || member.engine.status().damage.damaged > 0).await;
     assert!(member.engine.status().values.awaited > 0, "it is no full copy yet");
-    leader.engine.replace_lost_checkpoint().await;
     until("it is healed", || member.engine.status().damage.damaged == 0).await;
     until("it is a full copy", || member.engine.status().values.awaited == 0).await;
     assert_filled(&member.engine, 0..300);
@@ -214,9 +214,8 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_misses_a_damaged_pack_hands_over_to_a_member_with_the_values() {
-    let (mut site, whole) = Site::filled(300, Level::NEWEST).await;
+    let (site, whole) = Site::filled(300, Level::NEWEST).await;
     site.damage_a_pack().await;
-    site.cluster.options.look_for_reports_every = Duration::from_millis(50);
     let member = site.start(2).await;
     until("the damage", || member.engine.status().damage.damaged > 0).await;
 
@@ -226,7 +225,6 @@ async fn a_leader_that_misses_a_damaged_pack_hands_over_to_a_member_with_the_val
     }
     let leads_again = || whole.engine.cluster().role() == Role::Leader;
     until("the handover", || whole.engine.epoch().0 >= epoch.0 + 2 && leads_again()).await;
-    whole.engine.replace_lost_checkpoint().await;
     until("it is a full copy", || member.engine.status().values.awaited == 0).await;
     assert_filled(&member.engine, 0..300);
 }

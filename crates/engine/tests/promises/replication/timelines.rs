@@ -177,6 +177,7 @@ async fn a_second_connection_does_not_stand_in_for_a_missing_member() {
         applied: status.applied,
         proof: None,
         reach: None,
+        processes: None,
     };
     let (_to_leader, from_follower) = mpsc::channel(1);
     let (to_follower, mut from_leader) = mpsc::channel(1);

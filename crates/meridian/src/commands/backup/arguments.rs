@@ -3,13 +3,13 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use backup::Selection;
+use backup::{Selection, TimelineId};
 use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::progress::ProgressFlags;
-use crate::commands::selection::SelectionFlags;
+use crate::commands::selection::{SelectionFlags, timeline};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -27,10 +27,13 @@ const EXPORT_EXAMPLES: &str = "\
 Examples:
   meridian backup export file:///mnt/backup backup.db
   meridian backup export s3://bucket/prod backup.db --at 2026-03-01T14:30:00Z";
+const ABANDON_EXAMPLES: &str = "\
+Examples:
+  meridian backup abandon file:///mnt/backup --timeline 2";
 
-/// List, verify or export the backups in an archive
+/// List, verify, export or abandon the backups in an archive
 ///
-/// The archive is only read, and the server may be running.
+/// The server may be running. Only abandon writes to the archive.
 ///
 /// Exit code: 0 on success; 1 on failure, or if an object is damaged or the latest state lacks one;
 /// 2 for wrong usage.
@@ -84,6 +87,21 @@ enum ActionFlags {
         #[command(flatten)]
         selection: SelectionFlags,
     },
+
+    /// Give up a timeline that does not count, such as that of a drill
+    ///
+    /// A restore no longer chooses it by itself, no store is refused for being behind it, and it
+    /// expires with the retention. Until then, --timeline still restores it. A timeline that a
+    /// running store writes is not given up.
+    #[command(after_help = ABANDON_EXAMPLES)]
+    Abandon {
+        /// The server's --archive
+        url: String,
+
+        /// The timeline, as "meridian backup list" numbers it; may be repeated
+        #[arg(long, required = true, value_name = "N", value_parser = timeline)]
+        timeline: Vec<TimelineId>,
+    },
 }
 
 /// A subcommand of `meridian backup`.
@@ -92,6 +110,7 @@ pub(super) enum Action {
     List,
     Verify,
     Export { file: PathBuf, selection: Selection },
+    Abandon(Vec<TimelineId>),
 }
 
 /// What `meridian backup` is asked to do.
@@ -110,6 +129,7 @@ impl Subcommand for BackupFlags {
         let (action, url) = match self.action {
             ActionFlags::List { url } => (Action::List, url),
             ActionFlags::Verify { url } => (Action::Verify, url),
+            ActionFlags::Abandon { url, timeline } => (Action::Abandon(timeline), url),
             ActionFlags::Export { url, file, selection } => {
                 (Action::Export { file: file.into(), selection: selection.resolve()? }, url)
             }

@@ -1,4 +1,4 @@
-//! `meridian backup list`, `verify` and `export`. They only read the archive.
+//! `meridian backup list`, `verify`, `export` and `abandon`.
 
 mod arguments;
 mod report;
@@ -6,7 +6,7 @@ mod snapshot;
 
 use std::path::Path;
 
-use backup::{Restored, Selection, Store, timestamp};
+use backup::{Restored, Selection, Store, TimelineId, timestamp};
 use engine::{Clock, SystemClock};
 use serde_json::{Value, json};
 use server::archive;
@@ -73,6 +73,7 @@ impl Arguments {
         match &self.action {
             Action::List => list(&runtime, &store),
             Action::Verify => verify(&runtime, &store, &mut lines),
+            Action::Abandon(timelines) => abandon(&runtime, &store, timelines),
             Action::Export { file, selection } => {
                 export(&runtime, &store, *selection, file, &mut lines)
             }
@@ -86,6 +87,17 @@ fn list(runtime: &Runtime, store: &Store) -> Result<Outcome, BackupError> {
 
     let now = SystemClock::new().wall();
     Ok(Outcome { text: report::list(&catalog, now), json: report::list_json(&catalog, now) })
+}
+
+fn abandon(
+    runtime: &Runtime,
+    store: &Store,
+    timelines: &[TimelineId],
+) -> Result<Outcome, BackupError> {
+    let interval = backup::Options::default().interval;
+    let catalog = runtime.block_on(backup::abandon(store, timelines, interval))?;
+    let json = report::list_json(&catalog, SystemClock::new().wall());
+    Ok(Outcome { text: report::timelines(&catalog), json })
 }
 
 fn verify(runtime: &Runtime, store: &Store, lines: &mut Lines<'_>) -> Result<Outcome, BackupError> {

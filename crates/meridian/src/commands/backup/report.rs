@@ -4,10 +4,40 @@ use backup::{Catalog, Error, Report, Timeline, timestamp};
 use serde_json::{Value, json};
 use state::{Revision, Timestamp};
 
+const FORKED: &str = "The archive has forked, so a restore needs --timeline. Give up the timelines \
+                      that do not count with `meridian backup abandon`.";
+
+/// A line for each timeline, and a warning if several are current.
+pub(super) fn timelines(catalog: &Catalog) -> String {
+    let lines = catalog.timelines().map(|timeline| headline(catalog, timeline));
+    let warning = catalog.succession().is_forked().then(|| FORKED.to_owned());
+    lines.chain(warning).collect::<Vec<_>>().join("\n")
+}
+
+/// A timeline's range, and what is special about its standing.
+fn headline(catalog: &Catalog, timeline: &Timeline) -> String {
+    match standing(catalog, timeline) {
+        "abandoned" => format!("{timeline} (abandoned)"),
+        "current" if catalog.succession().is_forked() => format!("{timeline} (current)"),
+        _ => timeline.to_string(),
+    }
+}
+
+fn standing(catalog: &Catalog, timeline: &Timeline) -> &'static str {
+    let succession = catalog.succession();
+    if succession.is_abandoned(timeline.id()) {
+        "abandoned"
+    } else if succession.current().any(|current| current == timeline.id()) {
+        "current"
+    } else {
+        "replaced"
+    }
+}
+
 pub(super) fn list(catalog: &Catalog, now: Timestamp) -> String {
     let mut text = String::new();
     for timeline in catalog.timelines() {
-        text += &format!("{timeline}\n");
+        text += &format!("{}\n", headline(catalog, timeline));
         for checkpoint in timeline.checkpoints() {
             let time = timestamp::format(checkpoint.end.time);
             let revision = checkpoint.end.revision;
@@ -20,6 +50,9 @@ pub(super) fn list(catalog: &Catalog, now: Timestamp) -> String {
         text += &format!("  segments: {segments}, with {} bytes\n", segment_bytes(timeline));
     }
 
+    if catalog.succession().is_forked() {
+        text += &format!("{FORKED}\n");
+    }
     text += &match catalog.proof(now) {
         Some(proof) => {
             format!("last proof: {}, at revision {}", timestamp::format(proof.time), proof.revision)
@@ -30,15 +63,16 @@ pub(super) fn list(catalog: &Catalog, now: Timestamp) -> String {
 }
 
 pub(super) fn list_json(catalog: &Catalog, now: Timestamp) -> Value {
-    let timelines: Vec<Value> = catalog.timelines().map(timeline_json).collect();
+    let timelines: Vec<Value> = catalog.timelines().map(|it| timeline_json(catalog, it)).collect();
     json!({
         "timelines": timelines,
+        "forked": catalog.succession().is_forked(),
         "last_proof": catalog.proof(now).map(|proof| moment(proof.revision, proof.time)),
         "bytes": catalog.bytes(),
     })
 }
 
-fn timeline_json(timeline: &Timeline) -> Value {
+fn timeline_json(catalog: &Catalog, timeline: &Timeline) -> Value {
     let start = timeline.start();
     let end = timeline.end();
     let checkpoints = timeline.checkpoints().iter().map(|checkpoint| {
@@ -48,6 +82,7 @@ fn timeline_json(timeline: &Timeline) -> Value {
     });
     json!({
         "timeline": timeline.id().0,
+        "state": standing(catalog, timeline),
         "from": moment(start.revision, start.time),
         "to": moment(end.revision, end.time.max(start.time)),
         "checkpoints": checkpoints.collect::<Value>(),
@@ -91,7 +126,6 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
         return Err(Error::Damaged(format!("the archive is damaged:{problems}{holes}")));
     }
 
-    let timelines: Vec<String> = report.catalog.timelines().map(ToString::to_string).collect();
     let outcome = if holes.is_empty() {
         "no damage"
     } else {
@@ -99,5 +133,5 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
          retention"
     };
     let bytes = report.catalog.bytes();
-    Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines.join("\n")))
+    Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines(&report.catalog)))
 }

@@ -8,10 +8,9 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use observe::jobs::Estimate;
-use offline::check::{Finding, Report, Severity};
+use offline::check::Report;
 use offline::restore::StoreError;
 use server::keys;
-use server::start;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::directory::{Directory, DirectoryFlags};
@@ -39,7 +38,7 @@ Examples:
 /// nothing. Reports each damage with its file, offset, consequence and remedy.
 ///
 /// It locks the directory and needs as much memory as the server. It cannot check a member whose
-/// journal is shared.
+/// journal is shared. Of a host with file journals, name the folder of one store.
 ///
 /// Exit code: 0 for no damage (a write torn by a crash and unknown files do not count); 1 for
 /// damage, even if no data is lost; 2 if the directory is unreadable, in use, of a newer version or
@@ -113,36 +112,7 @@ fn examine(
     let dir = &directory.path;
     let encryption = keys::load(directory.encryption_config.as_deref())
         .map_err(|error| StoreError(error.to_string()))?;
-    let file = dir.join(start::IDENTITY);
-    let identity = std::fs::read(&file);
-    let text = identity.as_ref().map(|bytes| String::from_utf8_lossy(bytes));
-    if text.as_ref().is_ok_and(|text| start::is_shared(text)) {
-        return Err(StoreError(format!(
-            "{} belongs to a member with a shared journal and holds only copies of \
-             checkpoints; if the server reports damage in one, remove the directory",
-            dir.display()
-        )));
-    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let runtime = runtime.map_err(|error| StoreError(error.to_string()))?;
-    let mut report = runtime.block_on(offline::check::check(dir, &encryption, progress))?;
-    let (severity, what) = match text.as_ref().map(|text| start::parse_identity(text)) {
-        Ok(Some(_)) => return Ok(report),
-        Ok(None) => (
-            Severity::Damage,
-            "not two lines 'member HEX' and 'cluster HEX', or not their checksum",
-        ),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            (Severity::Note, "missing: the next start derives it from the flags")
-        }
-        Err(error) => return Err(StoreError(format!("cannot read {}: {error}", file.display()))),
-    };
-    report.findings.push(Finding {
-        severity,
-        file,
-        what: what.to_owned(),
-        means: "the file holds the member and cluster ids, and no user data".to_owned(),
-        advice: "take the ids from the log of an earlier start, or from a backup".to_owned(),
-    });
-    Ok(report)
+    runtime.block_on(offline::check::check(dir, &encryption, progress))
 }

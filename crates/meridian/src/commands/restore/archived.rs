@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Restored, Store};
+use backup::{Error, Heritage, Restored, Store};
 use config::{ArchiveUrl, Identity};
 use encryption::Encryption;
 use journal::Objects;
@@ -11,8 +11,8 @@ use offline::restore::Destination;
 use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
+use super::contents::{Contents, SourceArchive};
 use super::options::ArchiveSource;
-use super::output::{Contents, SourceArchive};
 use crate::commands::plural::counted;
 use crate::commands::progress::Lines;
 use crate::commands::selection;
@@ -40,7 +40,7 @@ pub(super) fn load(
         // The same command would be refused again. The refusal matters more than a failed cleanup.
         drop(destination.remove_downloads());
     }
-    let Restored { mut state, highest_revision, origin, .. } = rebuilt?;
+    let Restored { mut state, highest_revision, origin, ends, .. } = rebuilt?;
     let owner = match runtime.block_on(Owner::of(&store)) {
         Err(Error::Damaged(error)) => {
             lines.warn(&format!("{error}; delete it before a server uses this archive"));
@@ -55,7 +55,7 @@ pub(super) fn load(
         ArchiveUrl::Bucket(_) => None,
     };
     let archive = SourceArchive {
-        owner,
+        heritage: Heritage { owner, ends },
         highest_revision,
         url: place
             .as_ref()

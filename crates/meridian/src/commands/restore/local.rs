@@ -1,17 +1,17 @@
 //! Reads the state of a file or directory: etcd's or Meridian's.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
 use config::Identity;
 use encryption::Encryption;
 use journal::file::{RealDisk, refuse_mixed};
+use offline::data_dir::DataDir;
 use offline::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
-    is_directory_of_ours,
 };
-use server::{etcd_log, start};
+use server::etcd_log;
 use tokio::runtime::Runtime;
 
 use super::CHECKPOINT;
@@ -65,14 +65,14 @@ impl LocalSource<'_> {
             refuse_mixed(&RealDisk, path).map_err(|error| StoreError(error.to_string()))?;
             return self.load_etcd_directory(lines);
         }
-        if is_directory_of_ours(path) {
+        let data_dir = DataDir::at(path);
+        let identity = data_dir.of_file_store()?.ids();
+        if data_dir.has_segments() {
             let directory = lines.phase("reading the checkpoint", |step| {
                 Directory::open(path, self.encryption, step)
             })?;
             let state = lines
                 .phase("replaying the journal", |step| runtime.block_on(directory.replay(step)))?;
-            let identity = fs::read_to_string(path.join(start::IDENTITY));
-            let identity = identity.ok().and_then(|text| start::parse_identity(&text));
             return Ok((Loaded { state, notes: Vec::new() }, identity));
         }
         Err(StoreError(format!(

@@ -4,6 +4,7 @@
 mod archived;
 mod arguments;
 mod checksum;
+mod contents;
 mod jump;
 mod local;
 mod options;
@@ -22,10 +23,11 @@ use server::keys;
 use tokio::runtime::Runtime;
 
 pub(crate) use self::arguments::RestoreFlags;
+use self::contents::Contents;
 use self::local::LocalSource;
 use self::options::{Options, Source};
 use self::outcome::Outcome;
-use self::output::{Contents, Output};
+use self::output::Output;
 use super::contract::Job;
 use super::output::Console;
 use super::progress::Lines;

@@ -1,55 +1,22 @@
 //! Writes a restored state to a data directory or a shared journal.
 
-use backup::Retention;
-use backup::owner::Owner;
 use config::Identity;
 use encryption::Encryption;
-use journal::{FolderObjects, Objects};
-use offline::restore::{ARCHIVE, Destination, EmptyJournal, Saved, StoreError, Transcribed};
+use journal::Objects;
+use offline::data_dir::Role;
+use offline::restore::{Destination, EmptyJournal, Saved, StoreError, Transcribed};
 use offline::timeline::OpenStore;
 use server::archive::shell_word;
 use server::start;
-use state::{Digest, Revision, State};
+use state::{Digest, State};
 use tokio::runtime::Runtime;
 
+use super::contents::{Contents, SourceArchive};
 use super::options::Options;
 use super::outcome::Outcome;
 use super::{jump, replace};
 use crate::commands::plural::counted;
 use crate::commands::progress::Lines;
-
-/// Everything that a restore takes from its source.
-pub(super) struct Contents {
-    pub(super) state: State,
-    /// The member that a source directory or archive belonged to.
-    pub(super) identity: Option<Identity>,
-    pub(super) archive: Option<SourceArchive>,
-}
-
-/// The archive that a state is from, and that the new cluster continues.
-pub(super) struct SourceArchive {
-    /// The id with which it may do so.
-    pub(super) owner: Option<Owner>,
-    /// The highest revision in any of its timelines.
-    pub(super) highest_revision: Revision,
-    /// The value for `--archive`.
-    pub(super) url: String,
-    /// In a folder, the token that selects the backups.
-    pub(super) token: Option<String>,
-    /// The retention that it had. A server with a shorter one would delete history.
-    pub(super) retention: Option<Retention>,
-}
-
-impl SourceArchive {
-    /// The flags with which a server continues it, except for the token.
-    fn flags(&self) -> String {
-        let mut flags = format!("--archive {}", shell_word(&self.url));
-        if let Some(retention) = self.retention.filter(|it| *it != Retention::default()) {
-            flags += &format!(" --archive-retention {retention}");
-        }
-        flags
-    }
-}
 
 /// The token of a server that is given none.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
@@ -99,8 +66,7 @@ impl<'a> Output<'a> {
         let archived = contents.archive.as_ref().map(|archive| archive.highest_revision);
         let journal = self.journal.take();
         if let Some(TargetJournal::InUse(store)) = journal {
-            let highest = archived.unwrap_or_default();
-            let outcome = replace::carry_out(self.runtime, *store, contents.state, highest, lines)?;
+            let outcome = replace::carry_out(self.runtime, *store, contents, lines)?;
             destination.remove_downloads()?;
             return Ok(outcome);
         }
@@ -114,9 +80,11 @@ impl<'a> Output<'a> {
         let Saved { bytes, digest } = lines.phase("writing", |step| {
             destination.write(&state, &mut |bytes| step(bytes, expected.max(bytes)))
         })?;
-        if let Some(owner) = archive.as_ref().and_then(|archive| archive.owner.as_ref()) {
-            let local = FolderObjects::open(&self.options.data_dir, ARCHIVE).map_err(unusable)?;
-            self.copy_owner(owner, &local)?;
+        if let Some(archive) = &archive {
+            self.hand_down(
+                archive,
+                &destination.data_dir().create_archive_objects().map_err(unusable)?,
+            )?;
         }
         let written = Transcribed { rest: state, digest, bytes, notes: Vec::new() };
         self.finish_directory(&written, identity, archive.as_ref(), destination, lines)
@@ -134,8 +102,7 @@ impl<'a> Output<'a> {
         let options = self.options;
         let dir = self.options.data_dir.display();
         let identity = options.identity.or(found).unwrap_or(options.default_identity);
-        let failed = |error| StoreError(format!("cannot write {dir}: {error}"));
-        start::write_identity(&options.data_dir.join(start::IDENTITY), identity).map_err(failed)?;
+        destination.data_dir().set_role(&Role::File(identity))?;
         lines.say(&format!(
             "{}, as member {:016x} of cluster {:016x}; {} bytes",
             summary(&written.rest, written.digest),
@@ -172,8 +139,8 @@ impl<'a> Output<'a> {
     ) -> Result<Outcome, StoreError> {
         let Contents { mut state, identity, archive } = contents;
         let reserved = self.runtime.block_on(journal.reserve())?;
-        if let Some(owner) = archive.as_ref().and_then(|archive| archive.owner.as_ref()) {
-            self.copy_owner(owner, reserved.objects())?;
+        if let Some(archive) = &archive {
+            self.hand_down(archive, reserved.objects())?;
         }
         let digest = lines.phase("writing to the journal", |step| {
             self.runtime.block_on(reserved.fill(&mut state, scratch, step))
@@ -192,8 +159,8 @@ impl<'a> Output<'a> {
         Ok(Outcome::Journal { revision: state.revision(), digest })
     }
 
-    fn copy_owner(&self, owner: &Owner, local: &dyn Objects) -> Result<(), StoreError> {
-        self.runtime.block_on(owner.copy_to(local)).map_err(unusable)
+    fn hand_down(&self, archive: &SourceArchive, local: &dyn Objects) -> Result<(), StoreError> {
+        self.runtime.block_on(archive.heritage.give_to(local)).map_err(unusable)
     }
 }
 

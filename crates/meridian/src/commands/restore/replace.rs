@@ -9,9 +9,10 @@ use engine::timeline::Difference;
 use offline::restore::StoreError;
 use offline::timeline::OpenStore;
 use server::start;
-use state::{Revision, Slot, State};
+use state::Slot;
 use tokio::runtime::Runtime;
 
+use super::contents::Contents;
 use super::outcome::Outcome;
 use crate::commands::changes;
 use crate::commands::progress::Lines;
@@ -34,17 +35,27 @@ pub(super) async fn open(
     Ok(store)
 }
 
-/// `highest_known` is the highest revision of the source's archive.
 pub(super) fn carry_out(
     runtime: &Runtime,
     store: OpenStore,
-    restored: State,
-    highest_known: Revision,
+    Contents { state, archive, .. }: Contents,
     lines: &mut Lines<'_>,
 ) -> Result<Outcome, StoreError> {
-    let keys = restored.view();
+    let keys = state.view();
+    let objects = store.objects();
+    let highest_known = archive.as_ref().map(|it| it.highest_revision).unwrap_or_default();
     lines.say("storing the state beside the journal");
-    let begun = runtime.block_on(store.begin_timeline(Some(restored), highest_known))?;
+    let begun = runtime.block_on(store.begin_timeline(Some(state), highest_known))?;
+
+    // An outdated store must not get this, so it comes after the new state.
+    if let Some(archive) = archive {
+        runtime.block_on(archive.heritage.give_to(&*objects)).map_err(|error| {
+            StoreError(format!(
+                "the new timeline has begun, but the archive may refuse it: {error}; run the \
+                 command again"
+            ))
+        })?;
+    }
 
     let difference = Difference::between(&begun.before, &keys);
     let table = changes::table(&difference);

@@ -8,12 +8,12 @@ use config::{Config, JournalPlace};
 use encryption::unblock;
 use engine::Incarnation;
 use journal::{Objects, Slot, Successor};
+use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::record;
 use crate::start::journal::{Context, Opened, file_from};
-use crate::start::{StartError, backend, directory};
+use crate::start::{StartError, backend};
 
 /// A backend would wait a minute for a database that does not answer.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,10 +55,14 @@ pub(super) struct Opener {
 }
 
 impl Opener {
+    pub(super) fn data_dir(&self) -> DataDir {
+        DataDir::at(&self.config.data_dir)
+    }
+
     /// The text of the seal that leads to `address`. A file is that of one member only.
     pub(super) fn successor(&self, address: &str) -> Successor {
-        match directory::read_ids(&self.config.data_dir) {
-            Some((ids, _)) if address == FILE => Successor(format!("{FILE} {:x}", ids.member_id)),
+        match self.data_dir().record().ok().and_then(|record| record.ids()) {
+            Some(ids) if address == FILE => Successor(format!("{FILE} {:x}", ids.member_id)),
             _ => Successor(address.to_owned()),
         }
     }
@@ -71,7 +75,7 @@ impl Opener {
         let Some(owner) = successor.0.strip_prefix("file ") else {
             return self.open(&successor.0).await;
         };
-        if *successor != self.successor(FILE) || !directory::has_journal(&self.config.data_dir) {
+        if *successor != self.successor(FILE) || !self.data_dir().has_segments() {
             return Err(StartError(format!(
                 "the store has moved into the data directory of member {owner}, which is its only \
                  member now"
@@ -88,7 +92,7 @@ impl Opener {
 
     pub(super) async fn open_place(&self, place: JournalPlace) -> Result<Backend, StartError> {
         let config = Config { journal: place.clone(), ..self.config.clone() };
-        let opening = timeout(OPEN_TIMEOUT, backend::open_unchecked(&config, self.context.clone()));
+        let opening = timeout(OPEN_TIMEOUT, backend::open(&config, self.context.clone()));
         let silent = |_| StartError(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
         let opened = opening.await.map_err(silent)??;
         Ok(Backend::new(place, opened))
@@ -96,8 +100,7 @@ impl Opener {
 
     /// Creates a file journal that begins at `first`, in place of one from an earlier attempt.
     pub(super) async fn create_file(&self, first: Slot) -> Result<Backend, StartError> {
-        let dir = &self.config.data_dir;
-        record::remove_file_journal(dir).map_err(|error| directory::failed(dir, &error))?;
+        self.data_dir().remove_segments()?;
         self.open_file(first).await
     }
 

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use backup::owner::LOCAL_PREFIX;
 use bytes::Bytes;
 use config::JournalPlace;
 use engine::replication::Role;
 use engine::{EngineError, StoreId, incarnation};
 use futures::future::join_all;
-use journal::{FolderObjects, INLINE_PREFIX, JournalError, Objects, Slot};
+use journal::{JournalError, Objects, Slot};
 use observe::jobs::Unit;
-use offline::restore::ARCHIVE;
 use peers::progress::{Caller, FetchError, MOVE_PATH, fetch_page};
 use serde_json::Value;
 use state::{Command, Member, MemberId};
@@ -24,7 +24,7 @@ use wire::moves::{Moved, NOT_LEADER, Progress};
 use super::backend::Backend;
 use super::member::MovingMember;
 use super::switch::Gate;
-use super::{marks, mirror, record};
+use super::{marks, mirror};
 use crate::start::{StartError, check_request_limit};
 
 /// The entries by which the journal may be ahead of its copy. Writes are slowed to the target's
@@ -226,33 +226,45 @@ impl Move<'_> {
         let cluster_name = marks::cluster_name(self.member.identity.cluster_id);
         let previous = Bytes::from(self.source.place.to_string());
 
+        let own = match self.source.objects() {
+            Some(own) => StoreId::random().assign(&**own).await?,
+            None => self.member.storage.store_id.unwrap_or_else(StoreId::random),
+        };
         let (tail, successor) = target.opened.journal.end().await?;
         let names = objects.names().await?;
-        let own_id = match self.source.objects() {
-            Some(own) => Some(StoreId::random().assign(&**own).await?),
-            None => None,
-        };
 
-        // Stores with the same flags have the same cluster id, so that alone proves nothing. The
-        // store's id also recognizes an attempt from a journal that the store has left since.
-        let marked_from = marks::read(objects, marks::PREVIOUS).await?;
-        let has_own_id = own_id.is_some() && StoreId::of(objects).await? == own_id;
-        let is_own = names.contains(&cluster_name)
-            && marked_from.is_some_and(|from| from == previous || has_own_id);
-        let has_other_id =
+        // Stores with the same flags have the same cluster id, so only the identity tells whose
+        // attempt it was. It is written once, so of two stores that come together, one gets it.
+        let is_attempt = marks::unfinished_move(objects).await?.is_some();
+        let is_other_cluster =
             marks::cluster_id_among(&names).is_some() && !names.contains(&cluster_name);
-        if successor.is_some() || has_other_id || (tail > Slot(1) && !is_own) {
+        let is_free = successor.is_none() && !is_other_cluster && (tail <= Slot(1) || is_attempt);
+        if !is_free || own.assign(objects).await? != own {
             return Err(StartError(format!(
-                "{} holds a store with the token {:?}, or has held one: name an empty database, \
-                 container or prefix",
+                "{} holds a store with the token {:?}, has held one, or is the target of \
+                 another's move: name an empty database, container or prefix",
                 self.place, self.member.storage.config.initial_cluster_token
             )));
         }
 
         marks::write(objects, marks::PREVIOUS, previous).await?;
-        marks::write(objects, &cluster_name, Bytes::new()).await?;
-        let id = own_id.unwrap_or_else(StoreId::random);
-        Ok(marks::write(objects, StoreId::OBJECT, format!("{id}\n").into()).await?)
+        Ok(marks::write(objects, &cluster_name, Bytes::new()).await?)
+    }
+
+    /// Checks that the target still has the first entry that was committed for this move. A copy of
+    /// the store has the same identity, and its move would have begun the target anew.
+    async fn check_mirrored(&self, target: &Backend, slot: Slot) -> Result<(), StartError> {
+        let nonce_in = async |backend: &Backend| loop {
+            // The mirror may not have got there yet.
+            match backend.opened.journal.read(slot, 1).await?.first() {
+                Some(record) => return Ok::<_, JournalError>(record.nonce),
+                None => sleep(POLL).await,
+            }
+        };
+        if nonce_in(&self.source).await? != nonce_in(target).await? {
+            return Err(StartError(format!("another store has written to {}", self.place)));
+        }
+        Ok(())
     }
 
     /// Has every member that runs prove that it reaches the target.
@@ -343,7 +355,7 @@ impl Move<'_> {
     /// Provides all that makes the entries before `first` unnecessary.
     async fn fill(&self, target: &Backend, first: Slot) -> Result<(), StartError> {
         let engine = &self.member.engine;
-        engine.commit_nothing().await.map_err(engine_error)?;
+        let fresh = engine.commit_nothing().await.map_err(engine_error)?;
         match target.objects() {
             Some(objects) => {
                 // A client that was opened earlier would go on believing that the log begins at 1.
@@ -354,15 +366,12 @@ impl Move<'_> {
         }
         self.wait_for_archive(first).await?;
 
-        let archive = self.member.storage.config.data_dir.join(ARCHIVE);
-        match (self.source.objects(), target.objects()) {
-            (Some(from), Some(to)) => marks::carry(&**from, &**to, "").await?,
-            (None, Some(to)) if archive.exists() => {
-                marks::carry(&FolderObjects::at(archive), &**to, INLINE_PREFIX).await?;
-            }
-            (Some(from), None) if self.member.storage.held.is_some() => {
-                let folder = FolderObjects::open(&self.member.storage.config.data_dir, ARCHIVE)?;
-                marks::carry(&**from, &folder, INLINE_PREFIX).await?;
+        let data_dir = self.member.storage.switch.opener.data_dir();
+        match (self.source.objects(), target.objects(), data_dir.archive_objects()) {
+            (Some(from), Some(to), _) => marks::carry(&**from, &**to, "").await?,
+            (None, Some(to), Some(from)) => marks::carry(&from, &**to, LOCAL_PREFIX).await?,
+            (Some(from), None, _) if self.member.storage.held.is_some() => {
+                marks::carry(&**from, &data_dir.create_archive_objects()?, LOCAL_PREFIX).await?;
             }
             _ => {}
         }
@@ -374,7 +383,7 @@ impl Move<'_> {
             incarnation::record(&**objects, present).await?;
             *target.moved_to.lock() = Some(present);
         }
-        Ok(())
+        self.without_stall(self.check_mirrored(target, fresh)).await
     }
 
     async fn upload(&self, objects: &Arc<dyn Objects>) -> Result<(), StartError> {
@@ -450,7 +459,7 @@ impl Move<'_> {
     /// Tidies up after a move that has not got as far as the seal. The target keeps its mark.
     async fn withdraw(&self) {
         if !self.place.is_shared() {
-            drop(record::remove_file_journal(&self.member.storage.config.data_dir));
+            drop(self.member.storage.switch.opener.data_dir().remove_segments());
         } else if let Some(objects) = self.source.objects()
             && timeout(STALL, objects.delete(marks::NEXT)).await.is_ok()
         {

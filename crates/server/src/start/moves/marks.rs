@@ -15,7 +15,7 @@ const CLUSTER: &str = "store.cluster.";
 /// The objects that belong to the store, and not to one database: the binding of its archive, the
 /// members' reports about their keys, the notice of its last repair, and the CAs of its peers.
 const CARRIED: [&str; 4] =
-    [journal::INLINE_PREFIX, "keys.", "store.timeline.", "store.authorities"];
+    [backup::owner::LOCAL_PREFIX, "keys.", "store.timeline.", "store.authorities"];
 
 pub(super) fn cluster_name(cluster_id: u64) -> String {
     format!("{CLUSTER}{cluster_id:x}")

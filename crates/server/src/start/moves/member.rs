@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use backup::HeldJournal;
+use backup::owner::Owner;
 use basics::Backoff;
 use config::{Config, JournalPlace};
 use diagnosis::Examiner;
@@ -20,7 +21,7 @@ use super::switch::Switch;
 use super::{marks, record};
 use crate::serve::Listener;
 use crate::start::store::ConfirmedStore;
-use crate::start::{StartError, cluster, directory, listen};
+use crate::start::{StartError, cluster, listen, store};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
@@ -28,6 +29,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 pub(in crate::start) struct Movable {
     pub(in crate::start) switch: Arc<Switch>,
     pub(in crate::start) config: Config,
+    /// The identity that the store has had at the start.
+    pub(in crate::start) store_id: Option<StoreId>,
     /// The journal as the engine has it, with encryption.
     pub(in crate::start) journal: Weak<dyn Journal>,
     /// Present if there is an archive.
@@ -70,7 +73,7 @@ pub(in crate::start) async fn check_arrival(
 
     let next = switch.current()?;
     if !Arc::ptr_eq(&next, &backend) {
-        let ids = directory::read_ids(dir).map_or(config.identity, |(ids, _)| ids);
+        let ids = switch.opener.data_dir().record()?.ids().unwrap_or(config.identity);
         release(&next).await?;
         record::note_move(dir, ids.cluster_id, &config.journal, &next.address)?;
         return Err(StartError(format!("the store has moved to {}: start again", next.place)));
@@ -92,7 +95,7 @@ pub(in crate::start) async fn check_arrival(
     // A directory that has its ids is compared with the store's identity.
     if let Some(cluster_id) = marks::cluster_id_among(&names)
         && cluster_id != config.identity.cluster_id
-        && directory::read_ids(dir).is_none()
+        && !switch.opener.data_dir().has_role()
     {
         record::note_cluster_id(dir, cluster_id)?;
         return Err(StartError(format!(
@@ -168,7 +171,15 @@ impl MovingMember {
             release(backend).await?;
             let cluster_id = self.identity.cluster_id;
             record::note_move(&config.data_dir, cluster_id, &previous, &backend.address)?;
-            record::adapt_directory(&config)?;
+            let data_dir = self.storage.switch.opener.data_dir();
+            if let (Some(objects), false) = (backend.objects(), previous.is_shared())
+                && let Some(id) = StoreId::of(&**objects).await?
+            {
+                let owner = Owner::known_to(&**objects).await;
+                let owner = owner.map_err(|error| StartError(error.to_string()))?;
+                store::note(&config, &data_dir, id, owner.as_ref().map(Owner::to_word));
+            }
+            data_dir.adapt_to_moves()?;
 
             let dialer = self.dialer.lock().clone();
             self.examiner.set_surroundings(cluster::surroundings(&config, &self.identity, dialer));
@@ -214,7 +225,9 @@ impl MovingMember {
         let config = Config { initial_members, ..config.clone() };
         let store =
             ConfirmedStore::moved(member_id, Arc::<Switch>::clone(switch), self.known.clone());
-        let options = cluster::options(&config, &store, &self.metrics.peers, dialer, None);
+        let peers = cluster::client(&config, self.known.clone(), &self.metrics.peers, dialer);
+        let options =
+            cluster::options(&config, &store, peers, cluster::process(&config, None), None);
         self.engine.found_cluster(options).await.map_err(|error| StartError(error.to_string()))
     }
 }

@@ -22,7 +22,7 @@
 //! | `marks.rs` | the objects by which members know of a move |
 //! | `leading.rs` | the leader's steps up to the seal |
 //! | `member.rs` | what every member does after it |
-//! | `record.rs` | remembers in the data directory where the store has gone |
+//! | `record.rs` | starts a member where its data directory knows the store to have gone |
 //! | `supplied.rs` | lets the simulation run all this on its own databases |
 
 mod backend;
@@ -40,7 +40,7 @@ pub(super) use self::marks::{
 };
 pub(super) use self::member::{Movable, check_arrival};
 pub use self::record::after_moves;
-pub(super) use self::record::{adapt_directory, forget_unless_member};
+pub(super) use self::record::{back_at_flag, explain, forget_unless_member, note_return};
 pub(super) use self::service::Moves;
 pub use self::supplied::SuppliedJournal;
 pub(super) use self::switch::Switch;

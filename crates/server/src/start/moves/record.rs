@@ -1,62 +1,12 @@
-//! Remembers in the data directory where the store has moved, so that a member with an old
-//! `--journal` starts without the old journal.
+//! Gives a member the settings for the journal that its data directory knows the store to have
+//! moved to, so that it starts with an old `--journal` and without the old journal.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 
 use config::{Config, InitialMember, JournalPlace};
+use offline::data_dir::{DataDir, Moves};
 
-use crate::start::directory::{self, IDENTITY, Keeping};
-use crate::start::{StartError, store};
-
-const FILE: &str = "moved";
-
-/// The lines of the file.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Record {
-    /// The store's cluster id, which no longer follows from the flags.
-    cluster_id: u64,
-    /// The address of the present journal. `None` if this member has never seen it move.
-    journal: Option<String>,
-    /// The earlier journals, without their parameters.
-    former: Vec<String>,
-}
-
-impl Record {
-    fn read(dir: &Path) -> Result<Option<Self>, StartError> {
-        let file = dir.join(FILE);
-        let text = match fs::read_to_string(&file) {
-            Ok(text) => text,
-            // Other steps of the start explain a directory that cannot be used.
-            Err(_) if !file.exists() => return Ok(None),
-            Err(error) => return Err(directory::failed(&file, &error)),
-        };
-        Self::parse(&text).map(Some).ok_or_else(|| {
-            StartError(format!(
-                "{} is damaged: delete it, and start with the --journal that the store has now",
-                file.display()
-            ))
-        })
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        let lines = |name: &'static str| text.lines().filter_map(move |it| it.strip_prefix(name));
-        Some(Self {
-            cluster_id: u64::from_str_radix(lines("cluster ").next()?, 16).ok()?,
-            journal: lines("journal ").next().map(str::to_owned),
-            former: lines("former ").map(str::to_owned).collect(),
-        })
-    }
-
-    fn write(&self, dir: &Path) -> Result<(), StartError> {
-        let mut text = format!("cluster {:016x}\n", self.cluster_id);
-        text.extend(self.journal.iter().map(|journal| format!("journal {journal}\n")));
-        text.extend(self.former.iter().map(|former| format!("former {former}\n")));
-        let file = dir.join(FILE);
-        directory::write(&file, &text).map_err(|error| directory::failed(&file, &error))
-    }
-}
+use crate::start::StartError;
 
 /// The settings with the journal and the cluster id that the store has now. A `--journal` that the
 /// store has never had is taken as it is, because a database can change its address.
@@ -64,14 +14,15 @@ impl Record {
 /// # Errors
 /// If the record in the data directory is damaged.
 pub fn after_moves(config: &Config) -> Result<Config, StartError> {
-    let Some(record) = Record::read(&config.data_dir)? else { return Ok(config.clone()) };
-    let place = match &record.journal {
-        Some(journal) if record.former.contains(&config.journal.to_string()) => {
-            JournalPlace::parse(journal).map_err(StartError)?
+    let Some(moves) = DataDir::at(&config.data_dir).moves()? else { return Ok(config.clone()) };
+    match &moves.journal {
+        Some(address) if moves.former.contains(&config.journal.to_string()) => {
+            let place = JournalPlace::parse(address).map_err(StartError)?;
+            let moved = with_journal(config, place, moves.cluster_id)?;
+            Ok(Config { journal_query: config::query_of(address), ..moved })
         }
-        _ => config.journal.clone(),
-    };
-    with_journal(config, place, record.cluster_id)
+        _ => with_journal(config, config.journal.clone(), moves.cluster_id),
+    }
 }
 
 /// The settings of this member for another journal.
@@ -86,10 +37,13 @@ pub(super) fn with_journal(
         moved.peer_tls = config.peer_tls_if_shared.clone().map_err(StartError)?;
 
         // A single server founds the cluster with the id that it has, whatever its flags derive.
-        let ids = directory::read_ids(&config.data_dir).map_or(config.identity, |(ids, _)| ids);
+        let ids = DataDir::at(&config.data_dir).record()?.ids().unwrap_or(config.identity);
         let peer_urls = config.initial_advertise_peer_urls.clone();
         moved.initial_members = vec![InitialMember { member_id: ids.member_id, peer_urls }];
     }
+
+    let flag = config.moved_from.as_ref().unwrap_or(&config.journal);
+    moved.moved_from = (flag.to_string() != place.to_string()).then(|| flag.clone());
     moved.journal = place;
     Ok(moved)
 }
@@ -101,60 +55,56 @@ pub(super) fn note_move(
     from: &JournalPlace,
     address: &str,
 ) -> Result<(), StartError> {
+    let data_dir = DataDir::at(dir);
     let to = JournalPlace::parse(address).map_err(StartError)?.to_string();
-    let mut former = Record::read(dir)?.unwrap_or_default().former;
+    let mut former = data_dir.moves()?.unwrap_or_default().former;
     let from = from.to_string();
     former.retain(|former| *former != from);
     former.push(from);
     former.retain(|former| *former != to);
-    Record { cluster_id, journal: Some(address.to_owned()), former }.write(dir)
+    Ok(data_dir.set_moves(Some(&Moves {
+        cluster_id,
+        journal: Some(address.to_owned()),
+        former,
+    }))?)
 }
 
 /// Notes the cluster id that the store has brought along from a file.
 pub(super) fn note_cluster_id(dir: &Path, cluster_id: u64) -> Result<(), StartError> {
-    Record { cluster_id, ..Record::read(dir)?.unwrap_or_default() }.write(dir)
+    let data_dir = DataDir::at(dir);
+    let moves = Moves { cluster_id, ..data_dir.moves()?.unwrap_or_default() };
+    Ok(data_dir.set_moves(Some(&moves))?)
 }
 
 /// Forgets what a refused start has noted in a directory that has never had a member. Corrected
 /// flags may mean another store, which must not be looked for where this one has gone.
 pub(in crate::start) fn forget_unless_member(dir: &Path) {
-    if matches!(dir.join(IDENTITY).try_exists(), Ok(false)) {
-        drop(fs::remove_file(dir.join(FILE)));
+    let data_dir = DataDir::at(dir);
+    if !data_dir.has_role() {
+        drop(data_dir.set_moves(None));
     }
 }
 
-/// Gives the data directory the form for the journal that the record names. It may be interrupted.
-pub(in crate::start) fn adapt_directory(config: &Config) -> Result<(), StartError> {
-    let dir = &config.data_dir;
-    let Some(journal) = Record::read(dir)?.and_then(|record| record.journal) else { return Ok(()) };
-    let is_shared = JournalPlace::parse(&journal).map_err(StartError)?.is_shared();
-    let Some((ids, was_shared)) = directory::read_ids(dir) else { return Ok(()) };
-    if was_shared == is_shared {
-        return Ok(());
-    }
-
-    // The identity comes last, because it says that the rest is done.
-    let failed = |error| directory::failed(dir, &error);
-    if is_shared {
-        remove_file_journal(dir).map_err(failed)?;
-        return directory::save_ids(config, ids, Keeping::Durable);
-    }
-    for name in [store::FILE, "checkpoints/applied"] {
-        match fs::remove_file(dir.join(name)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            _ => {}
-        }
-    }
-    directory::write_identity(&dir.join(IDENTITY), ids).map_err(failed)
+/// The settings with the shared journal that `--journal` names, if the store has left that for
+/// another shared one.
+pub(in crate::start) fn back_at_flag(moved: &Config) -> Option<Config> {
+    let flag = moved.moved_from.clone().filter(|it| it.is_shared() && moved.journal.is_shared())?;
+    with_journal(moved, flag, moved.identity.cluster_id).ok()
 }
 
-pub(super) fn remove_file_journal(dir: &Path) -> io::Result<()> {
-    for file in fs::read_dir(dir)? {
-        let file = file?;
-        let name = file.file_name();
-        if name.to_string_lossy().ends_with(".journal") || name == "spare.tmp" {
-            fs::remove_file(file.path())?;
-        }
+/// Notes that `--journal` is right again.
+pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
+    let moves = Moves { cluster_id: config.identity.cluster_id, ..Moves::default() };
+    Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
+}
+
+/// Adds to the error of a start why it has used another journal than `--journal`.
+pub(in crate::start) fn explain(config: &Config, why: String) -> String {
+    match &config.moved_from {
+        Some(flag) if why.contains("--journal=") => format!(
+            "{why} (--journal is {flag}, but {} has recorded that the store has moved from there)",
+            config.data_dir.display()
+        ),
+        _ => why,
     }
-    Ok(())
 }

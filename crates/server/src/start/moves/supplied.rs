@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use config::Config;
 use observe::store::StoreMetrics;
+use offline::data_dir::{DataDir, unusable};
 use peers::Dialer;
 use services::Mover;
 
 use super::{Movable, Moves, Switch, after_moves, check_arrival};
 use crate::member::{DirectoryLock, Member};
-use crate::start::journal::{Context, Supplier};
-use crate::start::{StartError, backend, directory};
+use crate::start::journal::Context;
+use crate::start::{Clients, StartError, Supplier, backend};
 
 /// The journal of a member that is starting. It is closed when this, or the member, is dropped.
 pub struct SuppliedJournal {
@@ -34,12 +35,13 @@ impl SuppliedJournal {
     ) -> Result<Self, StartError> {
         let config = after_moves(config)?;
         let dir = &config.data_dir;
-        directory::create(dir)?;
+        DataDir::at(dir).create()?;
         // A switch that holds no file would take the directory's lock at the first move.
-        let unlocked = File::open(dir).map_err(|error| directory::failed(dir, &error))?;
+        let unlocked = File::open(dir).map_err(|error| unusable(dir, &error))?;
 
-        let context = Context { supplier: Some(supplier), ..Context::of_command(store) };
-        let mut opened = backend::open_unchecked(&config, context.clone()).await?;
+        let clients = Clients { supplier: Some(supplier), ..Clients::default() };
+        let context = Context { clients, ..Context::of_command(store) };
+        let mut opened = backend::open(&config, context.clone()).await?;
         let switch = Switch::wrap(&mut opened, &config, context, Some(unlocked));
         let lock = switch.lock();
         check_arrival(&switch, &config).await?;
@@ -59,7 +61,7 @@ impl SuppliedJournal {
     pub fn hand_over(self, member: &mut Member, dialer: Dialer) -> Arc<dyn Mover> {
         let Self { switch, config, lock } = self;
         let journal = Arc::<Switch>::downgrade(&switch);
-        let movable = Movable { switch, config, journal, held: None };
+        let movable = Movable { switch, config, store_id: None, journal, held: None };
 
         let services = member.serving.services.clone();
         let mover = Moves::start(movable, dialer, &services, member);

@@ -27,8 +27,8 @@ use tokio::time::Instant;
 use super::backend::{Backend, Opener};
 use super::mirror;
 use crate::member::{DirectoryLock, MovableLock};
+use crate::start::StartError;
 use crate::start::journal::{Context, Opened};
-use crate::start::{StartError, directory};
 
 const OPEN: Slot = Slot(u64::MAX);
 /// A seal that got no answer can still land, and the target must then be completed from entries
@@ -195,7 +195,7 @@ impl Switch {
         let (end, ()) = futures::future::try_join(completing, note_incarnation(&next)).await?;
 
         if next.place.is_shared() && self.directory_lock.lock().is_none() {
-            let lock = directory::lock(&self.opener.config.data_dir)?;
+            let lock = self.opener.data_dir().lock()?;
             *self.directory_lock.lock() = Some(lock);
         }
         tracing::info!(
@@ -393,6 +393,11 @@ impl Objects for Switch {
     ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
         let name = name.to_owned();
         self.with_objects(move |objects| objects.get_range(&name, range))
+    }
+
+    fn holds(&self, name: &str) -> BoxFuture<'_, Result<bool, JournalError>> {
+        let name = name.to_owned();
+        self.with_objects(move |objects| objects.holds(&name))
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {

@@ -1,0 +1,97 @@
+//! An archive that a starting member is going to use, and the check of that start against it.
+
+use std::sync::Arc;
+
+use boxed::boxed;
+use journal::Journal;
+use parking_lot::Mutex;
+use state::{Revision, View};
+
+use super::clearance::{Clearance, Refusal};
+use super::lineage::{Lineage, Position};
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::heritage::Ends;
+use crate::owner::Owner;
+use crate::store::Store;
+
+/// An archive, and what a store knows of its own right to it. Clones share their state.
+#[derive(Clone)]
+pub struct Binding {
+    /// The archive.
+    pub store: Store,
+    /// The id by which it knows the store.
+    pub owner: Owner,
+    restored_beside: Ends,
+    pub(super) clearance: Clearance,
+    /// For an account, the clearance of its host's member of the catalogue.
+    pub(super) service: Option<Clearance>,
+    /// The highest revision of a history that the store has lost, once a check has found one.
+    pub(super) lost_revision: Arc<Mutex<Option<Revision>>>,
+}
+
+impl Binding {
+    /// Makes no request. `clearance` is that of the member's earlier start in this process, if it
+    /// has had one.
+    #[must_use]
+    pub fn new(store: Store, owner: Owner, restored_beside: Ends, clearance: Clearance) -> Self {
+        let lost_revision = Arc::default();
+        Self { store, owner, restored_beside, clearance, service: None, lost_revision }
+    }
+
+    /// Makes this the binding of an account. It neither issues nor answers challenges, because the
+    /// service's `catalogue` does both for all accounts.
+    #[must_use]
+    pub fn of_service(self, catalogue: &Self) -> Self {
+        let store = self.store.of_service(&catalogue.store);
+        Self { store, service: Some(catalogue.clearance.clone()), ..self }
+    }
+
+    /// Whether this process may write to the archive.
+    #[must_use]
+    pub const fn clearance(&self) -> &Clearance {
+        &self.clearance
+    }
+
+    /// Lists the archive.
+    ///
+    /// # Errors
+    /// If the archive cannot be reached or belongs to another cluster.
+    pub async fn catalog(&self) -> Result<Catalog, Error> {
+        self.owner.catalog(&self.store).await
+    }
+
+    /// Compares the state that a start has `recovered` from `journal` with `catalog`, and returns
+    /// the reason if the store must not serve. If this is left out or fails, the archiver makes up
+    /// for it.
+    ///
+    /// # Errors
+    /// If the journal cannot be read.
+    #[boxed]
+    pub async fn check_start(
+        &self,
+        catalog: &Catalog,
+        journal: &dyn Journal,
+        recovered: &View,
+    ) -> Result<Option<Refusal>, Error> {
+        let position = self.position(recovered.revision(), recovered.compact_revision());
+        let lineage = Lineage::find(catalog, journal, position).await?;
+        if let Some(refusal) = Refusal::behind(catalog, &lineage, recovered.revision()) {
+            return Ok(Some(refusal));
+        }
+        self.pass(catalog, &lineage);
+        Ok(None)
+    }
+
+    /// Records that the store is not behind its archive.
+    pub(super) fn pass(&self, catalog: &Catalog, lineage: &Lineage) {
+        *self.lost_revision.lock() =
+            catalog.highest_revision().filter(|_| lineage.has_lost_history);
+        self.clearance.set_checked();
+    }
+
+    pub(super) fn position(&self, revision: Revision, compacted: Revision) -> Position<'_> {
+        let writer = self.store.writer();
+        Position { writer, revision, compacted, restored_beside: &self.restored_beside }
+    }
+}

@@ -1,0 +1,65 @@
+//! A copy of the backend is not the original, and holds the whole store or is refused.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::OpenError;
+use engine::replication::Role;
+use futures::{StreamExt, stream};
+use journal::{Append, Journal, JournalError, MemoryJournal, Objects, Slot};
+
+use super::cluster::{Cluster, assert_agree};
+use crate::support::{memory, put};
+
+/// A dump of the cluster's database, for members on the same network.
+async fn copy_of(original: &Cluster) -> Cluster {
+    let journal = MemoryJournal::default();
+    for record in original.journal.read(Slot(1), usize::MAX).await.unwrap() {
+        let appended = journal.append(record.slot, record.nonce, record.body).await;
+        assert!(matches!(appended, Append::Committed));
+    }
+    let copy =
+        Cluster { network: Arc::clone(&original.network), ..Cluster::new(Arc::new(journal)) };
+    for name in original.objects.names().await.unwrap() {
+        let pieces = original.objects.get(&name).await.unwrap().unwrap();
+        copy.objects.put(&name, pieces).await.unwrap();
+    }
+    copy
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_on_a_copy_of_the_journal_is_no_peer_of_the_original() {
+    let cluster = Cluster::new(memory());
+    let leader = cluster.start(1).await;
+    let follower = cluster.start(2).await;
+    follower.engine.commit(put("before", "")).await.unwrap();
+    let before = (leader.engine.view().revision(), leader.engine.epoch());
+
+    // One has the name of a running member, and one that of a member that has never started.
+    for machine in [2, 3] {
+        let trial = copy_of(&cluster).await.start(machine).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        trial.engine.commit(put("trial", "")).await.unwrap();
+        assert_eq!(trial.engine.cluster().role(), Role::Leader);
+
+        assert_eq!((leader.engine.view().revision(), leader.engine.epoch()), before);
+        assert_eq!(follower.engine.cluster().role(), Role::Follower);
+        assert_agree(&[&leader, &follower]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_member_starts_beside_a_checkpoint_of_entries_that_the_journal_lacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::new(memory());
+    cluster.start(1).await.engine.commit(put("a", "")).await.unwrap();
+
+    // The objects were copied later than the entries.
+    let copy = Cluster { folder: Some(dir.path().to_owned()), ..copy_of(&cluster).await };
+    let name = format!("{:020}.checkpoint", copy.journal.tail().await.unwrap().0 + 5);
+    copy.objects.put(&name, stream::iter([Ok(Bytes::new())]).boxed()).await.unwrap();
+
+    let refused = copy.try_start(2).await.err();
+    assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
+}

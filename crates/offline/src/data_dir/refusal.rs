@@ -1,0 +1,137 @@
+//! What the operator is told of a [`Refusal`]. A server and a host add the remedies that need their
+//! settings.
+
+use journal::file::{RealDisk, refuse_etcd};
+
+use super::decision::{Etcd, Refusal};
+use super::record::Part;
+use super::{DataDir, names};
+use crate::error::StoreError;
+
+impl DataDir {
+    /// The cause and the remedy.
+    #[must_use]
+    pub fn explain(&self, refusal: &Refusal) -> StoreError {
+        let dir = self.path.display();
+        let mismatch = "which does not match --journal: use the --journal it was created with, or \
+                        another --data-dir. After a `meridian move`, a member with its earlier \
+                        --journal follows the store";
+        StoreError(match refusal {
+            Refusal::Restoring => format!(
+                "{dir} is incomplete: a restore into it is running or was interrupted. Run \
+                 `meridian restore` again; it starts over"
+            ),
+            Refusal::Damaged(part) => self.explain_damage(*part),
+            Refusal::Etcd(etcd) => self.explain_etcd(*etcd),
+            Refusal::OfHost => format!(
+                "{dir} is the data directory of a host of accounts: start it with `meridian host`, \
+                 or name another directory. Each of its stores has a folder of its own: \
+                 {dir}/catalogue, and those in {dir}/accounts"
+            ),
+            Refusal::OfServer => format!(
+                "{dir} is the data directory of a single server: give the host another --data-dir"
+            ),
+            Refusal::OfFile => format!("{dir} contains a file journal, {mismatch}"),
+            Refusal::OfShared => format!("{dir} belongs to a shared journal, {mismatch}"),
+            Refusal::OnlyCache => format!(
+                "{dir} belongs to a member with a shared journal and holds only copies of \
+                 checkpoints, which it fetches again if they are damaged. Take the store from a \
+                 snapshot or its archive, or bring it here with `meridian move --to file`"
+            ),
+            Refusal::OtherService { found, wanted } if found.name != wanted.name => format!(
+                "{dir} belongs to the service {:?}, and --service is {:?}: use the --service it \
+                 was created with, or another --data-dir",
+                found.name, wanted.name
+            ),
+            Refusal::OtherService { found, wanted } => format!(
+                "{dir} belongs to a host with a {} journal, and this start has a {} journal: use \
+                 the --journal it was created with, or another --data-dir",
+                found.journal.escape_debug(),
+                wanted.journal
+            ),
+            Refusal::ArchiveForgotten(url) => format!(
+                "this host has had the archive {url:?}, and this start has none: give its \
+                 --archive again. To give the archive up, delete {dir}/{}; the backups in it then \
+                 stay until you delete them, also those of accounts that are erased",
+                names::LAST_ARCHIVE
+            ),
+            Refusal::OtherCluster { found, wanted } => format!(
+                "{dir} belongs to cluster {found:x}, and --initial-cluster-token means cluster \
+                 {wanted:x}: use the token it was created with, or another --data-dir"
+            ),
+            Refusal::OtherStore { known, found } => format!(
+                "{dir} belongs to store {known}, and --journal holds store {found}: name the \
+                 journal that the directory was used with, or, if the store was replaced on \
+                 purpose, as by `meridian restore`, start with an empty --data-dir"
+            ),
+            Refusal::BesideStore(store) => format!(
+                "{dir} holds no store, but {} does: give that as --data-dir, or move its files. \
+                 For a new store, choose a directory elsewhere",
+                store.display()
+            ),
+            Refusal::JournalLost => format!(
+                "{dir} has held a store, and its journal (*.journal) is gone: put those files back"
+            ),
+            Refusal::JournalEmptied => format!(
+                "{dir} belongs to a member of a store, and the journal is empty. Check --journal \
+                 first; a new store needs an empty --data-dir. If --journal is right, its database \
+                 has lost entries, all of them"
+            ),
+            Refusal::NothingToJoin => format!(
+                "--initial-cluster-state existing, but {dir} holds no member: to start a new \
+                 cluster, use --initial-cluster-state new; to restart a member, set --data-dir to \
+                 its directory; to join a cluster, give its --journal and --initial-cluster-token"
+            ),
+            Refusal::ArchiveUsed => {
+                "the archive is in use by another cluster: name another folder or prefix".to_owned()
+            }
+        })
+    }
+
+    fn explain_damage(&self, part: Part) -> String {
+        let (name, remedy) = match part {
+            Part::Ids => (
+                names::IDENTITY,
+                "expected the lines 'member HEX' and 'cluster HEX' and a matching checksum; \
+                 restore it, or take the ids from the log of an earlier start",
+            ),
+            Part::Host => {
+                (names::IDENTITY, "check --service and --journal, delete the file and start again")
+            }
+            Part::Store => (names::STORE, "delete it and start again"),
+            Part::Moves => {
+                (names::MOVED, "delete it, and start with the --journal that the store has now")
+            }
+        };
+        format!("{} is damaged: {remedy}", self.path.join(name).display())
+    }
+
+    fn explain_etcd(&self, etcd: Etcd) -> String {
+        let dir = self.path.display();
+        match etcd {
+            Etcd::MemberFolder => format!(
+                "{dir} holds etcd's own files, as the folder `member` of its data directory does: \
+                 give the folder above it as --data-dir"
+            ),
+            Etcd::HalfReverted => format!(
+                "{dir} has gone back to etcd, and that was interrupted: run `meridian revert \
+                 {dir}` again"
+            ),
+            Etcd::LostInConversion => format!(
+                "{dir}/{} is left from a conversion that did not finish, and etcd's files are \
+                 gone. Put the folder `member` back, or empty the directory to begin with a new \
+                 store",
+                names::CONVERTING
+            ),
+            Etcd::None | Etcd::Database | Etcd::Remains | Etcd::HalfConverted => {
+                match refuse_etcd(&RealDisk, &self.path) {
+                    Err(why) => why.to_string(),
+                    Ok(()) => format!(
+                        "the conversion of {dir} from etcd was interrupted: start a single server \
+                         there without --journal, which completes it"
+                    ),
+                }
+            }
+        }
+    }
+}

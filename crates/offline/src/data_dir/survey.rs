@@ -1,0 +1,78 @@
+//! Gathers the facts about a data directory. It changes nothing and takes no lock, so a member may
+//! run meanwhile.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::decision::{Etcd, Facts, Files, Intent, decide};
+use super::{DataDir, Record, names};
+use crate::error::StoreError;
+
+impl DataDir {
+    /// What the directory holds. Nothing is known yet of the journal and the archive.
+    ///
+    /// # Errors
+    /// If it exists and cannot be read.
+    pub fn survey(&self) -> Result<Facts, StoreError> {
+        Ok(Facts {
+            record: self.record()?,
+            is_restoring: self.is_restoring(),
+            files: self.files(),
+            etcd: self.etcd(),
+            neighbour: self.neighbour(),
+            journal: None,
+            is_archive_used: false,
+        })
+    }
+
+    /// The record of a directory whose own journal holds its store, for a command that reads that.
+    ///
+    /// # Errors
+    /// If the store is elsewhere, or is not complete.
+    pub fn of_file_store(&self) -> Result<Record, StoreError> {
+        let facts = self.survey()?;
+        decide(&facts, &Intent::ReadFiles).map_err(|refusal| self.explain(&refusal))?;
+        Ok(facts.record)
+    }
+
+    fn files(&self) -> Files {
+        if self.has_segments() {
+            return Files::Journal;
+        }
+        let has_checkpoints =
+            fs::read_dir(self.checkpoints()).is_ok_and(|mut it| it.next().is_some());
+        if has_checkpoints || self.path.join(names::MEMBER).is_file() {
+            Files::Remains
+        } else {
+            Files::None
+        }
+    }
+
+    fn etcd(&self) -> Etcd {
+        let has = |name: &str| self.path.join(name).exists();
+        let member = self.path.join(names::MEMBER);
+        if has("snap/db") && !self.has_role() {
+            Etcd::MemberFolder
+        } else if member.is_dir() && has(names::REVERTING) {
+            Etcd::HalfReverted
+        } else if member.join("snap/db").exists() {
+            Etcd::Database
+        } else if has(names::CONVERTING) {
+            // Only the exchange of names shows that the new files are complete, and that etcd has
+            // not run since.
+            if member.is_file() { Etcd::HalfConverted } else { Etcd::LostInConversion }
+        } else if member.join("snap").exists() || member.join("wal").exists() {
+            Etcd::Remains
+        } else {
+            Etcd::None
+        }
+    }
+
+    /// The unit, the image and the chart keep the store in the folder `data` of their volume, and
+    /// one is easily taken for the other.
+    fn neighbour(&self) -> Option<PathBuf> {
+        let above = self.path.parent().filter(|_| self.path.ends_with("data"));
+        let mut neighbours = [self.path.join("data")].into_iter().chain(above.map(Path::to_owned));
+        neighbours.find(|path| Self::at(path).has_role() && Self::at(path).has_segments())
+    }
+}

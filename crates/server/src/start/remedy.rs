@@ -1,0 +1,148 @@
+//! The commands that a refused start prints, spelled out with the member's own settings.
+
+use std::path::Path;
+
+use backup::Refusal;
+use config::{ArchiveUrl, Config};
+use journal::FolderObjects;
+
+use crate::archive::{BACKUP, shell_word};
+
+/// The ending of the folder for the temporary files of a restore into a shared journal.
+const SCRATCH: &str = "restore";
+
+/// What a shared journal holds before a restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Target {
+    Empty,
+    Outdated,
+}
+
+/// The words for a store that its archive refuses.
+#[derive(Clone, Debug)]
+pub(crate) struct ArchiveRemedies {
+    /// How to go on with the newest state.
+    way_back: String,
+    url: String,
+}
+
+impl ArchiveRemedies {
+    /// A host has a `way_back` of its own.
+    pub(super) fn new(config: &Config, way_back: Option<&str>) -> Self {
+        let of_server =
+            || format!("To go on with the newest state, run {}", restore(config, Target::Outdated));
+        Self { way_back: way_back.map_or_else(of_server, str::to_owned), url: backups(config) }
+    }
+
+    pub(crate) fn explain(&self, refusal: &Refusal) -> String {
+        let Self { way_back, url } = self;
+        let Refusal::Behind { timelines, .. } = refusal else {
+            return format!(
+                "{refusal}. To try a copy out, start it without --archive, or with a copy of the \
+                 archive. If this store is the one that counts, stop the other first"
+            );
+        };
+        let timelines: String = timelines.iter().map(|id| format!(" --timeline {id}")).collect();
+        format!(
+            "{refusal}, as after an old copy of a directory or database was put back. {way_back}. \
+             If this store is the one that counts, as after a drill, give up what it lacks with \
+             `meridian backup abandon {url}{timelines}`, and start it again"
+        )
+    }
+}
+
+/// Completes the error for a file journal that is gone.
+pub(super) fn lost_journal(config: &Config, cause: &str) -> String {
+    if config.archive.is_some() {
+        return format!("{cause}, or restore the store with {}", restore(config, Target::Empty));
+    }
+    let aside = move_aside(&config.data_dir);
+    format!(
+        "{cause}. Otherwise move the directory away with `{aside}`, and restore a backup in its \
+         place, or start again for a new, empty store"
+    )
+}
+
+/// Completes the error for a store that does not belong to its archive.
+pub(super) fn foreign_archive(config: &Config, cause: &str) -> String {
+    let url = config.archive.as_ref().map(|archive| archive.url.to_string()).unwrap_or_default();
+    format!("--archive={url}: {cause}")
+}
+
+/// Completes the error for a new store whose archive has the backups of another.
+pub(super) fn used_archive(config: &Config, cause: &str) -> String {
+    format!(
+        "{} or, if this cluster has lost its data, first run {}",
+        foreign_archive(config, cause),
+        restore(config, Target::Empty)
+    )
+}
+
+/// The error for `--initial-cluster-state existing` on an empty journal.
+pub(super) fn nothing_to_join(config: &Config) -> String {
+    format!(
+        "--initial-cluster-state existing, but --journal holds no cluster with the token {:?}: \
+         give the --initial-cluster-token and --journal of the other members (`etcdctl member add` \
+         prints neither), or create a new cluster with --initial-cluster-state new",
+        config.initial_cluster_token
+    )
+}
+
+/// The command that restores the store from its archive, in quotes.
+pub(crate) fn restore(config: &Config, target: Target) -> String {
+    let command = format!("meridian restore {}{}", backups(config), key_flag(config));
+    let folder = &config.data_dir;
+    if config.journal.is_shared() {
+        let replace = if target == Target::Outdated { " --replace" } else { "" };
+        let scratch = word(&folder.with_added_extension(SCRATCH));
+        return format!("`{command}{replace}{} --data-dir {scratch}`", journal_flags(config));
+    }
+
+    let command = format!("{command} --data-dir {}", word(folder));
+    if folder.read_dir().is_ok_and(|mut files| files.next().is_some()) {
+        return format!("`{} && {command}`", move_aside(folder));
+    }
+    format!("`{command}`")
+}
+
+/// The command that gives a folder a name that is free. `mv` would put it inside one that exists.
+fn move_aside(folder: &Path) -> String {
+    let mut aside = folder.with_added_extension("old");
+    for number in 2.. {
+        if !aside.exists() {
+            break;
+        }
+        aside = folder.with_added_extension(format!("old{number}"));
+    }
+    format!("mv {} {}", word(folder), word(&aside))
+}
+
+/// The URL of this store's backups alone, as one word.
+fn backups(config: &Config) -> String {
+    let subfolder = format!("{}.{BACKUP}", config.initial_cluster_token);
+    let Some(archive) = &config.archive else { return format!("ARCHIVE/{subfolder}") };
+    shell_word(&match &archive.url {
+        ArchiveUrl::Folder(mounted) => {
+            let own = FolderObjects::subfolder(mounted, &subfolder);
+            format!("file://{}", own.as_deref().unwrap_or(mounted).display())
+        }
+        url @ ArchiveUrl::Bucket(_) => format!("{url}{}", archive.query),
+    })
+}
+
+/// The flags that select the store's shared journal, after a space.
+pub(crate) fn journal_flags(config: &Config) -> String {
+    let journal = shell_word(&format!("{}{}", config.journal, config.journal_query));
+    let token = shell_word(&config.initial_cluster_token);
+    format!(" --journal {journal} --initial-cluster-token {token}")
+}
+
+/// The flag for the store's keys, after a space; empty if it has none.
+pub(crate) fn key_flag(config: &Config) -> String {
+    let file = config.flags.encryption_config.as_deref();
+    file.map(|file| format!(" --encryption-config {}", word(file))).unwrap_or_default()
+}
+
+pub(crate) fn word(path: &Path) -> String {
+    shell_word(&path.to_string_lossy())
+}
