@@ -91,14 +91,19 @@ class Postgres:
         options = ["--format=custom", "--compress=0", "--no-sync", f"--file={to}"]
         _run([*self._client("pg_dump", database), *options])
 
-    def refill(self, database: str, dump: Path, except_tables: Collection[str]) -> None:
-        """Gives the tables the rows of `dump`. To a client it is still the same database."""
-        listing = self.sql(database, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
-        tables = [table for table in listing.split() if table not in except_tables]
-        self.sql(database, *(f"DELETE FROM {table}" for table in tables))
+    def refill(self, database: str, dump: Path, keeping: Collection[str]) -> None:
+        """Gives the tables the rows of `dump`. To a client it is still the same database.
 
-        options = ["--exit-on-error", "--data-only", *(f"--table={table}" for table in tables)]
-        _run([*self._client("pg_restore", database), *options, dump])
+        The tables in `keeping` also keep their present rows, where the dump has none of that key.
+        """
+        listing = self.sql(database, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+        saving = [f"CREATE TABLE kept_{table} AS TABLE {table}" for table in keeping]
+        self.sql(database, *saving, *(f"DELETE FROM {table}" for table in listing.split()))
+
+        _run([*self._client("pg_restore", database), "--exit-on-error", "--data-only", dump])
+        for table in keeping:
+            merge = f"INSERT INTO {table} TABLE kept_{table} ON CONFLICT DO NOTHING"
+            self.sql(database, merge, f"DROP TABLE kept_{table}")
 
     def sql(self, database: str, *statements: str) -> str:
         options = ["--no-psqlrc", "--tuples-only", "--set=ON_ERROR_STOP=1"]

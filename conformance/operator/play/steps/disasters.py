@@ -125,17 +125,17 @@ def rewind_database(stage: Stage, words: list[str]) -> None:
     assert saved and saved.dump and site.database
     site.stop()
 
-    stage.bench.postgres.refill(site.database, saved.dump, except_tables=[])
+    stage.bench.postgres.refill(site.database, saved.dump, keeping=[])
     _strike(stage, saved.held, Preference(words[1]))
 
 
 def tear_database(stage: Stage, _: list[str]) -> None:
-    """Rewinds all but the shared checkpoints, as when a backend was copied while it was written."""
+    """Rewinds, but leaves the newer checkpoints, as when a backend was copied while written to."""
     site, saved = stage.original, stage.saved
     assert saved and saved.dump and site.database
     site.stop()
 
-    stage.bench.postgres.refill(site.database, saved.dump, except_tables=OBJECT_TABLES)
+    stage.bench.postgres.refill(site.database, saved.dump, keeping=OBJECT_TABLES)
     held = {STORE: site.ledgers[STORE].since(min(saved.held[STORE]))}
     _strike(stage, held, Preference.PRESENT)
 
