@@ -25,6 +25,8 @@ class Archive:
     """Where the content is while `folder` is only an empty mount point."""
     is_replaced: bool = False
     """Backups were destroyed, so the operator may be asked to create their folders again."""
+    is_blank: bool = False
+    """It has begun empty since it was last seen up to date, so any backup in it is the site's."""
     is_followed: bool = False
     """Since it was last seen up to date, no writer was killed or has been without it."""
     is_claimed: bool = False
@@ -75,4 +77,5 @@ class Archive:
         """Records that nothing in it can be counted on any more."""
         self.marks = {}
         self.is_replaced = True
+        self.is_blank = False
         self.is_followed = False

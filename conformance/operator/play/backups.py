@@ -14,6 +14,8 @@ from .site import CATALOGUE, CATALOGUE_TOKEN, STORE, TOKEN, Site, logged_errors
 from .web import UnansweredError
 
 MKDIR = re.compile(r"`(mkdir -p [^`]+)`")
+# A running host looks this often for accounts that have no backup.
+SECONDS_BETWEEN_SEARCHES = 60
 
 
 def root_store(site: Site) -> str:
@@ -31,7 +33,8 @@ def url_of(site: Site, archive: Archive, store: str) -> str:
 def catch_up(site: Site) -> None:
     """Waits until the program says that its archive, which must be mounted, has everything.
 
-    An account whose backup is known to be complete is left alone, so that it can stay idle.
+    An account whose backup is known to be complete is left alone, so that it can stay idle. So is
+    one that has to reach a blank archive without a client.
     """
     archive = site.archive
     assert archive and archive.is_mounted
@@ -40,8 +43,12 @@ def catch_up(site: Site) -> None:
     if site.is_service and (CATALOGUE not in archive.marks or not archive.is_claimed):
         _touch_catalogue(site)
     first = next(iter(site.ledgers))
+    unattended = _unattended_accounts(site, archive)
     behind = []
     for store, ledger in site.ledgers.items():
+        if store in unattended:
+            continue
+
         mark = archive.marks.get(store)
         needs_write = mark is None or (store == first and not archive.is_claimed)
         if needs_write or (mark and mark.version < ledger.newest):
@@ -60,8 +67,10 @@ def catch_up(site: Site) -> None:
 
     if site.is_service:
         archive.marks[CATALOGUE] = _catch_up_catalogue(site, archive)
+    for account in unattended:
+        archive.marks[account] = _await_unattended_backup(site, archive, account)
     archive.is_followed = archive.is_claimed = True
-    archive.is_replaced = False
+    archive.is_replaced = archive.is_blank = False
 
 
 def restore_command(site: Site, archive: Archive) -> list[str]:
@@ -132,6 +141,27 @@ def _timelines_with(site: Site, archive: Archive, store: str, revision: int) -> 
         if timeline["from"] and timeline["from"]["revision"] <= revision
         if timeline["to"] and revision <= timeline["to"]["revision"]
     ]
+
+
+def _unattended_accounts(site: Site, archive: Archive) -> list[str]:
+    """The accounts that the hosts must back up unasked. The first one is written to anyway."""
+    # Their backups are judged by a listing. After a fork, that may show the revision in a lost
+    # history, and for an encrypted account it needs a key that only the catalogue has.
+    if not archive.is_blank or archive.may_be_forked or site.keys:
+        return []
+    return [account for account in list(site.ledgers)[1:] if account not in archive.marks]
+
+
+def _await_unattended_backup(site: Site, archive: Archive, account: str) -> Mark:
+    """Asks only the archive, since a request to the account would load it."""
+    ledger = site.ledgers[account]
+    expectation = f"the archive has all of {account}, which no client uses"
+
+    for _ in site.bench.patience.attempts(expectation, SECONDS_BETWEEN_SEARCHES):
+        if _timelines_with(site, archive, account, ledger.revision):
+            break
+        _look_after(site, archive)
+    return Mark(ledger.newest, ledger.revision)
 
 
 def _touch_catalogue(site: Site) -> None:

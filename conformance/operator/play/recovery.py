@@ -18,7 +18,7 @@ def serve(site: Site, nodes: list[Node] | None = None) -> None:
         _recover(site, nodes or site.nodes)
         return
 
-    _start(site, nodes or site.nodes)
+    start_nodes(site, nodes or site.nodes)
     if not site.is_service:
         clients.verify_all(site)
 
@@ -30,11 +30,12 @@ def _recover(site: Site, nodes: list[Node]) -> None:
             ledger.face_disaster(_evidence(site, store))
 
     with clients.readers(site):
-        _start(site, nodes)
+        start_nodes(site, nodes)
     for store in site.ledgers:
         _revive(site, store)
     site.disaster = None
     site.is_succeeded = False
+    site.overtaken_account = None
 
     # A store that has gone back gives a revision out again only when it is written to.
     for store in site.ledgers:
@@ -58,7 +59,8 @@ def _evidence(site: Site, store: str) -> int | None:
     return max(versions, default=None)
 
 
-def _start(site: Site, nodes: list[Node]) -> None:
+def start_nodes(site: Site, nodes: list[Node]) -> None:
+    """Follows the refusals of the processes. It neither loads an account nor ends a disaster."""
     for remedies_left in range(MOST_REMEDIES, -1, -1):
         refusals = []
         for node in nodes:

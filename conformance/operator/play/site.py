@@ -26,6 +26,8 @@ STORE = "store"
 CATALOGUE = "catalogue"
 # A process that is told to stop waits this long for an archive that is unavailable.
 SECONDS_FOR_THE_ARCHIVE = 15
+# What it logs if it gives up.
+ARCHIVE_IS_INCOMPLETE = "the archive may lack the last entries"
 
 
 class Preference(StrEnum):
@@ -102,6 +104,8 @@ class Site:
     """Set while the operator has given the next start a reason to refuse."""
     is_succeeded: bool = False
     """The reason is only that another store has used the archive. The backend is whole."""
+    overtaken_account: str | None = None
+    """While `is_succeeded`, an account whose backup is known to end with a copy's write."""
     generation: int = 0
     """Counts the moves and recoveries, after which earlier copies no longer fit the site."""
 
@@ -235,7 +239,7 @@ class Site:
                 detail = f"{node.name} stops with code {code}: {_reason(node.process)}"
                 raise ViolationError(Invariant.WORKS, detail)
 
-            is_archived = "the archive may lack the last entries" not in node.process.output()
+            is_archived = ARCHIVE_IS_INCOMPLETE not in node.process.output()
             node.process = None
             node.remembers = node.has_read
             self._note_backup_after_stop(is_archived=is_archived)

@@ -15,6 +15,8 @@ class Stage:
     world: World
     original: Site
     saved: Snapshot | None = None
+    saved_before_upgrade: Snapshot | None = None
+    """Only a copy may use it, and only with the old release."""
     copy: Site | None = None
     """The copy or drill that runs beside the original."""
     sealed_database: str | None = None

@@ -26,6 +26,7 @@ def lose(stage: Stage, _: list[str]) -> None:
 
     archive.swap(stage.bench, Archive.create(stage.bench).folder)
     archive.forget()
+    archive.is_blank = True
 
 
 def lose_owner(stage: Stage, _: list[str]) -> None:
@@ -57,7 +58,9 @@ def put_back_choices(stage: Stage) -> list[str]:
 
 
 def change(stage: Stage, _: list[str]) -> None:
-    _restart_with(stage, Archive.create(stage.bench))
+    archive = Archive.create(stage.bench)
+    archive.is_blank = True
+    _restart_with(stage, archive)
 
 
 def drop(stage: Stage, _: list[str]) -> None:

@@ -6,10 +6,10 @@ Nothing of that enters the original's ledgers, so any trace of it there is a vio
 import signal
 from contextlib import suppress
 
-from .. import backups, clients, commands, copies, gateway, recovery
+from .. import backups, clients, commands, copies, gateway, recovery, remedies
 from ..bench import copy_folder
 from ..failure import Invariant, ViolationError, checking
-from ..site import SECONDS_FOR_THE_ARCHIVE, Preference, Site
+from ..site import ARCHIVE_IS_INCOMPLETE, SECONDS_FOR_THE_ARCHIVE, Preference, Site
 from ..stage import Stage
 from ..web import UnansweredError
 from . import history
@@ -17,6 +17,7 @@ from .action import Action, only_if
 
 NEW_NAME = "x1"
 EXIT_CODE_OF_AN_OUTDATED_STORE = 3
+QUESTION_ABOUT_A_DRILL = "may be that of a drill"
 
 
 def start_copy(stage: Stage, words: list[str]) -> None:
@@ -47,7 +48,7 @@ def start_copy(stage: Stage, words: list[str]) -> None:
 
 def copy_choices(stage: Stage) -> list[str]:
     site, saved = stage.original, stage.saved
-    if not saved or site.disaster:
+    if not saved or site.disaster or stage.is_on_old_release:
         return []
 
     copied = [f"machine as {name}" for name in saved.directories]
@@ -60,6 +61,42 @@ def copy_choices(stage: Stage) -> list[str]:
     if has_archive and is_same_store and site.is_backed_up:
         return copied + [f"{choice} with archive" for choice in copied]
     return copied
+
+
+def start_other_release(stage: Stage, words: list[str]) -> None:
+    """`copy on new|old release as NAME` serves a dump of the old release.
+
+    The original runs the release that the copy does not.
+    """
+    stage.discard_copy()
+    release, _, _, name = words
+    tools = stage.bench.tools
+    program = tools.program if release == "new" else tools.old_program
+    saved = _saved_on_old_release(stage)
+    assert program and saved
+
+    database = stage.bench.new_database(saved.dump)
+    copy = stage.copy = copies.site_beside(stage.original, "copy", name, database, saved.held)
+    copy.program = copy.nodes[0].program = program
+
+    with checking(Invariant.COPY, f"a copy is started on the {release} release"):
+        recovery.serve(copy)
+        clients.verify_all(copy)
+
+
+def other_release_choices(stage: Stage) -> list[str]:
+    site, saved = stage.original, _saved_on_old_release(stage)
+    if not saved or not saved.dump or saved.generation != site.generation or site.disaster:
+        return []
+
+    # The old release keeps checkpoints in an archive's folder, so the dump may lack them.
+    if saved.archive_folder:
+        return []
+
+    # Nothing can keep a copy on the old release from an original that is not wholly upgraded.
+    if stage.is_on_old_release:
+        return [f"new release as {name}" for name in _names(site)]
+    return [f"old release as {name}" for name in _names(site) if not site.is_service]
 
 
 def start_drill(stage: Stage, words: list[str]) -> None:
@@ -147,22 +184,72 @@ def work_choices(stage: Stage) -> list[str]:
     ]
 
 
+def misrestore(stage: Stage, _: list[str]) -> None:
+    """Abandons a copy's timeline of the catalogue, and restores an account that the copy wrote to.
+
+    The restore must ask instead of taking the copy's state, and name the way to the original's.
+    """
+    site = stage.original
+    account = site.overtaken_account
+    assert account
+
+    stage.discard_rival()
+    recovery.start_nodes(site, site.nodes)
+
+    with checking(Invariant.COPY, "an account is restored after a copy has written to its backup"):
+        _require_failed(site, account)
+        for target in ("--all", account):
+            restore = commands.run(site, ["account", "restore", target])
+            if restore.code == 0 or QUESTION_ABOUT_A_DRILL not in restore.output():
+                detail = f"`account restore {target}` does not ask: {restore.last_words()}"
+                raise ViolationError(Invariant.COPY, detail)
+            _require_failed(site, account)
+
+    with checking(Invariant.REMEDY, "the restore's question is answered"):
+        printed = remedies.ABANDON.search(restore.output())
+        if not printed:
+            raise ViolationError(Invariant.REMEDY, f"it names no command: {restore.last_words()}")
+        commands.require(commands.run_printed(site, printed[1]))
+
+        # A host reports a failure until it has tried to load the account again.
+        for _attempt in site.bench.patience.attempts(f"{account} serves"):
+            with suppress(clients.AccountFailedError):
+                clients.verify(site, account)
+                break
+
+    stage.start()
+
+
+def misrestore_choices(stage: Stage) -> list[str]:
+    return only_if(stage.original.is_succeeded and stage.original.overtaken_account)
+
+
+def _require_failed(site: Site, account: str) -> None:
+    """Loads the account, which must be refused."""
+    with suppress(clients.AccountFailedError):
+        clients.verify(site, account)
+        raise ViolationError(Invariant.COPY, f"{account} serves although it is behind its backup")
+
+
 def _try_to_take_archive(original: Site, copy: Site) -> None:
     """The copy has the original's identity. It may serve briefly, and is worked on meanwhile."""
     assert original.archive
     if original.running:
         backups.catch_up(original)
 
+    is_up_to_date = copies.held_now(copy) == copies.held_now(original)
     copy.archive = original.archive.seen_by_another_site()
     (node,) = copy.nodes
     if copy.start(node) is not None:
         return
 
     assert node.process
+    written = set()
     for store in list(copy.ledgers):
         request = gateway.put("copy/intruder", b"")
         with suppress(UnansweredError):
             copy.endpoint(node, store).post(request.path, request.body)
+            written.add(store)
     if copy.is_service:
         _erase(copy, next(iter(copy.ledgers)))
 
@@ -171,6 +258,9 @@ def _try_to_take_archive(original: Site, copy: Site) -> None:
         node.process.send(signal.SIGTERM)
         node.process.wait(SECONDS_FOR_THE_ARCHIVE)
         _note_successor(original)
+
+        if copy.is_service and is_up_to_date and ARCHIVE_IS_INCOMPLETE not in node.process.output():
+            original.overtaken_account = min(written & copy.ledgers.keys(), default=None)
     elif (code := node.process.wait()) != EXIT_CODE_OF_AN_OUTDATED_STORE:
         raise ViolationError(Invariant.COPY, f"with the original's archive, it ends with {code}")
 
@@ -190,12 +280,18 @@ def _erase(copy: Site, account: str) -> None:
     del copy.ledgers[account]
 
 
+def _saved_on_old_release(stage: Stage) -> copies.Snapshot | None:
+    return stage.saved if stage.is_on_old_release else stage.saved_before_upgrade
+
+
 def _names(site: Site) -> list[str]:
     return [*(node.name for node in site.nodes), NEW_NAME]
 
 
 ACTIONS = [
     Action("copy", start_copy, copy_choices, 5),
+    Action("copy on", start_other_release, other_release_choices, 8, is_safe_on_old_release=True),
     Action("drill", start_drill, drill_choices, 4),
-    Action("on-copy", work_on_copy, work_choices, 16),
+    Action("on-copy", work_on_copy, work_choices, 16, is_safe_on_old_release=True),
+    Action("misrestore", misrestore, misrestore_choices, 30),
 ]

@@ -116,7 +116,7 @@ def upgrade(stage: Stage, _: list[str]) -> None:
 
     # For the same reason, a dump from before is no copy of the store.
     if stage.saved and stage.saved.dump:
-        stage.saved = None
+        stage.saved_before_upgrade, stage.saved = stage.saved, None
     elif stage.saved:
         stage.saved = replace(stage.saved, archive=None)
 
