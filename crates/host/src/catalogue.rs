@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use account::{Change, Contents, Host};
 use bytes::Bytes;
@@ -18,9 +21,12 @@ use state::{
     Revision, Txn, View,
 };
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 /// How often a change is planned before it gives way to the others.
 const ATTEMPTS: usize = 64;
+/// The pause between two looks at whether another host is in touch.
+const CONTACT_POLL: Duration = Duration::from_millis(20);
 
 /// The hosts of a service by name.
 pub(crate) type Hosts = BTreeMap<String, Arc<Host>>;
@@ -34,6 +40,8 @@ pub struct Catalogue {
     /// Changes only with the hosts. Every forwarded connection waits on it, and must not be woken
     /// for each new account.
     hosts: watch::Sender<Hosts>,
+    /// Its level requires them. That stays known while its member starts again.
+    has_introductions: AtomicBool,
 }
 
 /// Why the catalogue was not read or changed.
@@ -97,6 +105,24 @@ impl Catalogue {
             Err(refusal) => {
                 Err(CatalogueError::Unavailable(format!("it refuses writes ({refusal:?})")))
             }
+        }
+    }
+
+    /// True if a host that does not name its process runs on a copy.
+    pub(crate) fn requires_introductions(&self) -> bool {
+        if self.engine().is_ok_and(|engine| engine.cluster().requires_introductions()) {
+            self.has_introductions.store(true, Relaxed);
+        }
+        self.has_introductions.load(Relaxed)
+    }
+
+    /// Returns once a link to this host cannot lead into another service's journal.
+    pub(crate) async fn until_safe_to_call(&self, host: &str) {
+        while !self.requires_introductions() {
+            if self.engine().is_ok_and(|engine| engine.cluster().is_safe_to_call(host)) {
+                return;
+            }
+            sleep(CONTACT_POLL).await;
         }
     }
 

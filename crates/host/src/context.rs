@@ -180,6 +180,7 @@ impl Context {
 
     pub(crate) async fn link(&self, host: &Host, purpose: Purpose) -> Result<Stream, LinkError> {
         let Parts { network, identity, .. } = &self.parts;
-        link::open(&**network, &self.neighbours, identity.process, host, purpose).await
+        link::open(&**network, &self.catalogue, &self.neighbours, identity.process, host, purpose)
+            .await
     }
 }

@@ -82,6 +82,10 @@ async fn accept(context: &Arc<Context>, request: Request) -> Result<Accepted, St
 
     if let Some(processes) = request.processes {
         check_same_catalogue(context, processes).await?;
+    } else if !matches!(request.purpose, Purpose::CataloguePeer)
+        && context.catalogue.requires_introductions()
+    {
+        return Err("the service is at a level that the caller's release does not have".to_owned());
     }
 
     let not_running = || "the store has no running member on that host".to_owned();

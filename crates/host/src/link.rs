@@ -7,6 +7,8 @@
 //! A host on a copy of the catalogue has that certificate too. So a request also names the
 //! processes at both ends, and is accepted only if the catalogue of the called host lists both.
 //! The id of a process is random, and only its own catalogue has got it since the copy was made.
+//! A host of an earlier release checks nothing, so it is called only once its member of the
+//! catalogue has been in touch with this host's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,6 +39,8 @@ pub(crate) const ROUND_TRIPS: u32 = CONNECT_ROUND_TRIPS + 1;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest request or answer. A certificate's subject is the only part without a fixed size.
 const MAX_MESSAGE: u32 = 256 << 10;
+/// The time in which a catalogue that has just started hears of its other members.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A connection to another host or from a client, after any TLS.
 pub(crate) type Stream = Box<dyn ByteStream>;
@@ -168,12 +172,18 @@ impl From<LinkError> for io::Error {
 /// so the caller limits it.
 pub(crate) async fn open(
     network: &dyn Network,
+    catalogue: &Catalogue,
     neighbours: &Neighbours,
     caller: u64,
     host: &Host,
     purpose: Purpose,
 ) -> Result<Stream, LinkError> {
     let url = Url::parse(&host.peer_url).map_err(|error| LinkError::Refused(error.to_string()))?;
+    if timeout(CONTACT_TIMEOUT, catalogue.until_safe_to_call(&host.name)).await.is_err() {
+        let why = "it is below level 6, and has not shown that it uses the same catalogue";
+        return Err(LinkError::Refused(why.to_owned()));
+    }
+
     let processes = Some(Processes { caller, callee: host.process });
     let request = Request { to: Some(host.name.clone()), purpose, processes };
     dial(network, url.host(), url.port(), neighbours.round_trip(host), &request).await
@@ -247,7 +257,8 @@ impl StoreNetwork {
         let host = self.host_at(&address, port);
         let host = host.ok_or_else(|| LinkError::Refused("its host is down".to_owned()))?;
         let purpose = Purpose::AccountPeer(account);
-        Ok(open(&*self.network, &self.neighbours, self.process, &host, purpose).await?)
+        let Self { network, catalogue, neighbours, process, .. } = &self;
+        Ok(open(&**network, catalogue, neighbours, *process, &host, purpose).await?)
     }
 
     /// The host that has this peer address and is not down.

@@ -28,8 +28,11 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// From this level on, a shared checkpoint may name value files instead of holding all values.
     pub const PACKS: Self = Self(5);
+    /// A member of this level shows its peers that it uses their journal, and asks the same of
+    /// them. A cluster of this level therefore admits no process that does not.
+    pub const INTRODUCTIONS: Self = Self(6);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self(5);
+    pub const NEWEST: Self = Self(6);
 }
 
 impl Default for Level {

@@ -8,16 +8,22 @@
 //! A process on a copy of the journal knows those ids and nonces too. So every caller must also
 //! show that it uses this very journal (`introduction.rs`).
 
-use journal::{Journal, Nonce, Slot};
 use state::MemberId;
 
 use super::handle::DriverHandle;
 use super::introduction::process_of;
 use super::message::{Hello, Processes};
+use super::nonces::nonce_at;
 
 /// Returns true for a listed member, and for a process that proves that it reads the journal and
 /// has not been removed. A caller that cannot be checked because the journal is away is refused.
 pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
+    if hello.processes.is_none()
+        && driver.introduction.is_required(&driver.shared.status.lock().cluster)
+    {
+        return false;
+    }
+
     let is_familiar = || {
         let standing = Familiarity::of(driver, hello);
         standing.is_listed && standing.is_registered && standing.means_this_process
@@ -88,13 +94,4 @@ async fn has_proof(driver: &DriverHandle, hello: Hello) -> bool {
 
 pub(super) fn is_removed(driver: &DriverHandle, member: MemberId) -> bool {
     driver.shared.status.lock().cluster.is_removed(member)
-}
-
-/// The nonce of an entry; `None` if it cannot be read.
-pub(super) async fn nonce_at(journal: &dyn Journal, slot: Slot) -> Option<Nonce> {
-    if slot == Slot::default() {
-        return None;
-    }
-    let records = journal.read(slot, 1).await.ok()?;
-    records.first().map(|record| record.nonce)
 }

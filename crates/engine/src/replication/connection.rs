@@ -185,7 +185,8 @@ impl Attempt {
     async fn try_once(&self, hello: Hello) -> Opened {
         let cluster = self.driver.shared.status.lock().cluster.clone();
         let Dial { member, urls, .. } = &self.dial;
-        self.driver.introduction.connect(&cluster, *member, urls.clone(), hello).await
+        let DriverHandle { introduction, journal, .. } = &*self.driver;
+        introduction.connect(&**journal, &cluster, *member, urls.clone(), hello).await
     }
 
     fn input(&self, news: PeerNews) -> Input {

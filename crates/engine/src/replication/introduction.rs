@@ -11,17 +11,23 @@
 //!
 //! The caller also names the process that it expects to answer. That protects the original's
 //! followers if a copy has taken the address of their leader.
+//!
+//! Members below [`Level::INTRODUCTIONS`] check none of this, so the caller *tests* them first. It
+//! calls as a process that wants to join, and gives as its proof the nonce of an entry that is
+//! newer than itself. Only a member on the same journal can find that entry.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures::{StreamExt, stream};
-use journal::{JournalError, Objects};
-use state::{Cluster, MemberId};
+use journal::{Journal, JournalError, Objects};
+use state::{Cluster, Level, MemberId};
 
 use super::message::{Hello, Processes};
+use super::nonces::nonce_at;
 use super::options::{ClusterOptions, ConnectError, PeerConnection, Peers};
+use super::process::Process;
 
 /// The beginning of the name of a process's object.
 const PREFIX: &str = "store.peer.";
@@ -33,7 +39,7 @@ pub(crate) struct Introduction {
     peers: Arc<dyn Peers>,
     objects: Arc<dyn Objects>,
     /// `None` for a member whose owner has checked the other end of each connection.
-    process: Option<u64>,
+    process: Option<Process>,
     /// The process's object is believed to exist.
     is_stored: AtomicBool,
 }
@@ -43,15 +49,35 @@ impl Introduction {
         Self {
             peers: Arc::clone(&options.peers),
             objects: Arc::clone(&options.objects),
-            process: (!options.joining.takes_over).then(|| options.joining.process.id()),
+            process: (!options.joining.takes_over).then(|| options.joining.process.clone()),
             is_stored: AtomicBool::new(false),
         }
+    }
+
+    fn id(&self) -> Option<u64> {
+        self.process.as_ref().map(Process::id)
+    }
+
+    /// True if a caller that names no processes is refused. It is of an earlier release, which can
+    /// have started only on a copy from before the level rose.
+    pub(super) fn is_required(&self, cluster: &Cluster) -> bool {
+        self.process.is_some() && cluster.level() >= Level::INTRODUCTIONS
+    }
+
+    /// True if this process must test `member` before it calls it, for which it needs a new entry.
+    pub(super) fn must_test(&self, cluster: &Cluster, member: MemberId) -> bool {
+        let started = cluster.members().get(&member).filter(|it| it.version.is_some());
+        started.is_some_and(|it| it.level < Level::INTRODUCTIONS)
+            && self
+                .process
+                .as_ref()
+                .is_some_and(|own| !own.has_tested(member, process_of(cluster, member)))
     }
 
     /// Stores the process's object, unless that is done. If the backend refuses, so do the peers,
     /// and the next connection tries again.
     pub(crate) async fn store(&self) {
-        let Some(process) = self.process.filter(|_| !self.is_stored.load(Relaxed)) else { return };
+        let Some(process) = self.id().filter(|_| !self.is_stored.load(Relaxed)) else { return };
         match self.objects.put(&name(process), stream::empty().boxed()).await {
             Ok(()) | Err(JournalError::Occupied(_)) => self.is_stored.store(true, Relaxed),
             Err(error) => tracing::debug!(%error, "cannot store the id of this process"),
@@ -61,7 +87,7 @@ impl Introduction {
     /// Deletes the object of a process that `cluster` lists as `member`, and those among `listed`
     /// that failed starts have left. What cannot be deleted is left to a later start.
     pub(crate) fn tidy(&self, cluster: &Cluster, member: MemberId, listed: &[String]) {
-        let Some(process) = self.process.filter(|it| process_of(cluster, member) == *it) else {
+        let Some(process) = self.id().filter(|it| process_of(cluster, member) == *it) else {
             return;
         };
         let mut names: Vec<_> =
@@ -85,14 +111,19 @@ impl Introduction {
     /// caller's state.
     pub(super) async fn connect(
         &self,
+        journal: &dyn Journal,
         cluster: &Cluster,
         callee: MemberId,
         urls: Vec<String>,
         hello: Hello,
     ) -> Result<PeerConnection, ConnectError> {
+        if self.must_test(cluster, callee) {
+            self.test(journal, callee, process_of(cluster, callee), &urls, hello).await?;
+        }
+
         let processes =
-            self.process.map(|caller| Processes { caller, callee: process_of(cluster, callee) });
-        if self.process.is_some_and(|own| process_of(cluster, hello.member) != own) {
+            self.id().map(|caller| Processes { caller, callee: process_of(cluster, callee) });
+        if self.id().is_some_and(|own| process_of(cluster, hello.member) != own) {
             self.store().await;
         }
 
@@ -102,6 +133,32 @@ impl Introduction {
             self.is_stored.store(false, Relaxed);
         }
         opened
+    }
+
+    /// Fails unless the process `called` of `callee` has the last entry that `hello` names.
+    async fn test(
+        &self,
+        journal: &dyn Journal,
+        callee: MemberId,
+        called: u64,
+        urls: &[String],
+        hello: Hello,
+    ) -> Result<(), ConnectError> {
+        let Some(own) = &self.process else { return Ok(()) };
+        let proof =
+            if own.is_fresh(hello.applied) { nonce_at(journal, hello.applied).await } else { None };
+        if proof.is_none() {
+            return Err(
+                "it is below level 6, and no new entry can show yet that it uses this journal"
+                    .into(),
+            );
+        }
+
+        let member = MemberId(rand::random_range(1..=u64::MAX));
+        let hello = Hello { member, session: rand::random(), proof, processes: None, ..hello };
+        self.peers.connect(callee, urls.to_vec(), hello).await?;
+        own.note_tested(callee, called);
+        Ok(())
     }
 
     /// True if the process `caller` has stored its object in this process's backend.

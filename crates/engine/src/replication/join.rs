@@ -26,10 +26,10 @@ use state::{
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::admission::nonce_at;
 use super::changes::log_own_removal;
 use super::introduction::Introduction;
 use super::message::{FollowerMessage, Hello, LeaderMessage, Reach, Wants};
+use super::nonces::nonce_at;
 use super::options::{ClusterOptions, Listing, LocalMember, PeerConnection};
 use super::process::Registration;
 use super::seat::{Answer, Plan, Seat, is_other_cluster, shares_url};
@@ -43,6 +43,8 @@ use crate::recover::Recovered;
 
 const READ_BYTES: usize = 8 << 20;
 const READ_PAUSE: Duration = Duration::from_millis(5);
+/// A leader that appends nothing for this long is not busy.
+const BUSY_PAUSE: Duration = Duration::from_millis(50);
 /// After this many election time-outs the member appends its forwarded commands itself. A duplicate
 /// does no harm.
 const FORWARD_TIMEOUTS: u32 = 5;
@@ -80,6 +82,8 @@ pub(crate) async fn join(
     introduction: &Introduction,
     level: Level,
 ) -> Result<Joined, OpenError> {
+    let process = &options.joining.process;
+    process.note_end(state.slot());
     let random_id = MemberId(rand::random_range(1..=u64::MAX));
     let mut seat = Seat::new(options, level, random_id);
     let mut joiner = Joiner {
@@ -95,6 +99,10 @@ pub(crate) async fn join(
         claimed: None,
     };
     warn_of_other_cluster(options, joiner.state.cluster());
+    let cluster = joiner.state.cluster();
+    if cluster.leader().is_some_and(|leader| introduction.must_test(cluster, leader)) {
+        joiner.await_new_entry().await?;
+    }
 
     let mut register_attempts = 0..REGISTER_ATTEMPTS;
     // Only an attempt to commit shows whether the leader can be reached. So a process that takes
@@ -126,13 +134,21 @@ pub(crate) async fn join(
         let cluster = joiner.state.cluster();
         let must_register = is_unregistered(cluster, registration)
             || (must_try_leader && cluster.level() >= Presence::LEVEL);
-        if only_registers && (!must_register || register_attempts.next().is_none()) {
-            options.joining.process.joined(registration);
+        let mut others = cluster.members().keys().filter(|id| **id != registration.member);
+        let needs_entry = !process.is_fresh(joiner.state.slot())
+            && others.any(|other| introduction.must_test(cluster, *other));
+        if only_registers && (!(must_register || needs_entry) || register_attempts.next().is_none())
+        {
+            process.joined(registration);
             let has_claimed = joiner.claimed == Some(joiner.state.epoch());
             return Ok(Joined { member: registration.member, has_claimed });
         }
 
         commands.extend(must_register.then(|| registration.command()));
+        if commands.is_empty() {
+            // This changes nothing, and only gives the process a new entry.
+            commands.push(Command::LeaseRenew { ids: Vec::new() });
+        }
         match joiner.commit(registration.member, commands).await? {
             Attempt::Applied => must_try_leader = false,
             Attempt::Refused(error) if !only_registers => return Err(error),
@@ -324,6 +340,16 @@ impl Joiner<'_> {
         Ok(Ok(Attempt::Missed))
     }
 
+    /// Gives a busy leader the time to append the entry that this process needs for its tests. An
+    /// append beside that leader would hold its clients up.
+    async fn await_new_entry(&mut self) -> Result<(), OpenError> {
+        let deadline = Instant::now() + BUSY_PAUSE;
+        while self.read(|_, _| Ok(true)).await? != Read::Found && Instant::now() < deadline {
+            sleep(READ_PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// The nonce of the last entry that the state has applied; `None` if it cannot be read.
     async fn proof(&self) -> Option<Nonce> {
         if self.last.slot == self.state.slot() && self.last.nonce.is_some() {
@@ -351,9 +377,11 @@ impl Joiner<'_> {
             sleep(election_timeout).await;
             sleep(self.distance().await.unwrap_or_default() * CONNECT_ROUND_TRIPS).await;
         };
+        let connecting =
+            self.introduction.connect(&**self.journal, cluster, leader, urls.to_vec(), hello);
         let result = tokio::select! {
             biased;
-            result = self.introduction.connect(cluster, leader, urls.to_vec(), hello) => result,
+            result = connecting => result,
             () = overdue => Err("no answer in time".into()),
         };
         let error = match result {

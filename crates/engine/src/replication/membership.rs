@@ -42,6 +42,27 @@ impl Membership<'_> {
         self.shared.status.lock().leader.0 != 0
     }
 
+    /// True if every caller has to show that it uses this very journal.
+    #[must_use]
+    pub fn requires_introductions(self) -> bool {
+        self.shared.status.lock().cluster.level() >= Level::INTRODUCTIONS
+    }
+
+    /// True if the member of this name checks by itself that a caller uses its journal, or has been
+    /// connected to this member or its leader.
+    #[must_use]
+    pub fn is_safe_to_call(self, name: &str) -> bool {
+        if self.requires_introductions() {
+            return true;
+        }
+        let heard = self.overview();
+        let status = self.shared.status.lock();
+        let mut named = status.cluster.members().iter().filter(|(_, member)| member.name == name);
+        named.any(|(id, member)| {
+            member.level >= Level::INTRODUCTIONS || heard.iter().any(|it| it.member == *id)
+        })
+    }
+
     /// Waits until this member has been without a working leader for about four election time-outs.
     /// A standalone member never is.
     pub async fn leader_gone(self) {

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use journal::{Nonce, Slot};
+use journal::{Journal, Nonce, Slot};
 
 /// A slot is looked up moments after it was applied, so few are enough.
 const KEPT: usize = 256;
@@ -50,6 +50,15 @@ impl RecentNonces {
         let age = usize::try_from(self.last.0.checked_sub(slot.0)?).ok()?;
         (self.nonces.len() - 1).checked_sub(age)
     }
+}
+
+/// The nonce of an entry; `None` if it cannot be read.
+pub(super) async fn nonce_at(journal: &dyn Journal, slot: Slot) -> Option<Nonce> {
+    if slot == Slot::default() {
+        return None;
+    }
+    let records = journal.read(slot, 1).await.ok()?;
+    records.first().map(|record| record.nonce)
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The process that runs a member, as distinct from the member.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use state::{Command, Member, MemberId, Presence, Start};
+use state::{Command, Member, MemberId, Presence, Slot, Start};
 
 /// The message with which a process ends that a newer one has replaced.
 pub(super) fn displaced(id: MemberId, member: &Member) -> String {
@@ -23,6 +24,10 @@ pub(super) fn displaced(id: MemberId, member: &Member) -> String {
 pub struct Process {
     id: u64,
     registration: Arc<Mutex<Option<Registration>>>,
+    /// The journal's end when the process first read it. No copy that is older has a later entry.
+    first_end: Arc<OnceLock<Slot>>,
+    /// The members below level 6, each with its process, that have shown such a later entry.
+    tested: Arc<Mutex<BTreeSet<(MemberId, u64)>>>,
 }
 
 /// The claim of a process to a member. The journal may not have it yet.
@@ -37,7 +42,12 @@ pub(super) struct Registration {
 impl Default for Process {
     /// A process that has not joined yet.
     fn default() -> Self {
-        Self { id: rand::random_range(1..=u64::MAX), registration: Arc::default() }
+        Self {
+            id: rand::random_range(1..=u64::MAX),
+            registration: Arc::default(),
+            first_end: Arc::default(),
+            tested: Arc::default(),
+        }
     }
 }
 
@@ -49,6 +59,24 @@ impl Process {
     /// The registration with which it last joined.
     pub(super) fn registration(&self) -> Option<Registration> {
         *self.registration.lock()
+    }
+
+    /// Notes where the journal has ended at a start. Only the first start counts.
+    pub(super) fn note_end(&self, end: Slot) {
+        self.first_end.get_or_init(|| end);
+    }
+
+    /// True if the entry in this slot was appended after the process began.
+    pub(super) fn is_fresh(&self, slot: Slot) -> bool {
+        self.first_end.get().is_some_and(|end| slot > *end)
+    }
+
+    pub(super) fn has_tested(&self, member: MemberId, process: u64) -> bool {
+        self.tested.lock().contains(&(member, process))
+    }
+
+    pub(super) fn note_tested(&self, member: MemberId, process: u64) {
+        self.tested.lock().insert((member, process));
     }
 
     pub(super) fn joined(&self, registration: Registration) {

@@ -184,7 +184,7 @@ async fn a_directory_without_the_stores_identity_gets_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_leader_serves_no_member_of_another_store_with_the_same_ids() {
     let site = Site::new().await;
-    let leader = site.found(&[]).await;
+    let leader = site.found(&["--hold-level=5"]).await;
     let listed = members(&leader).await.remove(0);
     let text = fs::read_to_string(site.dir("a").join("store")).unwrap();
     let own = StoreId::parse(text.split_whitespace().nth(1).unwrap()).unwrap();

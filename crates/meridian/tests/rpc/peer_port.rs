@@ -1,10 +1,11 @@
 //! Whom the peer port of a running member serves.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::StopReason;
-use engine::replication::{Hello, LeaderMessage, PeerConnection, Peers};
-use journal::{Journal, Nonce};
+use engine::replication::{Hello, LeaderMessage, PeerConnection, Peers, Processes};
+use journal::{Journal, MemoryJournal, Nonce, Objects};
 use peers::{Dialer, PeerClient, Timing};
 use state::{Command, MemberId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,9 +13,11 @@ use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 
 use super::support::{CLUSTER, eventually, soon};
-use super::test_cluster::{TestMember, start_cluster};
+use super::test_cluster::{self, TestMember};
 
 const STRANGER: u64 = 0x5714;
+/// The process that makes the calls of these tests.
+const PROCESS: u64 = 7;
 
 fn hello(leader: &TestMember, member: u64) -> Hello {
     let status = leader.engine.status();
@@ -25,8 +28,17 @@ fn hello(leader: &TestMember, member: u64) -> Hello {
         applied: status.applied,
         proof: None,
         reach: None,
-        processes: None,
+        processes: Some(Processes { caller: PROCESS, callee: 0 }),
     }
+}
+
+/// Starts a cluster, and introduces [`PROCESS`] to it.
+async fn start_cluster(count: u64) -> (Arc<MemoryJournal>, Vec<TestMember>) {
+    let (journal, members) = test_cluster::start_cluster(count).await;
+    let objects = test_cluster::objects_beside(journal.clone());
+    let name = format!("store.peer.{PROCESS:016x}");
+    objects.put(&name, Box::pin(futures::stream::empty())).await.unwrap();
+    (journal, members)
 }
 
 /// Time-outs that a busy machine does not reach.

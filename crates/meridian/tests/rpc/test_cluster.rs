@@ -118,7 +118,7 @@ pub(crate) async fn start_at<J: Journal>(
 }
 
 /// The objects that all members of `journal` share.
-fn objects_beside(journal: Arc<dyn Journal>) -> Arc<MemoryObjects> {
+pub(crate) fn objects_beside(journal: Arc<dyn Journal>) -> Arc<MemoryObjects> {
     type Backend = (std::sync::Weak<dyn Journal>, Arc<MemoryObjects>);
     static BACKENDS: std::sync::Mutex<Vec<Backend>> = std::sync::Mutex::new(Vec::new());
 

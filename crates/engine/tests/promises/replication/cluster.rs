@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::replication::{
     ClusterOptions, ConnectError, FoundingMember, Hello, Joining, LocalMember, PeerConnection,
-    Peers, Place, Role,
+    Peers, Place, Processes, Role,
 };
 use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
 use futures::FutureExt;
@@ -92,6 +92,9 @@ impl Peers for PeerClient {
             if network.is_cut(me, member) {
                 return Err("cut".into());
             }
+            // A held member stands in for an earlier release, which knows no such field.
+            let is_introduced = engine.cluster().level() >= Level::INTRODUCTIONS;
+            let hello = Hello { processes: hello.processes.filter(|_| is_introduced), ..hello };
             if !engine.cluster().admits(hello).await {
                 return Err("not a member".into());
             }
@@ -150,7 +153,10 @@ impl TestMember {
             applied: status.applied,
             proof: None,
             reach: None,
-            processes: None,
+            processes: Some(Processes {
+                caller: status.cluster.members()[&self.member].start.process,
+                callee: 0,
+            }),
         }
     }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::OpenError;
-use engine::replication::Role;
+use engine::replication::{Hello, Role};
 use futures::{StreamExt, stream};
 use journal::{Append, Journal, JournalError, MemoryJournal, Objects, Slot};
+use state::Level;
 
 use super::cluster::{Cluster, assert_agree};
 use crate::support::{memory, put};
@@ -46,6 +47,42 @@ async fn a_member_on_a_copy_of_the_journal_is_no_peer_of_the_original() {
         assert_eq!((leader.engine.view().revision(), leader.engine.epoch()), before);
         assert_eq!(follower.engine.cluster().role(), Role::Follower);
         assert_agree(&[&leader, &follower]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rehearsal_of_the_upgrade_does_not_reach_members_that_check_nothing() {
+    let cluster = Cluster::new(memory());
+    let leader = cluster.start_at(1, Level(5)).await;
+    let follower = cluster.start_at(2, Level(5)).await;
+    follower.engine.commit(put("before", "")).await.unwrap();
+    let before = (leader.engine.view().revision(), leader.engine.epoch());
+
+    for machine in [2, 3] {
+        let trial = copy_of(&cluster).await.start(machine).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        trial.engine.commit(put("trial", "")).await.unwrap();
+        assert_eq!((leader.engine.view().revision(), leader.engine.epoch()), before);
+        assert_agree(&[&leader, &follower]).await;
+    }
+
+    // The real upgrade follows the same leader.
+    follower.stop().await;
+    let upgraded = cluster.start(2).await;
+    upgraded.engine.commit(put("after", "")).await.unwrap();
+    assert_eq!(upgraded.engine.epoch(), before.1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_earlier_release_is_admitted_only_until_the_level_rises() {
+    for (level, is_admitted) in [(Level(5), true), (Level::NEWEST, false)] {
+        let cluster = Cluster::new(memory());
+        let leader = cluster.start_at(1, level).await;
+        let follower = cluster.start_at(2, level).await;
+        let _third = cluster.start_at(3, level).await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let hello = Hello { processes: None, ..follower.hello() };
+        assert_eq!(leader.engine.cluster().admits(hello).await, is_admitted, "{level}");
     }
 }
 

@@ -66,6 +66,8 @@ async fn follower_upgrade_and_level_raise_do_not_pause_clients() {
         cluster.start_at(2, Level(1)).await,
         cluster.start_at(3, Level(2)).await,
     ];
+    // The clients begin when the last member has connected.
+    third.engine.commit(put("started", "")).await.unwrap();
     for to in [1, 2] {
         let clients = [&first, &third].map(Client::of);
         sleep(Duration::from_millis(500)).await;
