@@ -36,8 +36,8 @@ pub(crate) struct Api {
     pub(crate) obstacles: Obstacles,
     /// The records of the accounts whose stores the last search has not found.
     pub(crate) missing: Cached<Vec<Arc<Account>>>,
-    /// Its accounts that the backend alone could not load.
-    pub(crate) stranded: Mutex<BTreeSet<AccountId>>,
+    /// Its accounts that wait to be loaded for what they lack.
+    pub(crate) stranded: Mutex<BTreeSet<(Lack, AccountId)>>,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.
@@ -74,6 +74,13 @@ pub(crate) struct Known {
     pub(crate) contents: Arc<Contents>,
     /// Says that `contents` may be out of date, and why.
     pub(crate) warning: Option<String>,
+}
+
+/// What a stranded account lacks.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lack {
+    Checkpoint,
+    Backup,
 }
 
 impl Api {

@@ -253,6 +253,17 @@ impl Catalog {
         self.timelines.get(&id)
     }
 
+    /// True if the store was on a timeline at `time` that has been abandoned, and none that counts
+    /// has gone on beside it.
+    #[must_use]
+    pub fn was_astray_at(&self, time: Timestamp) -> bool {
+        let mut begun = self.timelines().rev().filter(|it| it.start().time <= time);
+        let is_abandoned = |it: &Timeline| self.succession.is_abandoned(it.id());
+        begun.next().filter(|newest| is_abandoned(newest)).is_some_and(|newest| {
+            !begun.any(|earlier| !is_abandoned(earlier) && earlier.end().time > newest.end().time)
+        })
+    }
+
     /// The stored size of all objects.
     #[must_use]
     pub fn bytes(&self) -> u64 {

@@ -227,7 +227,7 @@ async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<
     get(objects, name).await?.ok_or_else(|| Error::Missing(name.to_owned()))
 }
 
-fn foreign() -> Error {
+pub(crate) fn foreign() -> Error {
     Error::Refused(
         "the archive is in use by another cluster: name another folder or prefix or, if this \
          cluster has lost its data, stop it and run `meridian restore` with this URL first"

@@ -23,6 +23,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
             check_stranded(name, observation.stranded, out);
+            check_backups(name, observation.without_backup, out);
         }
     }
     for host in contents.hosts.values() {
@@ -91,6 +92,21 @@ fn check_stranded(host: &str, accounts: usize, out: &mut Found) {
             ),
             "Keep that folder mounted as --archive, and keep the hosts' data directories. The host \
              loads each of these accounts, which then stores a checkpoint in the backend.",
+        );
+    }
+}
+
+fn check_backups(host: &str, accounts: usize, out: &mut Found) {
+    if accounts > 0 {
+        out.about(Owner::Host(host), "").add(
+            Warning,
+            MemberCheck::Backup,
+            format!(
+                "The archive has no backup of {accounts} of its accounts, or one that may be a \
+                 drill's."
+            ),
+            "The host loads each of these accounts, which then writes a backup. If the number \
+             does not fall, mend what the other findings name.",
         );
     }
 }
@@ -199,7 +215,7 @@ const fn remedy(check: MemberCheck) -> Option<&'static str> {
         MemberCheck::ArchiveForked => {
             "`meridian backup list URL`, with the URL of the catalogue's backups, shows both \
              sides. Stop the service that does not count, and run `meridian backup abandon URL \
-             --timeline N` for its timeline. That settles it for all accounts."
+             --timeline N` for its timeline. An account that needs the same says so."
         }
         MemberCheck::Database => {
             "Start the database, or mend what the error names. Leave the hosts running: they go on \

@@ -11,12 +11,13 @@ use host::Resident;
 use serde::{Deserialize, Serialize};
 use wire::doctor::Diagnosis;
 
-use crate::api::Api;
+use crate::api::{Api, Lack};
 use crate::error::ApiError;
 use crate::missing::{self, Missing};
 use crate::model::ResidentState;
 use crate::report::{Backend, Finding, Use};
 use crate::residents::lag_seconds;
+use crate::stranded;
 
 /// One host at one moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -34,6 +35,9 @@ pub(crate) struct Observation {
     /// The number of its accounts that the backend alone could not load.
     #[serde(default)]
     pub(crate) stranded: usize,
+    /// The number of its accounts that have no backup.
+    #[serde(default)]
+    pub(crate) without_backup: usize,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -90,7 +94,8 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         catalogue,
         accounts,
         erasures: api.obstacles.all(),
-        stranded: api.stranded.lock().len(),
+        stranded: stranded::count(api, Lack::Checkpoint),
+        without_backup: stranded::count(api, Lack::Backup),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
 }

@@ -33,6 +33,10 @@ fn an_old_copy_is_refused_until_the_later_history_is_abandoned() {
         assert!(kept.0 > Revision(1_700_000_000_000_000), "no revision is given out twice");
         assert_eq!(world.restore(Target::Latest).await, Ok(kept));
         assert_eq!(lacking(world.try_start().await.err()), [2], "the two have changed places");
+
+        let catalog = world.catalog().await;
+        let astray = catalog.timelines().map(|it| catalog.was_astray_at(it.end().time));
+        assert_eq!(Vec::from_iter(astray), [true, false]);
     });
 }
 

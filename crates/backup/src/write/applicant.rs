@@ -82,6 +82,19 @@ impl Applicant {
         clearance.decided().await
     }
 
+    /// Stops a store that this process has founded, or has not compared with its archive yet, if
+    /// `error` shows the archive to be that of a store with more.
+    pub(super) async fn yield_to_owner(&self, context: &Context, error: &Error) {
+        let binding = &context.binding;
+        if (self.revision <= Revision::FIRST || binding.clearance.is_unchecked())
+            && let Some(refusal) =
+                binding.check_foreign(error, context.engine.status().revision).await
+        {
+            binding.clearance.decide(Some(refusal));
+            context.engine.stop();
+        }
+    }
+
     async fn investigate(&self, context: &Context) -> Result<Option<Refusal>, Error> {
         let binding = &context.binding;
         let pending = self.pending.lock().clone();

@@ -147,6 +147,7 @@ impl Archiver {
     async fn await_clearance(&self) {
         let context = &*self.context;
         while let Err(error) = self.applicant.obtain(context).await {
+            self.applicant.yield_to_owner(context, &error).await;
             if self.refusal().is_some() {
                 return std::future::pending().await;
             }
@@ -265,6 +266,7 @@ impl Archiver {
         }
         if let Err(error) = opened {
             context.report("open the archive", &error);
+            self.applicant.yield_to_owner(context, &error).await;
         }
     }
 

@@ -12,7 +12,7 @@ use super::lineage::{Lineage, Position};
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::heritage::Ends;
-use crate::owner::Owner;
+use crate::owner::{self, Owner};
 use crate::store::Store;
 
 /// An archive, and what a store knows of its own right to it. Clones share their state.
@@ -51,6 +51,18 @@ impl Binding {
     #[must_use]
     pub const fn clearance(&self) -> &Clearance {
         &self.clearance
+    }
+
+    /// Tells from the `error` of a listing whether a store at `revision` was founded by mistake,
+    /// while the archive of the real one was away. If the other store has less, it is the intruder,
+    /// and must not keep this one from serving.
+    #[boxed]
+    pub async fn check_foreign(&self, error: &Error, revision: Revision) -> Option<Refusal> {
+        if *error != owner::foreign() {
+            return None;
+        }
+        let archived = self.store.catalog().await.ok()?.highest_revision()?;
+        (archived > revision).then_some(Refusal::Foreign { revision, archived })
     }
 
     /// Lists the archive.

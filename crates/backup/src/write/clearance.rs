@@ -29,6 +29,13 @@ pub enum Refusal {
     },
     /// A store with the same id and another journal writes this timeline at present.
     Copy(TimelineId),
+    /// The archive is another store's, which has got further than this one.
+    Foreign {
+        /// This store's revision.
+        revision: Revision,
+        /// The highest one in the archive.
+        archived: Revision,
+    },
 }
 
 impl Refusal {
@@ -53,6 +60,11 @@ impl fmt::Display for Refusal {
                 f,
                 "this is a copy of a store that is running: another process writes timeline \
                  {timeline} of the archive, with entries that this journal lacks"
+            ),
+            Self::Foreign { revision, archived } => write!(
+                f,
+                "the archive is in use by another cluster, which has reached revision {archived} \
+                 while this one is at {revision}"
             ),
         }
     }

@@ -108,6 +108,31 @@ impl Site {
 }
 
 #[tokio::test]
+async fn a_store_that_was_founded_on_empty_mount_points_ends_when_the_real_archive_is_back() {
+    let site = Site::new();
+    let put_in_place = |archive: &str, aside: &str| {
+        fs::rename(site.path("archive"), site.path(aside)).unwrap();
+        fs::rename(site.path(archive), site.path("archive")).unwrap();
+    };
+    assert_eq!(site.add_key("real", &[], 0).await, 2);
+    fs::create_dir(site.path("mount-point")).unwrap();
+    put_in_place("mount-point", "away");
+
+    let mistaken = site.spawn("mistaken", &[]);
+    mistaken.says(&["archived a checkpoint"]);
+    drop(mistaken);
+    put_in_place("away", "mount-point");
+    let words = ["in use by another cluster", "not mounted", "meridian restore"];
+    site.spawn("mistaken", &[]).ended().said(3, &words);
+
+    // The store that has more is not kept from serving by the other's archive.
+    put_in_place("mount-point", "away");
+    let real = site.spawn("real", &[]);
+    real.says(&["ready to serve"]);
+    assert_eq!(real.client().await.range(everything()).await.unwrap().kvs.len(), 1);
+}
+
+#[tokio::test]
 async fn a_lost_disk_is_restored_from_the_archive() {
     let site = Site::new();
     site.refuses("backup list URL", "there is no backup");

@@ -10,7 +10,7 @@ use std::fs;
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Heritage, Selection};
+use backup::{Heritage, Restored, Selection};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
 use journal::Objects;
@@ -22,6 +22,7 @@ use state::{Revision, State, Timestamp};
 
 use super::directory;
 use super::history::{HistoryError, Progress, REPLACED, StoppedStore};
+use crate::start::remedy;
 
 /// Whether a restore looks at what the journal still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,6 +150,11 @@ impl StoppedStore {
         let Some(&(Some(Extent { revision: kept, .. }), origin)) = newest else {
             return Err(self.nothing_left());
         };
+        if let Some(archived) = archived.as_ref().filter(|_| origin == Origin::Archive)
+            && !is_chosen
+        {
+            self.check_not_of_drill(archived, &journal).await?;
+        }
         let in_archive = archived.as_ref().map(|it| it.highest_revision);
         let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
@@ -162,6 +168,33 @@ impl StoppedStore {
         };
         let highest = highest.unwrap_or(kept);
         Ok(Restoration { store: self, journal, origin, state, kept, highest, heritage, warnings })
+    }
+
+    /// Asks before it takes a state that was archived while the service was on a timeline of the
+    /// catalogue that has been abandoned. A copy of the whole service writes under the same name,
+    /// so only the time connects the two.
+    async fn check_not_of_drill(
+        &self,
+        archived: &Restored,
+        journal: &Found,
+    ) -> Result<(), HistoryError> {
+        let Some(service) = self.site.catalogue_archive() else { return Ok(()) };
+        if !service.catalog().await?.was_astray_at(archived.time) {
+            return Ok(());
+        }
+
+        let timeline = archived.timeline;
+        let otherwise = if journal.extent().is_some() {
+            let abandon = remedy::abandon(&remedy::backups(&self.config), &[timeline]);
+            format!("To keep what the journal has, run {abandon}")
+        } else {
+            "To go back before the drill, add --at with a moment before it".to_owned()
+        };
+        Err(HistoryError::Refused(format!(
+            "nothing has changed, because the archive's newest state may be that of a drill: it is \
+             from the time of a timeline of the catalogue that was abandoned. {otherwise}. To go \
+             on with the archive's state, add --timeline {timeline}"
+        )))
     }
 
     /// False if there is no archive, or the store has never written to it.

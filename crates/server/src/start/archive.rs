@@ -207,7 +207,13 @@ impl StartCheck for ArchiveCheck {
             let late = |_| Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}"));
             let lookup = async {
                 let catalog = tokio::time::timeout(LOOKUP_TIMEOUT, self.list()).await;
-                self.binding.check_start(&catalog.map_err(late)??, &*journal, recovered).await
+                match catalog.map_err(late)? {
+                    Ok(catalog) => self.binding.check_start(&catalog, &*journal, recovered).await,
+                    Err(error) => {
+                        let refusal = self.binding.check_foreign(&error, recovered.revision());
+                        refusal.await.map(Some).ok_or(error)
+                    }
+                }
             };
             match lookup.await {
                 Ok(Some(refusal)) => {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use backup::Refusal;
+use backup::{Refusal, TimelineId};
 use config::{ArchiveUrl, Config};
 use journal::FolderObjects;
 
@@ -36,19 +36,32 @@ impl ArchiveRemedies {
 
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
         let Self { way_back, url } = self;
-        let Refusal::Behind { timelines, .. } = refusal else {
-            return format!(
-                "{refusal}. To try a copy out, start it without --archive, or with a copy of the \
-                 archive. If this store is the one that counts, stop the other first"
-            );
-        };
-        let timelines: String = timelines.iter().map(|id| format!(" --timeline {id}")).collect();
-        format!(
-            "{refusal}, as after an old copy of a directory or database was put back. {way_back}. \
-             If this store is the one that counts, as after a drill, give up what it lacks with \
-             `meridian backup abandon {url}{timelines}`, and start it again"
-        )
+        let trial = "To try a copy out, start it without --archive, or with a copy of the archive";
+        match refusal {
+            Refusal::Copy(_) => format!(
+                "{refusal}. {trial}. If this store is the one that counts, stop the other first"
+            ),
+            Refusal::Foreign { .. } => format!(
+                "{refusal}, as after a first start on volumes that were not mounted. First \
+                 check that the right volumes are mounted for --data-dir and --archive. \
+                 {way_back}. If this store is the one that counts, give it another --archive"
+            ),
+            Refusal::Behind { timelines, .. } => {
+                let abandon = abandon(url, timelines);
+                format!(
+                    "{refusal}, as after an old copy of a directory or database was put back. \
+                     {way_back}. If this store is the one that counts, as after a drill, give up \
+                     what it lacks with {abandon}, and start it again. {trial}"
+                )
+            }
+        }
     }
+}
+
+/// The command that gives up `timelines` of the [`backups`] at `url`, in quotes.
+pub(crate) fn abandon(url: &str, timelines: &[TimelineId]) -> String {
+    let timelines: String = timelines.iter().map(|id| format!(" --timeline {id}")).collect();
+    format!("`meridian backup abandon {url}{timelines}`")
 }
 
 /// Completes the error for a file journal that is gone.
@@ -118,7 +131,7 @@ fn move_aside(folder: &Path) -> String {
 }
 
 /// The URL of this store's backups alone, as one word.
-fn backups(config: &Config) -> String {
+pub(crate) fn backups(config: &Config) -> String {
     let subfolder = format!("{}.{BACKUP}", config.initial_cluster_token);
     let Some(archive) = &config.archive else { return format!("ARCHIVE/{subfolder}") };
     shell_word(&match &archive.url {
