@@ -43,8 +43,6 @@ use crate::recover::Recovered;
 
 const READ_BYTES: usize = 8 << 20;
 const READ_PAUSE: Duration = Duration::from_millis(5);
-/// A leader that appends nothing for this long is not busy.
-const BUSY_PAUSE: Duration = Duration::from_millis(50);
 /// After this many election time-outs the member appends its forwarded commands itself. A duplicate
 /// does no harm.
 const FORWARD_TIMEOUTS: u32 = 5;
@@ -99,10 +97,6 @@ pub(crate) async fn join(
         claimed: None,
     };
     warn_of_other_cluster(options, joiner.state.cluster());
-    let cluster = joiner.state.cluster();
-    if cluster.leader().is_some_and(|leader| introduction.must_test(cluster, leader)) {
-        joiner.await_new_entry().await?;
-    }
 
     let mut register_attempts = 0..REGISTER_ATTEMPTS;
     // Only an attempt to commit shows whether the leader can be reached. So a process that takes
@@ -338,16 +332,6 @@ impl Joiner<'_> {
             read_at = Instant::now() + election_timeout;
         }
         Ok(Ok(Attempt::Missed))
-    }
-
-    /// Gives a busy leader the time to append the entry that this process needs for its tests. An
-    /// append beside that leader would hold its clients up.
-    async fn await_new_entry(&mut self) -> Result<(), OpenError> {
-        let deadline = Instant::now() + BUSY_PAUSE;
-        while self.read(|_, _| Ok(true)).await? != Read::Found && Instant::now() < deadline {
-            sleep(READ_PAUSE).await;
-        }
-        Ok(())
     }
 
     /// The nonce of the last entry that the state has applied; `None` if it cannot be read.
