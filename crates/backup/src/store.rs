@@ -115,7 +115,7 @@ impl Store {
             && catalog.succession().has_several_writers()
         {
             let of_service = Catalog::new(&catalogue.list().await?);
-            catalog.succession_mut().follow(of_service.succession());
+            catalog.succession_mut().follow(of_service.succession(), self.writer());
         }
         Ok(catalog)
     }

@@ -152,7 +152,10 @@ impl Succession {
 
     /// Applies to an account's timelines what the `catalogue` of its service shows of their
     /// writers. An account that is not loaded cannot go on to show that its store is alive.
-    pub(crate) fn follow(&mut self, catalogue: &Self) {
+    ///
+    /// The service that asks, `asking`, runs. So its own timelines count, even before its catalogue
+    /// has begun one after those that were abandoned.
+    pub(crate) fn follow(&mut self, catalogue: &Self, asking: Option<StoreId>) {
         let rivals = catalogue.rivals();
         let writers = &self.writers;
         for (timeline, replaced_by) in &mut self.replaced_by {
@@ -161,7 +164,8 @@ impl Succession {
             replaced_by.retain(|by| !writers.get(by).is_some_and(is_rival));
         }
 
-        let given_up = catalogue.abandoned_writers();
+        let mut given_up = catalogue.abandoned_writers();
+        given_up.retain(|writer| Some(*writer) != asking);
         let of_those = writers.iter().filter(|(_, writer)| given_up.contains(writer));
         self.abandoned.extend(of_those.map(|(timeline, _)| *timeline));
     }
