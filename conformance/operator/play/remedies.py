@@ -28,7 +28,7 @@ class Refusal:
 
 def follow(site: Site, refusal: Refusal) -> None:
     """Carries out one remedy. It is a violation if none is offered, or if there was no cause."""
-    if _tend_archive(site, refusal):
+    if tend_archive(site, refusal):
         return
 
     subject = refusal.node.name if refusal.node else f"the account {refusal.store}"
@@ -46,7 +46,7 @@ def follow(site: Site, refusal: Refusal) -> None:
         raise ViolationError(Invariant.REMEDY, detail)
 
 
-def _tend_archive(site: Site, refusal: Refusal) -> bool:
+def tend_archive(site: Site, refusal: Refusal) -> bool:
     """The remedies for an archive that is unmounted, replaced or given up. They lose nothing."""
     archive = site.archive
     if archive and not archive.is_mounted and "mount" in refusal.message:

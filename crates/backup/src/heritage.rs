@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use boxed::boxed;
+use engine::StoreId;
 use journal::{Objects, Slot};
+use state::Revision;
 
 use crate::catalog::Catalog;
 use crate::error::Error;
@@ -23,6 +25,28 @@ impl Ends {
     #[must_use]
     pub fn of(catalog: &Catalog) -> Self {
         Self(catalog.timelines().map(|it| (it.id(), it.end().link.slot)).collect())
+    }
+
+    /// Those for a store at `revision` that goes on from the state of one of the `former` stores.
+    /// None if the archive has a later state of them, so that its start says that it is behind.
+    ///
+    /// The other side of a fork is no such state, and is not replaced either.
+    #[must_use]
+    pub fn after(catalog: &Catalog, former: &[StoreId], revision: Revision) -> Self {
+        let mut succession = catalog.succession().clone();
+        former.iter().for_each(|store| succession.prefer(*store));
+        let mut current = succession.current().filter_map(|id| catalog.timeline(id));
+        if current.any(|timeline| timeline.end().revision > revision) {
+            return Self::default();
+        }
+
+        let mut ends = Self::of(catalog);
+        for (timeline, slot) in &mut ends.0 {
+            if succession.is_abandoned(*timeline) {
+                *slot = Slot(0);
+            }
+        }
+        ends
     }
 
     /// Those that a restore has left among `local`; none if the store was never restored.

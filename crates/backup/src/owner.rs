@@ -61,7 +61,10 @@ impl Owner {
     async fn listed(store: &Store) -> Option<Self> {
         let objects = store.list().await.ok()?;
         let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
-        ids.next().filter(|_| ids.next().is_none()).map(Self::from_word)
+        match (ids.next(), ids.next()) {
+            (Some(only), None) => Some(Self::from_word(only)),
+            _ => None,
+        }
     }
 
     /// Gives the id to a journal that was restored, or whose database has lost it. Changes nothing
@@ -227,7 +230,9 @@ async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<
     get(objects, name).await?.ok_or_else(|| Error::Missing(name.to_owned()))
 }
 
-pub(crate) fn foreign() -> Error {
+/// The error for an archive with another owner.
+#[must_use]
+pub fn foreign() -> Error {
     Error::Refused(
         "the archive is in use by another cluster: name another folder or prefix or, if this \
          cluster has lost its data, stop it and run `meridian restore` with this URL first"

@@ -66,7 +66,7 @@ impl Succession {
             let mut by: BTreeSet<_> = by_clock.collect();
 
             // Endings are in the order of their timelines, so one pass also leads through a
-            // successor that has expired.
+            // successor that has expired. One that was never finished leads nowhere.
             let mut ended = BTreeSet::from([timeline]);
             for ending in endings.iter().filter(|ending| ending.by > ending.timeline) {
                 if ended.contains(&ending.timeline) {
@@ -124,6 +124,12 @@ impl Succession {
     #[must_use]
     pub fn is_only_of(&self, writer: StoreId) -> bool {
         !self.is_forked() && self.current().all(|timeline| self.may_be_of(timeline, Some(writer)))
+    }
+
+    /// True if `store` has written a timeline, even one that has expired.
+    #[must_use]
+    pub fn has_writer(&self, store: StoreId) -> bool {
+        self.writers.values().any(|writer| *writer == store)
     }
 
     pub(crate) fn has_several_writers(&self) -> bool {

@@ -16,6 +16,8 @@ use journal::{FolderObjects, JournalError, Object, Objects, Pieces};
 use object_journal::{Address, BucketObjects};
 
 pub(crate) const BACKUP: &str = "backup";
+/// A service has a subfolder for each account, so a log line names only so many.
+const NEIGHBOURS_SHOWN: usize = 5;
 
 /// Opens the backups of the cluster with this `token`, without a request. `catalogue` is the token
 /// of an account's catalogue.
@@ -175,14 +177,8 @@ fn bucket(address: &Address) -> Result<Arc<dyn Objects>, Error> {
 
 /// The one subfolder with backups; `folder` itself if it has none.
 fn only_cluster(folder: &Path) -> Result<PathBuf, Error> {
-    let entries = fs::read_dir(folder)
-        .map_err(|error| Error::Refused(format!("cannot list the folder: {error}")))?;
-    let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    found.retain(|path| {
-        path.extension().is_some_and(|extension| extension == BACKUP) && path.is_dir()
-    });
+    let mut found = clusters_in(folder)?;
     if found.len() > 1 {
-        found.sort();
         let urls: String =
             found.iter().map(|path| format!("\n  file://{}", path.display())).collect();
         return Err(Error::Refused(format!(
@@ -190,4 +186,34 @@ fn only_cluster(folder: &Path) -> Result<PathBuf, Error> {
         )));
     }
     Ok(found.pop().unwrap_or_else(|| folder.to_owned()))
+}
+
+/// The subfolders with backups, in order.
+fn clusters_in(folder: &Path) -> Result<Vec<PathBuf>, Error> {
+    let entries = fs::read_dir(folder)
+        .map_err(|error| Error::Refused(format!("cannot list the folder: {error}")))?;
+    let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    found.retain(|path| {
+        path.extension().is_some_and(|extension| extension == BACKUP) && path.is_dir()
+    });
+    found.sort();
+    Ok(found)
+}
+
+/// Tells the founder of a store with this `token` that the folder has backups under other tokens.
+/// Clusters may share a folder, so a mistyped token cannot be refused.
+pub(crate) fn report_neighbours(url: &ArchiveUrl, token: &str) {
+    let ArchiveUrl::Folder(folder) = url else { return };
+    let clusters = clusters_in(folder).unwrap_or_default();
+    let tokens = clusters.iter().filter_map(|path| Some(FolderPlace::of(path)?.token));
+    let others = Vec::from_iter(tokens.filter(|other| other != token).take(NEIGHBOURS_SHOWN));
+    if !others.is_empty() {
+        tracing::warn!(
+            token,
+            others = others.join(", "),
+            remedy = "if one of them was meant, stop this store, and bring that one back with \
+                      `meridian restore`",
+            "creating an empty store beside the backups of other clusters"
+        );
+    }
 }

@@ -1,6 +1,6 @@
 """The store changes its backend, or goes back to etcd."""
 
-from .. import clients, commands, etcd, recovery
+from .. import clients, commands, etcd, recovery, remedies
 from ..failure import Invariant, ViolationError, checking
 from ..ledger import Ledger
 from ..script import Kind, Trait
@@ -35,7 +35,7 @@ def move(stage: Stage, words: list[str]) -> None:
             _contest(stage, command, time)
         case _:
             with clients.traffic(site):
-                commands.require(commands.run(site, command))
+                _move_or_mend(site, command)
 
     clients.write(site, STORE)
     site.generation += 1
@@ -54,11 +54,10 @@ def move_choices(stage: Stage) -> list[str]:
     targets = ["database", *only_if(site.database and site.kind is Kind.SERVER, "file")]
     killed = [f"{target} {how}" for target in targets for how in commands.INTERRUPTIONS]
     contested = only_if(site.kind is Kind.SERVER, *(f"database {how}" for how in CONTESTS))
-    whole = only_if(not site.archive or site.archive.is_mounted, *targets)
 
     if stage.is_on_old_release:
-        return whole
-    return whole * len(commands.INTERRUPTIONS) + killed + contested
+        return only_if(not site.archive or site.archive.is_mounted, *targets)
+    return targets * len(commands.INTERRUPTIONS) + killed + contested
 
 
 def update_flag(stage: Stage, _: list[str]) -> None:
@@ -106,6 +105,16 @@ def revert(stage: Stage, _: list[str]) -> None:
 
 def revert_choices(stage: Stage) -> list[str]:
     return only_if(Trait.CONVERTED in stage.world.traits and not stage.original.disaster)
+
+
+def _move_or_mend(site: Site, command: list[str]) -> None:
+    """A move is refused while the archive fails, and the refusal says how to mend that."""
+    for _ in site.bench.patience.attempts("the move finds the archive in order"):
+        process = commands.run(site, command)
+        if process.code == 0 or "would get a gap" not in process.output():
+            break
+        remedies.tend_archive(site, remedies.Refusal(STORE, process.output()))
+    commands.require(process)
 
 
 def _contest(stage: Stage, command: list[str], head_start: str) -> None:

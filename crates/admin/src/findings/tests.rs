@@ -110,6 +110,13 @@ fn each_state_of_a_host_has_one_finding() {
 }
 
 #[test]
+fn accounts_that_lack_a_backup_or_a_checkpoint_are_reported_by_their_host() {
+    assert_eq!(found(|it| observation(it, "h2").without_backup = 1), ["Warning backup host h2"]);
+    let stranded = found(|it| observation(it, "h2").stranded = 1);
+    assert_eq!(stranded, ["Warning shared-checkpoint host h2"]);
+}
+
+#[test]
 fn hosts_that_differ_are_named() {
     let mut facts = service();
     host(&mut facts, "h3").version = "1.1".to_owned();

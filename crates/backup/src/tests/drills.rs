@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use state::Timestamp;
+use engine::StoreId;
+use state::{Revision, Timestamp};
 
-use super::support::{World, contents, pass, simulate};
-use crate::{Refusal, Retention, Selection, Target, TimelineId};
+use super::support::{Fault, World, contents, pass, simulate};
+use crate::{Ends, Refusal, Retention, Selection, Target, TimelineId};
 
 async fn asks(world: &World, target: Target) -> bool {
     world.restore(target).await.is_err_and(|error| error.to_string().contains("--timeline"))
@@ -125,6 +126,56 @@ fn an_account_that_is_not_loaded_goes_by_its_catalogue() {
                 assert!(matches!(account.try_start().await.err(), Some(Refusal::Behind { .. })));
                 assert_eq!(account.restore(Target::Latest).await, Ok(restored));
             }
+        });
+    }
+}
+
+#[test]
+fn a_timeline_replaces_all_before_it_or_none_wherever_its_start_is_interrupted() {
+    for uploads in 0..12 {
+        simulate(async |world| {
+            // After a fork, a restored store has two timelines to replace.
+            let original = world.start().await;
+            original.write("real", 2).await;
+            world.restored(2).await.start().await.write("drill", 2).await;
+            drop(original);
+
+            let restored = world.restored(3).await;
+            restored.bind().await.unwrap();
+            world.fail(Fault::OutageAfterUploads(uploads));
+            drop(restored.start().await);
+            world.fail(Fault::None);
+
+            let expected = restored.start().await.write("new", 2).await;
+            assert_eq!(world.restore(Target::Latest).await, Ok(expected), "{uploads} uploads");
+        });
+    }
+}
+
+#[test]
+fn a_store_that_goes_on_from_the_original_leaves_a_fork_as_it_is() {
+    for (lacks, is_abandoned) in [(0, false), (0, true), (1, false), (1, true)] {
+        simulate(async |world| {
+            let original = world.start().await;
+            let (revision, _) = original.write("real", 2).await;
+            world.restored(2).await.start().await.write("drill", 5).await;
+            drop(original);
+            if is_abandoned {
+                world.abandon(2).await.unwrap();
+            }
+
+            let revision = Revision(revision.0 - lacks);
+            let ends = Ends::after(&world.catalog().await, &[StoreId(1)], revision);
+            let started = world.successor(3, ends).await.try_start().await;
+
+            let expected: &[u32] = match (lacks, is_abandoned) {
+                (0, false) => &[2, 3],
+                (0, true) => &[3],
+                (_, false) => &[1, 2],
+                (_, true) => &[1],
+            };
+            assert_eq!(started.is_ok(), lacks == 0);
+            assert_eq!(world.current().await, expected);
         });
     }
 }

@@ -74,6 +74,8 @@ pub(super) enum Fault {
     LostResponses,
     /// An outage begins after so many downloads.
     OutageAfter(usize),
+    /// An outage begins after so many uploads.
+    OutageAfterUploads(usize),
     RefusedDeletes,
     /// Downloads share a link of so many bytes a second.
     SlowLink(u64),
@@ -141,8 +143,12 @@ impl Objects for FaultyObjects {
         let volume = self.volume();
         let name = name.to_owned();
         let put = async move { volume.put(&name, pieces).await };
-        match *self.fault.lock() {
-            Fault::Outage => failure(),
+        match &mut *self.fault.lock() {
+            Fault::Outage | Fault::OutageAfterUploads(0) => failure(),
+            Fault::OutageAfterUploads(left) => {
+                *left -= 1;
+                put.boxed()
+            }
             Fault::LostResponses => put.then(|_| failure()).boxed(),
             _ => put.boxed(),
         }
@@ -275,11 +281,15 @@ impl World {
 
     /// A store with this `id` that a restore has filled. Its keys do not matter, so it has none.
     pub(super) async fn restored(&self, id: u128) -> Self {
-        let restored = Self { id: StoreId(id), ..self.beside() };
+        self.successor(id, Ends::of(&self.catalog().await)).await
+    }
+
+    /// An empty store with this `id`, which may go on in the archive after `ends`.
+    pub(super) async fn successor(&self, id: u128, ends: Ends) -> Self {
+        let successor = Self { id: StoreId(id), ..self.beside() };
         let owner = Owner::of(&self.store).await.unwrap();
-        let heritage = Heritage { owner, ends: Ends::of(&self.catalog().await) };
-        heritage.give_to(&restored.local).await.unwrap();
-        restored
+        Heritage { owner, ends }.give_to(&successor.local).await.unwrap();
+        successor
     }
 
     pub(super) async fn abandon(&self, timeline: u32) -> Result<(), Error> {

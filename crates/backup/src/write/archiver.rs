@@ -25,7 +25,7 @@ use crate::catalog::Catalog;
 use crate::challenge;
 use crate::error::Error;
 use crate::name::{Point, TimelineId};
-use crate::note::{Ending, Note};
+use crate::note::Ending;
 use crate::store::Store;
 
 /// The pause after which a follower tries again to be cleared, in copy intervals.
@@ -77,7 +77,7 @@ impl Archiver {
     /// The last failure, unless something has been uploaded after it.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
-        self.context.last_error.lock().clone()
+        self.context.journal.last_error()
     }
 
     /// The newest revision of the member, which the archive should have.
@@ -228,7 +228,9 @@ impl Archiver {
             || Error::Unavailable("it has no checkpoint that the last entries follow".to_owned());
         let pinned = last_state.ok_or_else(no_checkpoint)?;
         match timeline {
-            Some(timeline) => drop(checkpoint::upload(context, &catalog, timeline, pinned).await?),
+            Some(timeline) => {
+                checkpoint::upload(context, &catalog, timeline, pinned, &[]).await?;
+            }
             None => self.start_timeline(pinned).await?,
         }
 
@@ -306,8 +308,8 @@ impl Archiver {
     /// Opens the timeline that the journal continues. Returns false if there is none.
     async fn continue_timeline(&self, catalog: &Catalog, lineage: &Lineage) -> Result<bool, Error> {
         let context = &*self.context;
-        let own = lineage.own.filter(|_| lineage.continues);
-        let Some(timeline) = own.and_then(|own| catalog.timeline(own)) else {
+        let own = lineage.own.and_then(|own| catalog.timeline(own));
+        let (Some(timeline), true) = (own, lineage.continues) else {
             context.stats.lock().archived = Point::default();
             return Ok(false);
         };
@@ -330,13 +332,10 @@ impl Archiver {
         let by = catalog.next_id(store.writer());
         let pinned = pinned.since_last_entry(context).await?;
         context.open(&catalog, by, pinned.link(context).await?).await?;
-        let start = checkpoint::upload(context, &catalog, by, pinned).await?;
+        let endings = lineage.follows.iter().map(|(&timeline, &at)| Ending { timeline, at, by });
+        let endings = Vec::from_iter(endings);
+        let start = checkpoint::upload(context, &catalog, by, pinned, &endings).await?;
 
-        // The notes come after the checkpoint, so that nothing is replaced by a timeline that never
-        // comes to be. Without them, the clocks decide.
-        for (&timeline, &at) in &lineage.follows {
-            store.write_note(Note::Ending(Ending { timeline, at, by })).await?;
-        }
         // A store that was taken for gone can now show otherwise, and learns of this timeline.
         let is_of_other = |timeline: &TimelineId| Some(*timeline) != lineage.own;
         if context.binding.service.is_none() && lineage.follows.keys().any(is_of_other) {

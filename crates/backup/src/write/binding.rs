@@ -97,8 +97,8 @@ impl Binding {
 
     /// Records that the store is not behind its archive.
     pub(super) fn pass(&self, catalog: &Catalog, lineage: &Lineage) {
-        *self.lost_revision.lock() =
-            catalog.highest_revision().filter(|_| lineage.has_lost_history);
+        let lost = if lineage.has_lost_history { catalog.highest_revision() } else { None };
+        *self.lost_revision.lock() = lost;
         self.clearance.set_checked();
     }
 

@@ -11,6 +11,7 @@ use super::lineage;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::{Content, Link, Point, TimelineId};
+use crate::note::{Ending, Note};
 
 /// Attempts for each part, so that a short outage does not restart a long upload.
 const ATTEMPTS: u32 = 5;
@@ -63,12 +64,14 @@ impl Pinned {
     }
 }
 
-/// Adds a state to `timeline`, which must be open. One part is in memory at a time.
+/// Adds a state to `timeline`, which must be open. One part is in memory at a time. The first
+/// checkpoint of a timeline brings the `endings` of those before it.
 pub(super) async fn upload(
     context: &Context,
     catalog: &Catalog,
     timeline: TimelineId,
     pinned: Pinned,
+    endings: &[Ending],
 ) -> Result<Point, Error> {
     let link = pinned.link(context).await?;
 
@@ -103,6 +106,11 @@ pub(super) async fn upload(
         }
     }
 
+    // The endings count only once their timeline exists, so the last object makes all of them take
+    // effect together. A timeline that had only some of them would look like a fork.
+    for ending in endings {
+        context.binding.store.write_note(Note::Ending(*ending)).await?;
+    }
     upload_object(context, end, Content::Checkpoint { parts }, &key, &[]).await?;
 
     context.set_mended();

@@ -107,8 +107,6 @@ pub(super) struct Context {
     /// Sent when the standing has changed, to end the rest of the other tasks.
     changed: watch::Sender<()>,
     last_warning: Mutex<Option<Instant>>,
-    /// The last failure since something was uploaded.
-    pub(super) last_error: Mutex<Option<String>>,
 }
 
 impl Context {
@@ -130,7 +128,6 @@ impl Context {
             standing: Mutex::new(standing),
             changed: watch::Sender::new(()),
             last_warning: Mutex::default(),
-            last_error: Mutex::default(),
         }
     }
 
@@ -355,14 +352,14 @@ impl Context {
             return Err(error);
         }
         self.stats.lock().uploaded_bytes += bytes;
-        *self.last_error.lock() = None;
+        self.journal.set_last_error(None);
         Ok(name)
     }
 
     /// Counts and logs a failure to store something.
     pub(super) fn report(&self, operation: &str, error: &Error) {
         self.stats.lock().failures += 1;
-        *self.last_error.lock() = Some(error.to_string());
+        self.journal.set_last_error(Some(error.to_string()));
         let mut last = self.last_warning.lock();
         // The reason why a timeline was closed must not hide the remedy, which the attempt to open
         // it again has.

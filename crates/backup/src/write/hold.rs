@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 pub struct HeldJournal {
     inner: Arc<dyn Journal>,
     bounds: Mutex<Bounds>,
+    last_error: Mutex<Option<String>>,
 }
 
 #[derive(Default)]
@@ -28,13 +29,23 @@ impl HeldJournal {
     /// Wraps the journal that the engine is going to use.
     #[must_use]
     pub fn new(inner: Arc<dyn Journal>) -> Self {
-        Self { inner, bounds: Mutex::default() }
+        Self { inner, bounds: Mutex::default(), last_error: Mutex::default() }
     }
 
     /// The newest slot that is known to be archived.
     #[must_use]
     pub fn archived(&self) -> Slot {
         self.bounds.lock().archived
+    }
+
+    /// The archiver's last failure, unless it has uploaded something since.
+    #[must_use]
+    pub fn last_error(&self) -> Option<String> {
+        self.last_error.lock().clone()
+    }
+
+    pub(super) fn set_last_error(&self, error: Option<String>) {
+        *self.last_error.lock() = error;
     }
 
     /// Allows trims of the slots before `archived`.

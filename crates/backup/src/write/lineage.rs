@@ -159,8 +159,10 @@ impl Judge<'_> {
 
         // Whatever another store has added since the restore shows that it is alive.
         let is_foreign = self.overlap(id) != Overlap::Has && !self.is_writer_of(id);
-        let seen = self.position.restored_beside.0.get(&id).copied().filter(|_| is_foreign);
-        seen.or_else(|| Some(self.catalog.timeline(id)?.end().link.slot)).unwrap_or_default()
+        match self.position.restored_beside.0.get(&id) {
+            Some(seen) if is_foreign => *seen,
+            _ => self.catalog.timeline(id).map(|it| it.end().link.slot).unwrap_or_default(),
+        }
     }
 }
 

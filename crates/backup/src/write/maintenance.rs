@@ -143,7 +143,8 @@ impl<'a> Maintenance<'a> {
             return Ok(Next::After(1));
         }
 
-        checkpoint::upload(context, &catalog, head.timeline, Pinned::now(context).await?).await?;
+        let pinned = Pinned::now(context).await?;
+        checkpoint::upload(context, &catalog, head.timeline, pinned, &[]).await?;
         // The head has not moved, but if the timeline was broken, it counts as archived again.
         context.set_head(context.head());
         Ok(Next::After(0))
@@ -210,7 +211,9 @@ fn check_fork(context: &Context, catalog: &Catalog, own: TimelineId) {
     let rival = succession.current().filter(|other| *other != own).find(concerns_store);
 
     let known = std::mem::replace(&mut context.stats.lock().rival, rival);
-    if let Some(rival) = rival.filter(|_| known != rival) {
+    if known != rival
+        && let Some(rival) = rival
+    {
         let remedy = "stop the store that does not count, and give its timeline up with `meridian \
                       backup abandon`";
         tracing::warn!(timeline = %own, %rival, remedy, "the archive has forked");

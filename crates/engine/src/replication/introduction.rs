@@ -77,7 +77,10 @@ impl Introduction {
     /// Stores the process's object, unless that is done. If the backend refuses, so do the peers,
     /// and the next connection tries again.
     pub(crate) async fn store(&self) {
-        let Some(process) = self.id().filter(|_| !self.is_stored.load(Relaxed)) else { return };
+        if self.is_stored.load(Relaxed) {
+            return;
+        }
+        let Some(process) = self.id() else { return };
         match self.objects.put(&name(process), stream::empty().boxed()).await {
             Ok(()) | Err(JournalError::Occupied(_)) => self.is_stored.store(true, Relaxed),
             Err(error) => tracing::debug!(%error, "cannot store the id of this process"),

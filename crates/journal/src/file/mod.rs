@@ -57,7 +57,7 @@ pub use recovery::TornTail;
 pub use reserve::{ActiveSegment, Needs, Purpose, Reserve, Shortage};
 use segment::{HEADER, Header};
 use spare::{ActivateSegmentError, FillMode, Place, Remover, Spares};
-pub use survey::{Readable, RecordPlace, Survey, Surveyed};
+pub use survey::{Readable, RecordPlace, Survey, Surveyed, log_in};
 pub use unsynced::UnsyncedDisk;
 use writer::{Writer, WriterParts};
 

@@ -48,6 +48,16 @@ pub struct RecordPlace {
     pub offset: u64,
 }
 
+/// The id of the log in `dir`; `None` if no segment has a valid header. It reads no entry.
+pub fn log_in(disk: &dyn Disk, dir: &Path) -> Option<u128> {
+    let (first_slots, _) = recovery::list_segments(disk, dir).ok()?;
+    first_slots.into_iter().find_map(|first| {
+        let mut scanner = Scanner::new(first);
+        scanner.open(disk, dir, first, true).ok()?;
+        Some(scanner.log)
+    })
+}
+
 /// The result of scanning all segments of a log.
 pub struct Survey {
     /// The log id.

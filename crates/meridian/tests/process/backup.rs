@@ -133,6 +133,15 @@ async fn a_store_that_was_founded_on_empty_mount_points_ends_when_the_real_archi
 }
 
 #[tokio::test]
+async fn a_store_that_is_founded_under_a_mistyped_token_names_the_backups_beside_it() {
+    let site = Site::new();
+    site.add_key("lost", &["--initial-cluster-token=prod"], 0).await;
+
+    let mistaken = site.spawn("new", &["--initial-cluster-token=prdo"]);
+    mistaken.says(&["beside the backups of other clusters", r#""others":"prod""#]);
+}
+
+#[tokio::test]
 async fn a_lost_disk_is_restored_from_the_archive() {
     let site = Site::new();
     site.refuses("backup list URL", "there is no backup");

@@ -23,8 +23,20 @@ pub struct Facts {
     /// What the shared journal holds; `None` until that has been read. The decision is made again
     /// then.
     pub journal: Option<JournalContents>,
-    /// The archive is known to have been used by a store that this one has no claim to.
-    pub is_archive_used: bool,
+    /// What is known against using the archive.
+    pub archive: Archive,
+}
+
+/// Whose backups an archive has, if the store has no claim to it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Archive {
+    /// It is unused or the store has a claim, as far as is known.
+    #[default]
+    Usable,
+    /// Those of another store.
+    OfOther,
+    /// Those of a store with this one's identity, which has got its claim later.
+    OfLaterSelf,
 }
 
 /// The files of a store that a directory has.
@@ -168,6 +180,8 @@ pub enum Refusal {
     NothingToJoin,
     /// The archive has the backups of a store that is not here.
     ArchiveUsed,
+    /// It is a copy from before the store had its archive.
+    OlderThanArchive,
 }
 
 /// Decides.
@@ -233,7 +247,8 @@ fn on_file(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start, 
         (Etcd::None, _) => return Err(Refusal::JournalLost),
         (etcd, _) => return Err(Refusal::Etcd(etcd)),
     };
-    if facts.is_archive_used { Err(Refusal::ArchiveUsed) } else { Ok(start) }
+    check_archive(facts)?;
+    Ok(start)
 }
 
 fn on_shared(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start, Refusal> {
@@ -247,7 +262,8 @@ fn on_shared(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start
         }
         start = Start::Create;
     }
-    if facts.is_archive_used { Err(Refusal::ArchiveUsed) } else { Ok(start) }
+    check_archive(facts)?;
+    Ok(start)
 }
 
 /// Checks that the directory and a shared journal belong together, if that holds a store.
@@ -276,4 +292,12 @@ fn check_shared(facts: &Facts, role: Option<Role>, cluster_id: u64) -> Result<St
 
 const fn check_cluster(found: u64, wanted: u64) -> Result<(), Refusal> {
     if found == wanted { Ok(()) } else { Err(Refusal::OtherCluster { found, wanted }) }
+}
+
+const fn check_archive(facts: &Facts) -> Result<(), Refusal> {
+    match facts.archive {
+        Archive::Usable => Ok(()),
+        Archive::OfOther => Err(Refusal::ArchiveUsed),
+        Archive::OfLaterSelf => Err(Refusal::OlderThanArchive),
+    }
 }

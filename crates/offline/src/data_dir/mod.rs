@@ -22,10 +22,13 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use engine::StoreId;
 use journal::FolderObjects;
-use journal::file::{Disk, RealDisk};
+use journal::file::{Disk, ReadOnlyDisk, RealDisk};
 
-pub use self::decision::{Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide};
+pub use self::decision::{
+    Archive, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide,
+};
 pub use self::record::{KnownStore, Moves, Part, Record, Role, Service};
 use crate::error::StoreError;
 
@@ -124,12 +127,19 @@ impl DataDir {
 
         let damaged = role.as_ref().err().or(store.as_ref().err()).or(moves.as_ref().err());
         Ok(Record {
-            damaged: damaged.copied().filter(|_| !self.is_cache),
+            damaged: if self.is_cache { None } else { damaged.copied() },
             role: role.unwrap_or_default(),
             store: store.unwrap_or_default(),
             moves: moves.unwrap_or_default(),
             archive,
         })
+    }
+
+    /// The identity of its store; `None` if neither the record nor a journal shows one.
+    #[must_use]
+    pub fn store_id(&self) -> Option<StoreId> {
+        let recorded = self.record().ok()?.store.map(|store| store.id);
+        recorded.or_else(|| journal::file::log_in(&ReadOnlyDisk, &self.path).map(StoreId))
     }
 
     /// Reads [`Record::moves`] alone, on which the settings of a start depend.

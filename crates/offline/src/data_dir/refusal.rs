@@ -85,6 +85,10 @@ impl DataDir {
             Refusal::ArchiveUsed => {
                 "the archive is in use by another cluster: name another folder or prefix".to_owned()
             }
+            Refusal::OlderThanArchive => {
+                "the store is behind its archive: it is a copy from before that was turned on"
+                    .to_owned()
+            }
         })
     }
 

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::decision::{Etcd, Facts, Files, Intent, decide};
+use super::decision::{Archive, Etcd, Facts, Files, Intent, decide};
 use super::{DataDir, Record, names};
 use crate::error::StoreError;
 
@@ -21,7 +21,7 @@ impl DataDir {
             etcd: self.etcd(),
             neighbour: self.neighbour(),
             journal: None,
-            is_archive_used: false,
+            archive: Archive::Usable,
         })
     }
 
@@ -71,7 +71,7 @@ impl DataDir {
     /// The unit, the image and the chart keep the store in the folder `data` of their volume, and
     /// one is easily taken for the other.
     fn neighbour(&self) -> Option<PathBuf> {
-        let above = self.path.parent().filter(|_| self.path.ends_with("data"));
+        let above = if self.path.ends_with("data") { self.path.parent() } else { None };
         let mut neighbours = [self.path.join("data")].into_iter().chain(above.map(Path::to_owned));
         neighbours.find(|path| Self::at(path).has_role() && Self::at(path).has_segments())
     }

@@ -51,7 +51,8 @@ fn facts(words: &str) -> Facts {
             "db-unidentified" => facts.journal = Some(JournalContents::Unidentified),
             "db-store" => facts.journal = Some(JournalContents::Store(STORE)),
             "db-other-store" => facts.journal = Some(JournalContents::Store(StoreId(2))),
-            "archive-used" => facts.is_archive_used = true,
+            "archive-used" => facts.archive = Archive::OfOther,
+            "archive-own" => facts.archive = Archive::OfLaterSelf,
             unknown => panic!("{unknown} is no fact"),
         }
     }
@@ -99,6 +100,7 @@ fn a_member_with_a_file_journal() {
         file segments              | serve existing        | Resume
         file segments neighbour    | serve                 | Resume
         file segments archive-used | serve                 | refuse ArchiveUsed
+        file segments archive-own  | serve                 | refuse OlderThanArchive
         segments                   | serve                 | Resume
         file                       | serve                 | refuse JournalLost
         file remains               | serve                 | refuse JournalLost
@@ -133,6 +135,8 @@ fn a_member_of_a_shared_journal() {
         db-empty                           | serve shared          | Create
         db-empty                           | serve shared existing | refuse NothingToJoin
         db-empty archive-used              | serve shared          | refuse ArchiveUsed
+        db-store archive-used              | serve shared          | refuse ArchiveUsed
+        db-store archive-own               | serve shared          | refuse OlderThanArchive
         db-store                           | serve shared          | Join
         db-store                           | serve shared existing | Join
         db-unidentified                    | serve shared          | Join

@@ -150,8 +150,9 @@ impl StoppedStore {
         let Some(&(Some(Extent { revision: kept, .. }), origin)) = newest else {
             return Err(self.nothing_left());
         };
-        if let Some(archived) = archived.as_ref().filter(|_| origin == Origin::Archive)
+        if origin == Origin::Archive
             && !is_chosen
+            && let Some(archived) = &archived
         {
             self.check_not_of_drill(archived, &journal).await?;
         }

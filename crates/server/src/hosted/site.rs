@@ -214,7 +214,10 @@ impl Site {
                 StoreName::Catalogue => None,
                 StoreName::Account(_) => self.0.archive_threads.clone(),
             },
-            service: self.catalogue_archive().filter(|_| tenant.store != StoreName::Catalogue),
+            service: match tenant.store {
+                StoreName::Catalogue => None,
+                StoreName::Account(_) => self.catalogue_archive(),
+            },
             memory_pool: self.0.memory_pool.clone(),
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),

@@ -10,10 +10,11 @@ use backup::{
 };
 use config::{ArchiveSettings, ArchiveUrl, Config};
 use encryption::{ArchiveKeys, Encryption};
-use engine::{Engine, OpenError, StartCheck};
+use engine::{Engine, OpenError, StartCheck, StoreId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join3};
 use journal::{Journal, Objects};
+use offline::data_dir::Archive;
 use state::View;
 
 use super::StartError;
@@ -34,7 +35,7 @@ pub(crate) enum Look {
     ReadOnly,
 }
 
-/// Adds to the facts whether a file journal's archive is in use, unless the directory is bound to
+/// Adds to the facts whose backups a file journal's archive has, unless the directory is bound to
 /// one. A wrong archive is thus refused before the journal is created, and the directory stays
 /// empty for a restore.
 pub(crate) async fn survey(
@@ -51,39 +52,61 @@ pub(crate) async fn survey(
     }
 
     let token = &config.initial_cluster_token;
-    let is_account = directory.hosting.is_some_and(|hosting| hosting.service.is_some());
-    let is_used = async {
+    let find = async {
         if let Some(local) = directory.data_dir.archive_objects() {
             let location = archive::location(url, token);
             if look == Look::ReadOnly && !owner::is_bound(&local, &location).await? {
                 archive::check_creatable(url, token)?;
             }
-            return Ok(false);
+            return Ok(Archive::Usable);
         }
 
         let store = Store::new(clients.backups(url, config)?, Encryption::default());
+        let id = directory.data_dir.store_id();
         // An account runs without its backup, and says so.
-        if is_account {
-            return Ok(owner::is_used(&store).await.unwrap_or(false));
+        if directory.is_account() {
+            return Ok(whose(directory, &store, id).await.unwrap_or_default());
         }
         archive::check_creatable(url, token)?;
-        let is_used = owner::is_used(&store).await?;
-        if !is_used && look == Look::Probing {
+        let found = whose(directory, &store, id).await?;
+        if found == Archive::Usable && look == Look::Probing {
             archive::create(url, token)?;
             store.probe().await?;
         }
-        Ok(is_used)
+        Ok(found)
     };
-    let is_used = is_used.await.map_err(|error| failed(settings, &error))?;
-    directory.facts.is_archive_used = is_used;
+    directory.facts.archive = find.await.map_err(|error| failed(settings, &error))?;
     Ok(())
 }
 
-/// True if the archive is known to belong to some cluster.
-pub(super) async fn is_used(config: &Config, clients: &Clients) -> bool {
-    let Some(settings) = &config.archive else { return false };
-    let Ok(backups) = clients.backups(&settings.url, config) else { return false };
-    owner::is_used(&Store::new(backups, Encryption::default())).await == Ok(true)
+/// Adds to the facts whose backups the archive has, after the store with this `id` has failed to
+/// claim it. `id` is `None` for an empty journal.
+pub(super) async fn survey_unclaimed(
+    directory: &mut Directory<'_>,
+    clients: &Clients,
+    id: Option<StoreId>,
+) {
+    let config = directory.config;
+    let Some(settings) = &config.archive else { return };
+    let Ok(backups) = clients.backups(&settings.url, config) else { return };
+    let store = Store::new(backups, Encryption::default());
+    directory.facts.archive = whose(directory, &store, id).await.unwrap_or_default();
+}
+
+/// Whose backups an archive has, to which the store with this `id` has no claim.
+async fn whose(
+    directory: &Directory<'_>,
+    store: &Store,
+    id: Option<StoreId>,
+) -> Result<Archive, Error> {
+    if !owner::is_used(store).await? {
+        return Ok(Archive::Usable);
+    }
+    let Some(id) = id else { return Ok(Archive::OfOther) };
+
+    // An account's place in the archive is named after its random id.
+    let is_own = directory.is_account() || store.catalog().await?.succession().has_writer(id);
+    Ok(if is_own { Archive::OfLaterSelf } else { Archive::OfOther })
 }
 
 /// An archive that belongs to this cluster, before the engine is opened.
@@ -137,7 +160,7 @@ impl BoundArchive {
         Ok(Self {
             journal: Arc::new(HeldJournal::new(journal)),
             binding,
-            remedies: ArchiveRemedies::new(config, hosting.map(|it| it.way_back.as_str())),
+            remedies: ArchiveRemedies::new(config, hosting),
             options: options(config, settings),
             is_folder: matches!(settings.url, ArchiveUrl::Folder(_)),
         })
@@ -201,8 +224,10 @@ impl StartCheck for ArchiveCheck {
     fn check<'a>(&'a self, recovered: &'a View) -> BoxFuture<'a, Result<(), OpenError>> {
         async move {
             // A member that starts again within its process has served beside the archive as it is.
-            let is_due = self.binding.clearance().is_unchecked();
-            let Some(journal) = self.journal.upgrade().filter(|_| is_due) else { return Ok(()) };
+            if !self.binding.clearance().is_unchecked() {
+                return Ok(());
+            }
+            let Some(journal) = self.journal.upgrade() else { return Ok(()) };
 
             let late = |_| Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}"));
             let lookup = async {

@@ -7,6 +7,7 @@ use backup::owner::Owner;
 use backup::{Catalog, Ends, Heritage, Store};
 use config::{Config, Identity};
 use encryption::{Encryption, unblock};
+use engine::StoreId;
 use observe::jobs::Estimate;
 use offline::conversion::Conversion;
 use offline::data_dir::names::ETCD_ORIGINAL;
@@ -25,6 +26,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct EarlierArchive {
     owner: Owner,
     catalog: Catalog,
+    /// The stores that earlier conversions have made here.
+    former: Vec<StoreId>,
 }
 
 impl EarlierArchive {
@@ -33,20 +36,19 @@ impl EarlierArchive {
         let backups = Clients::default().backups(&config.archive.as_ref()?.url, config).ok()?;
         let store = Store::new(backups, Encryption::default());
         let owner = Owner::of(&store).await.ok()??;
-        let data_dir = DataDir::at(&config.data_dir);
-        for local in Vec::from_iter(data_dir.reverted().filter_map(|it| it.archive_objects())) {
+        let reverted = Vec::from_iter(DataDir::at(&config.data_dir).reverted());
+        for local in Vec::from_iter(reverted.iter().filter_map(DataDir::archive_objects)) {
             if Owner::known_to(&local).await.is_ok_and(|known| known.as_ref() == Some(&owner)) {
-                return Some(Self { owner, catalog: store.catalog().await.ok()? });
+                let former = reverted.iter().filter_map(DataDir::store_id).collect();
+                return Some(Self { owner, catalog: store.catalog().await.ok()?, former });
             }
         }
         None
     }
 
-    /// The claim of a store with this `revision`. One that lacks some of the archive's gets the
-    /// owner alone, and its start then says that it is behind.
+    /// The claim of a store with this `revision`.
     fn heritage(self, revision: state::Revision) -> Heritage {
-        let has_all = self.catalog.highest_revision() <= Some(revision);
-        let ends = if has_all { Ends::of(&self.catalog) } else { Ends::default() };
+        let ends = Ends::after(&self.catalog, &self.former, revision);
         Heritage { owner: Some(self.owner), ends }
     }
 }

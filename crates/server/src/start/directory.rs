@@ -3,12 +3,14 @@
 use std::fs::File;
 
 use config::{Config, Identity as Ids, InitialClusterState};
+use engine::JournalContents;
 use offline::data_dir::{
     DataDir, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide,
 };
 
+use super::StartError;
 use super::hosting::Hosting;
-use super::{StartError, remedy};
+use super::remedy::{self, ArchiveRemedies};
 use crate::announce;
 use crate::member::MemberError;
 
@@ -51,11 +53,17 @@ impl<'a> Directory<'a> {
     }
 
     fn explain(&self, refusal: &Refusal) -> MemberError {
-        use Refusal::{ArchiveUsed, JournalEmptied, JournalLost, NothingToJoin, OtherCluster};
+        use Refusal::{
+            ArchiveUsed, JournalEmptied, JournalLost, NothingToJoin, OlderThanArchive, OtherCluster,
+        };
 
         let config = self.config;
         let cause = self.data_dir.explain(refusal).0;
         MemberError::Refused(match (refusal, self.hosting) {
+            (OlderThanArchive, hosting) => {
+                let remedies = ArchiveRemedies::new(config, hosting);
+                return MemberError::Outdated(remedies.explain_older(&cause));
+            }
             (ArchiveUsed, _) if self.has_store() => remedy::foreign_archive(config, &cause),
             (JournalLost | JournalEmptied | NothingToJoin | ArchiveUsed, Some(hosting)) => {
                 hosting.lost.clone()
@@ -72,8 +80,15 @@ impl<'a> Directory<'a> {
 
     /// True if a restore would put an older state in the place of the one that is here.
     fn has_store(&self) -> bool {
-        let has_files = self.facts.files == Files::Journal || self.facts.etcd != Etcd::None;
-        has_files && !self.config.journal.is_shared()
+        match self.facts.journal {
+            Some(contents) => contents != JournalContents::Empty,
+            None => self.facts.files == Files::Journal || self.facts.etcd != Etcd::None,
+        }
+    }
+
+    /// True if it is the folder of an account.
+    pub(super) fn is_account(&self) -> bool {
+        self.hosting.is_some_and(|hosting| hosting.is_account)
     }
 
     /// Creates the directory unless it exists, and locks it if the journal does not.
@@ -82,7 +97,7 @@ impl<'a> Directory<'a> {
         if self.config.journal.is_shared() {
             self.lock = Some(self.data_dir.lock()?);
         }
-        if !(self.config.journal.is_shared() && self.hosting.is_some_and(|it| it.is_account)) {
+        if !(self.config.journal.is_shared() && self.is_account()) {
             announce::log_ids(self.ids().cluster_id, self.member_id());
         }
         Ok(())
@@ -90,8 +105,10 @@ impl<'a> Directory<'a> {
 
     /// The ids with which the member starts. A shared journal may still change the member's.
     pub(super) fn ids(&self) -> Ids {
-        let recorded = self.facts.record.ids().filter(|_| !self.config.journal.is_shared());
-        recorded.unwrap_or(self.config.identity)
+        match self.facts.record.ids() {
+            Some(recorded) if !self.config.journal.is_shared() => recorded,
+            _ => self.config.identity,
+        }
     }
 
     /// The member id from an earlier start.

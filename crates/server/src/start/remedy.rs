@@ -6,6 +6,7 @@ use backup::{Refusal, TimelineId};
 use config::{ArchiveUrl, Config};
 use journal::FolderObjects;
 
+use super::hosting::Hosting;
 use crate::archive::{BACKUP, shell_word};
 
 /// The ending of the folder for the temporary files of a restore into a shared journal.
@@ -27,11 +28,23 @@ pub(crate) struct ArchiveRemedies {
 }
 
 impl ArchiveRemedies {
-    /// A host has a `way_back` of its own.
-    pub(super) fn new(config: &Config, way_back: Option<&str>) -> Self {
-        let of_server =
-            || format!("To go on with the newest state, run {}", restore(config, Target::Outdated));
-        Self { way_back: way_back.map_or_else(of_server, str::to_owned), url: backups(config) }
+    pub(super) fn new(config: &Config, hosting: Option<&Hosting>) -> Self {
+        let way_back = match hosting {
+            Some(hosting) => hosting.way_back.clone(),
+            None => {
+                format!("To go on with the newest state, run {}", restore(config, Target::Outdated))
+            }
+        };
+        Self { way_back, url: backups(config) }
+    }
+
+    /// Completes the error for a copy from before the store had its archive.
+    pub(super) fn explain_older(&self, cause: &str) -> String {
+        format!(
+            "{cause}. {}. If this store is the one that counts, or is meant to be one of its own, \
+             give it another --archive",
+            self.way_back
+        )
     }
 
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {

@@ -118,9 +118,17 @@ impl<'a> Storage<'a> {
         waits_for(WaitsFor::Archive);
         let encryption = &encrypted.encryption;
         let archive =
-            bind_archive(&mut directory, &opened, encryption, &clients, clearance).await?;
+            bind_archive(&mut directory, &opened, encryption, &clients, clearance, store_id)
+                .await?;
         if let Some(archive) = &archive {
             opened.journal = archive.journal.clone();
+        }
+
+        if start == Start::Create
+            && !directory.is_account()
+            && let Some(settings) = &config.archive
+        {
+            crate::archive::report_neighbours(&settings.url, &config.initial_cluster_token);
         }
 
         let storage = Self {
@@ -260,6 +268,7 @@ async fn bind_archive(
     encryption: &Encryption,
     clients: &Clients,
     clearance: &Clearance,
+    store_id: Option<StoreId>,
 ) -> Result<Option<BoundArchive>, MemberError> {
     let config = directory.config;
     let Some(settings) = &config.archive else { return Ok(None) };
@@ -275,8 +284,11 @@ async fn bind_archive(
     };
 
     // An empty journal beside an archive that is in use is no new store, but a lost one.
-    if directory.facts.journal == Some(JournalContents::Empty) {
-        directory.facts.is_archive_used = archive::is_used(config, clients).await;
+    let is_empty = directory.facts.journal == Some(JournalContents::Empty);
+    if is_empty || error == backup::owner::foreign() {
+        // A store that this start has created has no later self.
+        let is_new = directory.decide()? == Start::Create;
+        archive::survey_unclaimed(directory, clients, if is_new { None } else { store_id }).await;
         directory.decide()?;
     }
     Err(archive::failed(settings, &error).into())

@@ -94,7 +94,7 @@ impl Peers for PeerClient {
             }
             // A held member stands in for an earlier release, which knows no such field.
             let is_introduced = engine.cluster().level() >= Level::INTRODUCTIONS;
-            let hello = Hello { processes: hello.processes.filter(|_| is_introduced), ..hello };
+            let hello = if is_introduced { hello } else { Hello { processes: None, ..hello } };
             if !engine.cluster().admits(hello).await {
                 return Err("not a member".into());
             }

@@ -39,6 +39,8 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
 /// itself.
 const FOLLOW_TIMEOUT: Duration = Duration::from_millis(300);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// An archive that fails gets only the time for a few more attempts.
+const FAILING_ARCHIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -431,10 +433,15 @@ impl Move<'_> {
     async fn wait_for_archive(&self, first: Slot) -> Result<(), StartError> {
         let Some(held) = &self.member.storage.held else { return Ok(()) };
         let began = Instant::now();
+        let behind = |why| StartError(format!("the archive is behind, and would get a gap: {why}"));
         while held.upgrade().is_none_or(|held| held.archived() < first) {
+            if began.elapsed() >= FAILING_ARCHIVE_TIMEOUT
+                && let Some(error) = held.upgrade().and_then(|held| held.last_error())
+            {
+                return Err(behind(error));
+            }
             if began.elapsed() >= ARCHIVE_TIMEOUT {
-                let why = "the archive is behind, and would get a gap: see `meridian doctor`";
-                return Err(StartError(why.to_owned()));
+                return Err(behind("see `meridian doctor`".to_owned()));
             }
             sleep(POLL).await;
         }
