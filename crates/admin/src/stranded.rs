@@ -2,41 +2,54 @@
 //!
 //! A member that runs stores both by itself. An account that nobody uses has no member, and would
 //! lack them until its next client: after an earlier release has left its checkpoints in the
-//! archive's folder, or after the archive was replaced or has lost it.
+//! archive's folder, after a host has died before it had archived the last writes, or after the
+//! archive was replaced or put back.
+//!
+//! A deleted account can still be brought back, so it is counted too. No member may run for it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, AccountId, placement};
-use backup::{Catalog, Timeline};
+use account::{Account, AccountId, Phase, placement};
+use backup::{Link, Timeline};
 use config::ArchiveUrl;
+use parking_lot::Mutex;
 use server::hosted::StoreName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::{Api, Lack};
-use crate::missing::needs_store;
 
 /// How long one account is kept loaded before the next has its turn, and the pause between two
 /// looks at it.
 const TURN: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(500);
-/// The pause before whatever has failed is tried again.
+/// The shortest and the longest pause before whatever has failed is tried again.
 const RETRY: Duration = Duration::from_secs(10);
+const LAST_RETRY: Duration = Duration::from_secs(60);
 /// The pause between two listings of the catalogue's archive, which a bucket charges for.
 const ARCHIVE_INTERVAL: Duration = Duration::from_secs(60);
-/// The pause between two looks at all accounts in a bucket, which take a listing for each.
-const BUCKET_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// The pause between two looks at the journals of all accounts, and at their backups in a bucket.
+/// Each takes requests that may be charged for.
+const THOROUGH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// What every account should have.
 #[derive(Clone, Copy)]
 enum Need<'a> {
     Checkpoint,
-    /// With the listing of the catalogue's archive. A backup that ends in the time of one of its
-    /// abandoned timelines may be that of a drill, and does not count.
-    Backup(&'a Catalog),
+    /// One that ends where its journal does.
+    Backup(&'a Comparisons),
+}
+
+/// The last comparison of each idle account. It stands for as long as the backup is the same,
+/// because a member that adds to the journal adds to the backup too.
+type Comparisons = Mutex<BTreeMap<AccountId, Comparison>>;
+
+struct Comparison {
+    ends_of_backup: Vec<Link>,
+    is_equal: bool,
 }
 
 impl Need<'_> {
@@ -64,9 +77,10 @@ async fn bring_checkpoints(api: &Api) -> Infallible {
     if api.host.is_shared() && has_had_folder(api).await {
         // The host that has an account's cache may be the only one that can load it.
         let mut open = accounts(api, &BTreeSet::from_iter(api.site.local_stores()));
+        let began = Instant::now();
         while !open.is_empty() {
             open = mend(api, Need::Checkpoint, open).await;
-            sleep(RETRY).await;
+            sleep(began.elapsed().clamp(RETRY, LAST_RETRY)).await;
         }
     }
     pending().await
@@ -78,11 +92,13 @@ async fn make_backups(api: &Api) -> Infallible {
     let interval = match api.config.archive.as_ref().map(|archive| &archive.url) {
         None => return pending().await,
         Some(ArchiveUrl::Folder(_)) => ARCHIVE_INTERVAL,
-        Some(ArchiveUrl::Bucket(_)) => BUCKET_INTERVAL,
+        Some(ArchiveUrl::Bucket(_)) => THOROUGH_INTERVAL,
     };
 
     let began = Instant::now();
     let mut due = began;
+    let mut thorough_due = began;
+    let comparisons = Comparisons::default();
     let mut known = None;
     let mut open = Vec::new();
     loop {
@@ -91,11 +107,17 @@ async fn make_backups(api: &Api) -> Infallible {
             && let Some(newest) = catalogue.timelines().next_back().map(Timeline::start)
             && !catalogue.was_astray_at(newest.time)
         {
-            if known.replace(newest) != Some(newest) || due <= Instant::now() {
-                due = Instant::now() + interval;
+            let now = Instant::now();
+            let is_new = known.replace(newest) != Some(newest);
+            if is_new || thorough_due <= now {
+                thorough_due = now + THOROUGH_INTERVAL;
+                comparisons.lock().clear();
+            }
+            if is_new || due <= now {
+                due = now + interval;
                 open = accounts(api, &BTreeSet::new());
             }
-            open = mend(api, Need::Backup(&catalogue), open).await;
+            open = mend(api, Need::Backup(&comparisons), open).await;
         }
         // A start that finds an empty archive begins a timeline within seconds.
         sleep(began.elapsed().clamp(POLL, ARCHIVE_INTERVAL)).await;
@@ -141,16 +163,14 @@ async fn mend(api: &Api, need: Need<'_>, open: Vec<AccountId>) -> Vec<AccountId>
 
 /// Notes whether the account is stranded. Returns true if it is known not to be.
 async fn look_at(api: &Api, need: Need<'_>, id: AccountId) -> bool {
-    let is_wanted =
-        api.host.catalogue().contents().account_by_id(id).is_some_and(|it| needs_store(it));
-    let store = StoreName::Account(id.0);
+    let contents = api.host.catalogue().contents();
+    let is_wanted = contents.account_by_id(id).is_some_and(|account| {
+        account.is_founded && matches!(account.phase, Phase::Active | Phase::Deleted { .. })
+    });
     let is_whole = match need {
         _ if !is_wanted => Some(true),
-        Need::Checkpoint => api.site.is_whole_in_backend(store).await.ok(),
-        Need::Backup(catalogue) => {
-            let end = api.site.end_of_backup(store).await;
-            Some(end.is_some_and(|end| !catalogue.was_astray_at(end)))
-        }
+        Need::Checkpoint => api.site.is_whole_in_backend(StoreName::Account(id.0)).await.ok(),
+        Need::Backup(comparisons) => is_backed_up(api, comparisons, id).await,
     };
     match is_whole {
         Some(true) => api.stranded.lock().remove(&(need.lack(), id)),
@@ -160,15 +180,40 @@ async fn look_at(api: &Api, need: Need<'_>, id: AccountId) -> bool {
     is_whole == Some(true)
 }
 
+/// `None` if the account's journal cannot be read.
+async fn is_backed_up(api: &Api, comparisons: &Comparisons, id: AccountId) -> Option<bool> {
+    let earlier = comparisons.lock().remove(&id);
+    // A member sees to its backup itself, and reports what goes wrong.
+    if api.host.has_resident(id) {
+        return Some(true);
+    }
+
+    let store = StoreName::Account(id.0);
+    let ends_of_backup = api.site.ends_of_backup(store).await.unwrap_or_default();
+    let is_equal = match earlier {
+        Some(earlier) if earlier.ends_of_backup == ends_of_backup => earlier.is_equal,
+        _ => api.site.ends_with(store, &ends_of_backup).await.ok()?,
+    };
+    comparisons.lock().insert(id, Comparison { ends_of_backup, is_equal });
+    Some(is_equal)
+}
+
 async fn load_until_whole(api: &Api, need: Need<'_>, id: AccountId) {
     if look_at(api, need, id).await {
         return;
     }
     let Ok(visit) = api.host.open(id).await else { return };
     let engine = &visit.door().services().engine;
+
     if need.lack() == Lack::Backup {
-        // This moves the end of a backup that exists to the present.
+        // This entry also shows that the account has gone on beside an abandoned timeline.
         drop(engine.commit_nothing().await);
+        let applied = engine.status().applied.0;
+        let has_all = |ends: Vec<Link>| ends.iter().any(|end| end.slot.0 >= applied);
+        let store = StoreName::Account(id.0);
+        while !engine.stopping() && !api.site.ends_of_backup(store).await.is_some_and(has_all) {
+            sleep(POLL).await;
+        }
     }
     while !engine.stopping() && !look_at(api, need, id).await {
         sleep(POLL).await;

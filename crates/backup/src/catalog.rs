@@ -253,6 +253,14 @@ impl Catalog {
         self.timelines.get(&id)
     }
 
+    /// The last entries of the current timelines that no abandonment puts in doubt.
+    #[must_use]
+    pub fn last_entries(&self) -> Vec<Link> {
+        let succession = &self.succession;
+        let certain = succession.current().filter(|id| succession.abandoned_from(*id).is_empty());
+        certain.filter_map(|id| Some(self.timeline(id)?.end().link)).collect()
+    }
+
     /// True if the store was on a timeline at `time` that has been abandoned, and none that counts
     /// has gone on beside it.
     #[must_use]

@@ -111,6 +111,14 @@ impl Succession {
         std::iter::successors(Some(timeline), |earlier| self.successor(*earlier))
     }
 
+    /// Those that are abandoned among `timeline` and the ones that were begun in its place. Whoever
+    /// has given up one of the latter has kept a store with a part of it, or none. Until that store
+    /// has gone on in the archive, nothing shows which.
+    pub(crate) fn abandoned_from(&self, timeline: TimelineId) -> Vec<TimelineId> {
+        let all = self.without_abandonments();
+        all.line_from(timeline).filter(|later| self.is_abandoned(*later)).collect()
+    }
+
     pub(crate) fn writer(&self, timeline: TimelineId) -> Option<StoreId> {
         self.writers.get(&timeline).copied()
     }

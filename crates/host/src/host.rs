@@ -290,6 +290,12 @@ impl Host {
         self.context.residents.describe()
     }
 
+    /// True if the account is among the [`residents`](Self::residents).
+    #[must_use]
+    pub fn has_resident(&self, id: AccountId) -> bool {
+        self.context.residents.get(id).is_some()
+    }
+
     /// The URLs for the clients of `account`. They include hosts that are down, because a client
     /// keeps its list for longer than a restart takes.
     #[must_use]

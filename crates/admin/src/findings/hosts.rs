@@ -15,6 +15,8 @@ use crate::report::{Backend, Finding};
 pub(super) type Answers = BTreeMap<String, Result<Observation, String>>;
 
 const CATALOGUE: &str = "catalogue";
+const NOT_LOADED: &str = "A deleted account is not loaded: undelete it until this finding is \
+                          gone, or erase it.";
 /// The subject of what an inspection of the database finds.
 pub(super) const DATABASE: &str = "database";
 
@@ -90,8 +92,11 @@ fn check_stranded(host: &str, accounts: usize, out: &mut Found) {
                 "The backend alone could not load {accounts} of its accounts, whose checkpoints an \
                  earlier release has put into the archive's folder."
             ),
-            "Keep that folder mounted as --archive, and keep the hosts' data directories. The host \
-             loads each of these accounts, which then stores a checkpoint in the backend.",
+            format!(
+                "Keep that folder mounted as --archive, and keep the hosts' data directories. The \
+                 host loads each of these accounts, which then stores a checkpoint in the \
+                 backend. {NOT_LOADED}"
+            ),
         );
     }
 }
@@ -102,11 +107,13 @@ fn check_backups(host: &str, accounts: usize, out: &mut Found) {
             Warning,
             MemberCheck::Backup,
             format!(
-                "The archive has no backup of {accounts} of its accounts, or one that may be a \
-                 drill's."
+                "The backup of {accounts} of its accounts is missing, or does not end where the \
+                 journal does."
             ),
-            "The host loads each of these accounts, which then writes a backup. If the number \
-             does not fall, mend what the other findings name.",
+            format!(
+                "The host loads each of these accounts, which then writes a backup. If the number \
+                 does not fall, mend what the other findings name. {NOT_LOADED}"
+            ),
         );
     }
 }

@@ -58,8 +58,8 @@ impl Restored {
 /// Rebuilds the selected state from the newest intact checkpoint before it.
 ///
 /// # Errors
-/// The archive is unavailable, does not have the state, or an object that is needed for it is
-/// damaged.
+/// The archive is unavailable, does not have the state or leaves the choice to the operator, or an
+/// object that is needed for it is damaged.
 #[boxed(local)]
 pub async fn restore(
     store: &Store,
@@ -80,7 +80,8 @@ pub async fn restore_into(
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    let mut catalog = store.catalog().await?;
+    let listed = store.catalog().await?;
+    let mut catalog = listed.clone();
     // A store that goes back to an earlier state means its own side of a fork.
     if let Some(writer) = store.writer() {
         catalog.succession_mut().prefer(writer);
@@ -104,7 +105,10 @@ pub async fn restore_into(
 
     let restored = match &routes[..] {
         [] => None,
-        [route] => follow(store, &catalog, route, values, progress).await?,
+        [route] => {
+            selection.check_not_abandoned(&listed, route.timeline.id())?;
+            follow(store, &catalog, route, values, progress).await?
+        }
         several => return Err(selection.ambiguous(several.iter().map(|route| route.timeline))),
     };
     restored.ok_or_else(|| selection.not_found(&catalog))

@@ -169,6 +169,32 @@ impl Selection {
         ))
     }
 
+    /// Refuses to take a timeline that was not named, if it is abandoned or one that has replaced
+    /// it is. The first may have a drill's writes, and the second may lack real ones.
+    pub(super) fn check_not_abandoned(
+        self,
+        catalog: &Catalog,
+        id: TimelineId,
+    ) -> Result<(), Error> {
+        let matters = |timeline: &&Timeline| match self.target {
+            Target::Latest => true,
+            Target::Time(time) => moment::has_begun(timeline, time),
+            Target::Revision(_) => timeline.id() == id,
+        };
+        let abandoned = catalog.succession().abandoned_from(id);
+        let mut abandoned = abandoned.into_iter().filter_map(|id| catalog.timeline(id));
+        match abandoned.find(matters) {
+            Some(abandoned) if self.timeline.is_none() => Err(Error::Refused(format!(
+                "{} is in timeline {}, which was abandoned and may have the writes of a drill: \
+                 choose a timeline with --timeline, and if need be a moment in it{}",
+                self.target,
+                abandoned.id(),
+                ranges(catalog.timelines())
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Refuses to fall back silently to an older timeline when the newest has lost its checkpoints.
     fn check_newest(self, catalog: &Catalog) -> Result<(), Error> {
         catalog.require_backup()?;

@@ -29,6 +29,10 @@ fn an_old_copy_is_refused_until_the_later_history_is_abandoned() {
         assert_eq!(world.restore(Target::Latest).await, Ok(newest));
 
         world.abandon(1).await.unwrap();
+        let asked = world.restore(Target::Latest).await.unwrap_err().to_string();
+        assert!(asked.contains("timeline 1, which was abandoned"), "{asked}");
+        assert_eq!(world.catalog().await.last_entries(), []);
+
         let kept = old.start().await.write("again", 1).await;
         assert!(kept.0 > Revision(1_700_000_000_000_000), "no revision is given out twice");
         assert_eq!(world.restore(Target::Latest).await, Ok(kept));

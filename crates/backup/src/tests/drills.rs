@@ -91,7 +91,12 @@ fn a_store_that_was_replaced_does_not_come_back_by_itself() {
             assert!(matches!(refusal, Some(Refusal::Behind { .. })), "{refusal:?}");
         }
 
+        // The store that counts may have a part of the abandoned timeline, until it shows
+        // otherwise.
         world.abandon(2).await.unwrap();
+        assert!(
+            asks(&world, Target::Latest).await && asks(&world, Target::Time(world.now())).await
+        );
         let expected = world.start().await.write("again", 1).await;
         assert_eq!(world.restore(Target::Latest).await, Ok(expected));
         assert_eq!(world.current().await, [1]);

@@ -53,7 +53,7 @@ async fn fetch(address: SocketAddr, path: &str) -> String {
 }
 
 /// Polls the diagnosis until `check` holds for it, and returns it.
-async fn until(host: &Host, check: impl Fn(&Value) -> bool) -> Value {
+pub(super) async fn until(host: &Host, check: impl Fn(&Value) -> bool) -> Value {
     soon(async {
         loop {
             let diagnosis = host.call("GET", "/v1/diagnosis", Value::Null).await;

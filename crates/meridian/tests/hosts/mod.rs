@@ -6,6 +6,7 @@ mod description;
 mod diagnosis;
 mod door;
 mod history;
+mod idle_backups;
 mod isolation;
 mod life;
 mod links;

@@ -6,6 +6,7 @@
 //! [`Door`].
 
 mod audit;
+mod backups;
 mod directory;
 mod erase;
 mod history;

@@ -10,7 +10,7 @@ use std::fs;
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Heritage, Restored, Selection};
+use backup::{Catalog, Heritage, Restored, Selection};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
 use journal::Objects;
@@ -110,6 +110,21 @@ impl Found {
     }
 }
 
+/// False if an archive has no backup, or if it would ask about abandoned timelines and the others
+/// have no more than is `known` elsewhere.
+fn may_count(archive: &Catalog, known: Option<Extent>) -> bool {
+    if archive.require_backup().is_err() {
+        return false;
+    }
+    let succession = archive.succession();
+    let has_abandoned = archive.timelines().any(|it| succession.is_abandoned(it.id()));
+    let would_ask = has_abandoned && archive.last_entries().is_empty();
+
+    let kept = archive.timelines().filter(|it| !succession.is_abandoned(it.id()));
+    let ends = kept.map(|it| Extent { revision: it.end().revision, clock: it.end().time });
+    !would_ask || known.is_none() || ends.max() > known
+}
+
 impl StoppedStore {
     /// Reads the three places and chooses among them. A `selection` other than the default chooses
     /// that state of the archive.
@@ -123,7 +138,19 @@ impl StoppedStore {
         progress: Progress<'_>,
     ) -> Result<Restoration<'_>, HistoryError> {
         let is_chosen = selection != Selection::default();
-        let archived = if is_chosen || self.has_backup().await? {
+        let listed = match self.config.archive {
+            Some(_) => self.archive()?.catalog().await?,
+            None => Catalog::default(),
+        };
+        let journal = match use_of_journal {
+            UseOfJournal::Compare if self.config.journal.is_shared() => self.read_shared().await?,
+            UseOfJournal::Compare => self.read_file().await,
+            UseOfJournal::Discard => Found::Nothing,
+        };
+        let saved = self.saved_state();
+
+        let known = journal.extent().max(saved.as_ref().map(Extent::of));
+        let archived = if is_chosen || may_count(&listed, known) {
             Some(self.rebuild(selection, progress).await?)
         } else {
             None
@@ -133,12 +160,6 @@ impl StoppedStore {
             Some(_) => Some(Heritage { owner: Owner::of(&self.archive()?).await?, ends }),
             None => None,
         };
-        let journal = match use_of_journal {
-            UseOfJournal::Compare if self.config.journal.is_shared() => self.read_shared().await?,
-            UseOfJournal::Compare => self.read_file().await,
-            UseOfJournal::Discard => Found::Nothing,
-        };
-        let saved = self.saved_state();
 
         // Of equal ones the last in this list wins.
         let places = [
@@ -156,7 +177,8 @@ impl StoppedStore {
         {
             self.check_not_of_drill(archived, &journal).await?;
         }
-        let in_archive = archived.as_ref().map(|it| it.highest_revision);
+        let in_archive =
+            listed.highest_revision().max(archived.as_ref().map(|it| it.highest_revision));
         let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
         let (state, warnings) = match (origin, archived) {
@@ -196,14 +218,6 @@ impl StoppedStore {
              from the time of a timeline of the catalogue that was abandoned. {otherwise}. To go \
              on with the archive's state, add --timeline {timeline}"
         )))
-    }
-
-    /// False if there is no archive, or the store has never written to it.
-    async fn has_backup(&self) -> Result<bool, HistoryError> {
-        if self.config.archive.is_none() {
-            return Ok(false);
-        }
-        Ok(self.archive()?.catalog().await?.require_backup().is_ok())
     }
 
     async fn read_shared(&self) -> Result<Found, HistoryError> {

@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use backup::{Binding, Catalog, Clearance};
+use backup::{Binding, Clearance};
 use boxed::boxed;
 use config::{AuthToken, Config, InitialClusterState, JournalPlace};
 use encryption::{Encryption, unblock};
@@ -20,7 +20,6 @@ use peers::Dialer;
 use postgres_journal::Pool;
 use security::{Passwords, Tokens};
 use services::Authentication;
-use state::Timestamp;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -330,21 +329,6 @@ impl Site {
         let urls = backup::owner::bound_urls(&*objects).await;
         let urls = urls.map_err(|error| MemberError::Refused(error.to_string()))?;
         Ok(urls.iter().any(|url| url.starts_with("file:")))
-    }
-
-    /// Lists the catalogue's archive. `None` if there is none, or if it is away.
-    #[boxed]
-    pub async fn catalogue_backups(&self) -> Option<Catalog> {
-        self.catalogue_archive()?.catalog().await.ok()
-    }
-
-    /// The time at which the store's backup ends. `None` if the archive shows none.
-    #[boxed]
-    pub async fn end_of_backup(&self, store: StoreName) -> Option<Timestamp> {
-        let config = self.store_config(store);
-        let backups = self.clients(store).backups(&config.archive.as_ref()?.url, &config).ok()?;
-        let catalog = backup::Store::new(backups, Encryption::default()).catalog().await.ok()?;
-        catalog.timelines().map(|timeline| timeline.end().time).max()
     }
 
     /// The catalogue's archive, once its member has started with one.

@@ -22,7 +22,7 @@ pub(crate) enum Target {
 /// The words for a store that its archive refuses.
 #[derive(Clone, Debug)]
 pub(crate) struct ArchiveRemedies {
-    /// How to go on with the newest state.
+    /// How to go on with the archive's state.
     way_back: String,
     url: String,
 }
@@ -32,7 +32,10 @@ impl ArchiveRemedies {
         let way_back = match hosting {
             Some(hosting) => hosting.way_back.clone(),
             None => {
-                format!("To go on with the newest state, run {}", restore(config, Target::Outdated))
+                format!(
+                    "To go on with the archive's state, run {}",
+                    restore(config, Target::Outdated)
+                )
             }
         };
         Self { way_back, url: backups(config) }
@@ -55,9 +58,11 @@ impl ArchiveRemedies {
                 "{refusal}. {trial}. If this store is the one that counts, stop the other first"
             ),
             Refusal::Foreign { .. } => format!(
-                "{refusal}, as after a first start on volumes that were not mounted. First \
-                 check that the right volumes are mounted for --data-dir and --archive. \
-                 {way_back}. If this store is the one that counts, give it another --archive"
+                "{refusal}. One of the two was probably founded by mistake, on volumes that were \
+                 not mounted, so first check the mounts of --data-dir and --archive. If this store \
+                 is the real one, mount its own archive, or give it another --archive. Otherwise \
+                 mount the real one's data, or give this store's data up for the other's. \
+                 {way_back}"
             ),
             Refusal::Behind { timelines, .. } => {
                 let abandon = abandon(url, timelines);

@@ -1,0 +1,80 @@
+//! A host keeps the backups of accounts whole although no client loads them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use super::diagnosis::until;
+use super::history::{copy_over, create_archived, files, id_of, post, put, with_archive};
+use super::support::{Host, Setup};
+use crate::flags::bucket::Bucket;
+use crate::support::eventually;
+
+async fn backup_of(host: &Host, name: &str) -> PathBuf {
+    host.setup.dir.path().join(format!("backup/meridian.{}.backup", id_of(host, name).await))
+}
+
+fn lacks_backups(diagnosis: &Value) -> bool {
+    diagnosis["findings"].as_array().unwrap().iter().any(|finding| finding["check"] == "backup")
+}
+
+async fn an_outdated_backup_catches_up_and_a_whole_one_is_left_alone(setup: Setup) {
+    let host = with_archive(setup).start();
+    let account = create_archived(&host, "outdated").await;
+    create_archived(&host, "whole").await;
+    let outdated = backup_of(&host, "outdated").await;
+    let whole = backup_of(&host, "whole").await;
+
+    let setup = host.stop("TERM");
+    let snapshot = setup.dir.path().join("snapshot");
+    copy_over(&outdated, &snapshot);
+    let untouched = BTreeSet::from_iter(files(&whole));
+    let host = setup.start();
+    let revision = put(&host, &account, "later").await;
+    let setup = host.stop("TERM");
+    copy_over(&snapshot, &outdated);
+
+    // The name of an object has the revision with which it ends.
+    let host = setup.start();
+    let has_revision = |file: &PathBuf| {
+        file.file_name().unwrap().to_str().unwrap().split('-').nth(4) == Some(&revision.to_string())
+    };
+    assert!(!files(&snapshot).iter().any(has_revision));
+    eventually("the backup to catch up", || files(&outdated).iter().any(has_revision)).await;
+
+    until(&host, |diagnosis| !lacks_backups(diagnosis)).await;
+    let _setup = host.stop("TERM");
+    assert_eq!(BTreeSet::from_iter(files(&whole)), untouched);
+}
+
+#[tokio::test]
+async fn on_files() {
+    an_outdated_backup_catches_up_and_a_whole_one_is_left_alone(Setup::new(&[])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_a_shared_journal() {
+    let bucket = Bucket::start().await;
+    let setup = Setup::new(&[&bucket.journal_flag()]);
+    an_outdated_backup_catches_up_and_a_whole_one_is_left_alone(setup).await;
+}
+
+#[tokio::test]
+async fn a_deleted_account_without_a_backup_is_reported_until_it_has_one() {
+    let host = with_archive(Setup::new(&[])).start();
+    create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    host.call("DELETE", "/v1/accounts/shop", Value::Null).await;
+    let setup = host.stop("TERM");
+    fs::remove_dir_all(&backup).unwrap();
+
+    let host = setup.start();
+    let diagnosis = until(&host, lacks_backups).await;
+    assert!(diagnosis.to_string().contains("undelete it"), "{diagnosis}");
+
+    post(&host, "shop/undelete", Value::Null).await;
+    until(&host, |diagnosis| !lacks_backups(diagnosis)).await;
+    assert!(files(&backup).iter().any(|file| file.to_string_lossy().contains(".checkpoint-")));
+}

@@ -1,0 +1,67 @@
+//! Compares a store with its backup, without loading it.
+
+use backup::{Catalog, Link, Store};
+use boxed::boxed;
+use encryption::Encryption;
+use journal::file::{ReadOnlyDisk, Survey};
+use journal::{Journal, JournalError, Slot};
+use tokio::task::spawn_blocking;
+
+use super::site::Site;
+use super::tenant::StoreName;
+use crate::member::MemberError;
+use crate::start::StartError;
+
+impl Site {
+    /// Lists the catalogue's archive. `None` if there is none, or if it is away.
+    #[boxed]
+    pub async fn catalogue_backups(&self) -> Option<Catalog> {
+        self.catalogue_archive()?.catalog().await.ok()
+    }
+
+    /// The entries with which a restore of an account could end. `None` if its archive cannot be
+    /// listed.
+    #[boxed]
+    pub async fn ends_of_backup(&self, store: StoreName) -> Option<Vec<Link>> {
+        let config = self.store_config(store);
+        let backups = self.clients(store).backups(&config.archive.as_ref()?.url, &config).ok()?;
+        let archive = Store::new(backups, Encryption::default());
+        let archive = archive.of_service(&self.catalogue_archive()?.store);
+        Some(archive.catalog().await.ok()?.last_entries())
+    }
+
+    /// True if the store's journal ends with one of `entries`, or is empty.
+    ///
+    /// # Errors
+    /// If the journal cannot be read.
+    #[boxed]
+    pub async fn ends_with(&self, store: StoreName, entries: &[Link]) -> Result<bool, MemberError> {
+        let failed = |error: &dyn std::fmt::Display| StartError(error.to_string());
+        let config = self.store_config(store);
+        let found = if config.journal.is_shared() {
+            ends_with(&*self.open_journal(store).await?.journal, entries).await
+        } else {
+            // Opening a file journal would lock it, and a client's load would then fail.
+            let survey = move || Survey::of(&ReadOnlyDisk, &config.data_dir, &mut |_, _| {});
+            let survey = spawn_blocking(survey).await.map_err(|error| failed(&error))?;
+            let survey = survey.map_err(|error| failed(&error))?;
+            match survey.stretches().pop().and_then(|last| survey.readable(last.start)) {
+                Some(journal) => ends_with(&journal, entries).await,
+                None => Ok(true),
+            }
+        };
+        Ok(found.map_err(|error| failed(&error))?)
+    }
+}
+
+async fn ends_with(journal: &dyn Journal, entries: &[Link]) -> Result<bool, JournalError> {
+    let last = Slot(journal.tail().await?.0 - 1);
+    if last == Slot(0) {
+        return Ok(true);
+    }
+    match journal.read(last, 1).await {
+        // The newest entry that is archived is never trimmed.
+        Err(JournalError::Trimmed { .. }) => Ok(false),
+        records => Ok(records?.first().is_some_and(|it| entries.contains(&Link::from(it)))),
+    }
+}
