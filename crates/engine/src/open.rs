@@ -207,18 +207,23 @@ impl Parts {
         checkpoint::recycle_unfinished(folder, &options.reserve);
         let introduction = cluster.as_ref().map(Introduction::new);
         let storing = OptionFuture::from(introduction.as_ref().map(Introduction::store));
-        let recovering = recover::recover_member(
-            &**journal,
-            folder,
-            objects.as_ref(),
-            copies.as_ref(),
-            &**spawner,
-            options,
-        );
+        let recovering = async {
+            let recovered = recover::recover_member(
+                &**journal,
+                folder,
+                objects.as_ref(),
+                copies.as_ref(),
+                &**spawner,
+                options,
+            )
+            .await?;
+            if let Some(check) = &options.start_check {
+                StartCheck::check(&**check, &recovered.found.state.view()).await?;
+            }
+            Ok::<_, OpenError>(recovered)
+        };
+        // Side by side, the introduction costs a far member one round trip at most.
         let RecoveredMember { mut found, listed } = future::join(recovering, storing).await.0?;
-        if let Some(check) = &options.start_check {
-            StartCheck::check(&**check, &found.state.view()).await?;
-        }
 
         let Joined { member, has_claimed } = match cluster.as_ref().zip(introduction.as_ref()) {
             None => Joined { member: self.member, has_claimed: false },

@@ -186,6 +186,11 @@ pub(super) async fn has(journal: &dyn Journal, entry: Link) -> Result<bool, Erro
 }
 
 async fn overlap(journal: &dyn Journal, entry: Link) -> Result<Overlap, Error> {
+    // Usually the journal has the entry, and one round trip shows that.
+    if link_at(journal, entry.slot).await == Ok(entry) {
+        return Ok(Overlap::Has);
+    }
+
     // A read may lag, so only the tail can tell that the slot is free.
     if entry.slot >= journal.tail().await? {
         return Ok(Overlap::Lacks);

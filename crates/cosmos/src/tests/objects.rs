@@ -183,3 +183,16 @@ async fn objects_take_no_more_than_their_share() {
     let refused = journal.put("", pieces(&[1])).await;
     assert!(matches!(refused, Err(JournalError::Unavailable(_))), "{refused:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_object_takes_one_request() {
+    let container = Container::new(1);
+    let journal = open(&container).await;
+    let before = journal.stats().requests(Purpose::Objects);
+
+    journal.put("empty", pieces(&[0, 0])).await.unwrap();
+    assert_eq!(journal.stats().requests(Purpose::Objects) - before, 1);
+    assert_eq!(held(&container), [0, 1, 0]);
+    assert_eq!(read(&journal, "empty").await, Ok(Some(Vec::new())));
+    assert!(matches!(journal.put("empty", pieces(&[])).await, Err(JournalError::Occupied(_))));
+}

@@ -8,6 +8,9 @@
 //!    visible, and it fails if the name is taken.
 //! 4. It deletes the upload record.
 //!
+//! An empty object has no chunks, and takes step 3 alone. Each starting member stores one, and a
+//! far one would wait for every round trip.
+//!
 //! A member can die after any step. Chunks are found only through a record, so there is one from
 //! before the first chunk is written until after the last is deleted ([`delete`] has one
 //! exception). A later `put` of any member [sweeps](sweep) the uploads that have not been touched
@@ -23,7 +26,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, FuturesOrdered, FuturesUnordered, StreamExt};
+use futures::future::ready;
+use futures::stream::{self, FuturesOrdered, FuturesUnordered, StreamExt, TryStreamExt};
 use futures::{FutureExt, TryFutureExt};
 use rand::Rng;
 use tokio::sync::mpsc;
@@ -52,6 +56,7 @@ const TOUCH_INTERVAL: Duration = Duration::from_secs(3600);
 const CLAIMED: u64 = 0;
 
 /// An object's bytes as they were stored.
+#[derive(Default)]
 struct Uploaded {
     size: u64,
     chunks: u64,
@@ -74,12 +79,34 @@ fn upload_record(upload: Nonce, touched: u64, version: Option<String>) -> Record
 pub(super) async fn put(
     background: &Background,
     name: String,
-    mut pieces: Pieces,
+    pieces: Pieces,
 ) -> Result<(), JournalError> {
     if name.is_empty() || name.contains(['\0', '\u{1}']) {
         return Err(unavailable(format!("{name:?} cannot be an object's name")));
     }
 
+    let upload = Nonce(rand::rng().random());
+    let mut pieces = pieces.try_skip_while(|piece| ready(Ok(piece.is_empty())));
+    match pieces.try_next().await? {
+        Some(first) => {
+            let pieces = stream::iter([Ok(first)]).chain(pieces).boxed();
+            put_chunks(background, name, upload, pieces).await?;
+        }
+        None => create(background, name, upload, &Uploaded::default()).await?,
+    }
+
+    // An earlier attempt that was never acknowledged may have written a part of the object, so
+    // success so far does not show that all of it is durable.
+    background.request(|session| session.sync()).await.map_err(Failure::into_journal)
+}
+
+/// Takes all four steps.
+async fn put_chunks(
+    background: &Background,
+    name: String,
+    upload: Nonce,
+    mut pieces: Pieces,
+) -> Result<(), JournalError> {
     // This only saves a useless upload; step 3 decides who gets the name. It also refuses a name
     // that the database does not take, before anything is stored.
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
@@ -88,17 +115,18 @@ pub(super) async fn put(
     }
     sweep(background).await.map_err(Failure::into_journal)?;
 
-    let upload = Nonce(rand::rng().random());
     let record = upload_record(upload, unix_seconds(), None);
     let noted = background.request(|session| session.create_record(record.clone())).await;
     noted.map_err(Failure::into_journal)?;
 
-    let named = match store(background, upload, &mut pieces).await {
-        Ok(uploaded) => create(background, name, upload, &uploaded).await,
-        Err(why) => Err(why),
+    let named = async {
+        let uploaded = store(background, upload, &mut pieces).await?;
+        // Rules out that a sweep is deleting the chunks, and keeps sweeps away for another day.
+        touch(background, upload).await?;
+        create(background, name, upload, &uploaded).await
     };
 
-    match named {
+    match named.await {
         // These two mean that no object names the upload, now or later. If the cleanup fails, a
         // later sweep repeats it.
         Err(why @ (JournalError::Occupied(_) | JournalError::Full(_))) => {
@@ -109,11 +137,7 @@ pub(super) async fn put(
         Err(why) => Err(why),
         Ok(()) => {
             let done = background.request(|session| session.delete_record(Key::Upload(upload)));
-            done.await.map_err(Failure::into_journal)?;
-
-            // An earlier attempt that was never acknowledged may have written a part of the object,
-            // so success so far does not show that all of it is durable.
-            background.request(|session| session.sync()).await.map_err(Failure::into_journal)
+            done.await.map_err(Failure::into_journal)
         }
     }
 }
@@ -125,7 +149,7 @@ async fn store(
     pieces: &mut Pieces,
 ) -> Result<Uploaded, JournalError> {
     let chunk = background.log.limits.chunk;
-    let mut uploaded = Uploaded { size: 0, chunks: 0, checksum: 0 };
+    let mut uploaded = Uploaded::default();
     let mut filling = BytesMut::with_capacity(chunk);
     let mut storing = FuturesUnordered::new();
     let mut ended = false;
@@ -201,9 +225,6 @@ async fn create(
     upload: Nonce,
     uploaded: &Uploaded,
 ) -> Result<(), JournalError> {
-    // Rules out that a sweep is deleting the chunks, and keeps sweeps away for another day.
-    touch(background, upload).await?;
-
     let &Uploaded { size, chunks, checksum } = uploaded;
     let note = Note::Object { size, chunks, checksum: Some(checksum) };
     let record = Record { key: Key::Object(name.clone()), upload, note, version: None };
