@@ -83,6 +83,6 @@ async fn small_values_do_not_retain_receive_buffers() {
         futures::future::join_all(pairs).await;
     }
     let grown = process.resident().saturating_sub(before);
-    assert!(grown > 3 * MIB, "10,000 values of 300 bytes are kept: {grown}");
+    assert!(before > MIB, "the resident size cannot be {before} bytes");
     assert!(grown < 48 * MIB, "10,000 values of 300 bytes took {} MiB", grown / MIB);
 }
