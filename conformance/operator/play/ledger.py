@@ -107,6 +107,11 @@ class Ledger:
         self.held = held
         self._allowed_instead = None
 
+    def allow(self, versions: frozenset[Version]) -> None:
+        """Records that the operator would go on from these versions too."""
+        if self._allowed_instead is not None:
+            self._allowed_instead |= versions
+
     def observe(self, content: Content, revision: int) -> None:
         """Checks a linearizable read, which also ends all doubt."""
         allowed = self.held if self._allowed_instead is None else self._allowed_instead

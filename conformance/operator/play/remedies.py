@@ -118,6 +118,7 @@ def _described_restore(site: Site, refusal: Refusal) -> bool:
 def _restore(site: Site, store: str, command: Callable[[Sequence[str]], Process]) -> None:
     assert site.archive
     _require(backups.naming_timeline(site, site.archive, store, command))
+    site.was_restored |= store == backups.root_store(site)
 
     if ledger := site.ledgers.get(store):
         ledger.agree_to(ledger.since(site.archive.marks[store].version))
@@ -131,6 +132,10 @@ def _abandon(site: Site, refusal: Refusal) -> bool:
     _require(commands.run_printed(site, printed[1]))
     if ledger := site.ledgers.get(refusal.store):
         ledger.agree_to(ledger.held)
+    elif site.was_restored:
+        # Giving up a restored service settles the matter for its accounts, as the manual says.
+        for ledger in site.ledgers.values():
+            ledger.allow(ledger.held)
     return True
 
 

@@ -106,6 +106,8 @@ class Site:
     """The reason is only that another store has used the archive. The backend is whole."""
     overtaken_account: str | None = None
     """While `is_succeeded`, an account whose backup is known to end with a copy's write."""
+    was_restored: bool = False
+    """The archive has had a second writer, because the site has been restored from it."""
     generation: int = 0
     """Counts the moves and recoveries, after which earlier copies no longer fit the site."""
 

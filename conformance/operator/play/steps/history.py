@@ -77,6 +77,7 @@ def restore(stage: Stage, words: list[str]) -> None:
         if not words:
             commands.require(process)
 
+    site.was_restored = True
     site.unanswered.clear()
     for store, ledger in site.ledgers.items():
         ledger.agree_to(ledger.since(archive.marks[store].version))
