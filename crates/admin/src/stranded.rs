@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::{Account, AccountId, Phase, placement};
-use backup::{Link, Timeline};
+use backup::{Catalog, Link, Point, Timeline};
 use config::ArchiveUrl;
 use parking_lot::Mutex;
 use server::hosted::StoreName;
@@ -39,8 +39,12 @@ const THOROUGH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 #[derive(Clone, Copy)]
 enum Need<'a> {
     Checkpoint,
-    /// One that ends where its journal does.
-    Backup(&'a Comparisons),
+    /// One that ends where its journal does, and at a time at which the `catalogue` was on no
+    /// timeline that is abandoned now. A restore would take that for a drill's.
+    Backup {
+        catalogue: &'a Catalog,
+        comparisons: &'a Comparisons,
+    },
 }
 
 /// The last comparison of each idle account. It stands for as long as the backup is the same,
@@ -56,7 +60,7 @@ impl Need<'_> {
     const fn lack(self) -> Lack {
         match self {
             Self::Checkpoint => Lack::Checkpoint,
-            Self::Backup(_) => Lack::Backup,
+            Self::Backup { .. } => Lack::Backup,
         }
     }
 }
@@ -67,9 +71,30 @@ pub(crate) async fn rescue(api: &Api) -> Infallible {
     tokio::join!(bring_checkpoints(api), make_backups(api)).0
 }
 
-/// The number of this host's accounts that are known to lack that.
-pub(crate) fn count(api: &Api, lack: Lack) -> usize {
-    api.stranded.lock().iter().filter(|it| it.0 == lack).count()
+/// The names of this host's accounts that are known to lack that.
+pub(crate) fn names(api: &Api, lack: Lack) -> Vec<String> {
+    let contents = api.host.catalogue().contents();
+    let stranded = api.stranded.lock();
+    let accounts = stranded.iter().filter(|it| it.0 == lack);
+    accounts.filter_map(|(_, id)| Some(contents.account_by_id(*id)?.name().to_string())).collect()
+}
+
+/// Sleeps for `duration`, or until a stranded account is no longer deleted, and can be loaded.
+async fn pause(api: &Api, duration: Duration) {
+    let is_deleted = |id: &AccountId| {
+        let contents = api.host.catalogue().contents();
+        contents.account_by_id(*id).is_some_and(|it| matches!(it.phase, Phase::Deleted { .. }))
+    };
+    let mut deleted = Vec::from_iter(api.stranded.lock().iter().map(|it| it.1));
+    deleted.retain(is_deleted);
+    if deleted.is_empty() {
+        return sleep(duration).await;
+    }
+
+    let deadline = Instant::now() + duration;
+    while Instant::now() < deadline && deleted.iter().all(is_deleted) {
+        sleep(POLL).await;
+    }
 }
 
 /// Looks at every account once, and then works until none lacks a checkpoint.
@@ -80,7 +105,7 @@ async fn bring_checkpoints(api: &Api) -> Infallible {
         let began = Instant::now();
         while !open.is_empty() {
             open = mend(api, Need::Checkpoint, open).await;
-            sleep(began.elapsed().clamp(RETRY, LAST_RETRY)).await;
+            pause(api, began.elapsed().clamp(RETRY, LAST_RETRY)).await;
         }
     }
     pending().await
@@ -117,10 +142,11 @@ async fn make_backups(api: &Api) -> Infallible {
                 due = now + interval;
                 open = accounts(api, &BTreeSet::new());
             }
-            open = mend(api, Need::Backup(&comparisons), open).await;
+            let need = Need::Backup { catalogue: &catalogue, comparisons: &comparisons };
+            open = mend(api, need, open).await;
         }
         // A start that finds an empty archive begins a timeline within seconds.
-        sleep(began.elapsed().clamp(POLL, ARCHIVE_INTERVAL)).await;
+        pause(api, began.elapsed().clamp(POLL, ARCHIVE_INTERVAL)).await;
     }
 }
 
@@ -170,7 +196,9 @@ async fn look_at(api: &Api, need: Need<'_>, id: AccountId) -> bool {
     let is_whole = match need {
         _ if !is_wanted => Some(true),
         Need::Checkpoint => api.site.is_whole_in_backend(StoreName::Account(id.0)).await.ok(),
-        Need::Backup(comparisons) => is_backed_up(api, comparisons, id).await,
+        Need::Backup { catalogue, comparisons } => {
+            is_backed_up(api, catalogue, comparisons, id).await
+        }
     };
     match is_whole {
         Some(true) => api.stranded.lock().remove(&(need.lack(), id)),
@@ -181,7 +209,12 @@ async fn look_at(api: &Api, need: Need<'_>, id: AccountId) -> bool {
 }
 
 /// `None` if the account's journal cannot be read.
-async fn is_backed_up(api: &Api, comparisons: &Comparisons, id: AccountId) -> Option<bool> {
+async fn is_backed_up(
+    api: &Api,
+    catalogue: &Catalog,
+    comparisons: &Comparisons,
+    id: AccountId,
+) -> Option<bool> {
     let earlier = comparisons.lock().remove(&id);
     // A member sees to its backup itself, and reports what goes wrong.
     if api.host.has_resident(id) {
@@ -189,7 +222,9 @@ async fn is_backed_up(api: &Api, comparisons: &Comparisons, id: AccountId) -> Op
     }
 
     let store = StoreName::Account(id.0);
-    let ends_of_backup = api.site.ends_of_backup(store).await.unwrap_or_default();
+    let mut ends = api.site.ends_of_backup(store).await.unwrap_or_default();
+    ends.retain(|end| !catalogue.was_astray_at(end.time));
+    let ends_of_backup = Vec::from_iter(ends.iter().map(|end| end.link));
     let is_equal = match earlier {
         Some(earlier) if earlier.ends_of_backup == ends_of_backup => earlier.is_equal,
         _ => api.site.ends_with(store, &ends_of_backup).await.ok()?,
@@ -209,7 +244,7 @@ async fn load_until_whole(api: &Api, need: Need<'_>, id: AccountId) {
         // This entry also shows that the account has gone on beside an abandoned timeline.
         drop(engine.commit_nothing().await);
         let applied = engine.status().applied.0;
-        let has_all = |ends: Vec<Link>| ends.iter().any(|end| end.slot.0 >= applied);
+        let has_all = |ends: Vec<Point>| ends.iter().any(|end| end.link.slot.0 >= applied);
         let store = StoreName::Account(id.0);
         while !engine.stopping() && !api.site.ends_of_backup(store).await.is_some_and(has_all) {
             sleep(POLL).await;

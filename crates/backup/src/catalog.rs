@@ -255,10 +255,10 @@ impl Catalog {
 
     /// The last entries of the current timelines that no abandonment puts in doubt.
     #[must_use]
-    pub fn last_entries(&self) -> Vec<Link> {
+    pub fn last_entries(&self) -> Vec<Point> {
         let succession = &self.succession;
         let certain = succession.current().filter(|id| succession.abandoned_from(*id).is_empty());
-        certain.filter_map(|id| Some(self.timeline(id)?.end().link)).collect()
+        certain.filter_map(|id| Some(self.timeline(id)?.end())).collect()
     }
 
     /// True if the store was on a timeline at `time` that has been abandoned, and none that counts

@@ -15,6 +15,7 @@ use crate::report::{Backend, Finding};
 pub(super) type Answers = BTreeMap<String, Result<Observation, String>>;
 
 const CATALOGUE: &str = "catalogue";
+const NAMES_SHOWN: usize = 10;
 const NOT_LOADED: &str = "A deleted account is not loaded: undelete it until this finding is \
                           gone, or erase it.";
 /// The subject of what an inspection of the database finds.
@@ -24,8 +25,8 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
     for (name, answer) in answers {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
-            check_stranded(name, observation.stranded, out);
-            check_backups(name, observation.without_backup, out);
+            check_stranded(name, &observation.stranded, out);
+            check_backups(name, &observation.without_backup, out);
         }
     }
     for host in contents.hosts.values() {
@@ -83,14 +84,15 @@ fn check_presence(host: &Host, answer: Option<&Result<Observation, String>>, out
     }
 }
 
-fn check_stranded(host: &str, accounts: usize, out: &mut Found) {
-    if accounts > 0 {
+fn check_stranded(host: &str, accounts: &[String], out: &mut Found) {
+    if !accounts.is_empty() {
+        let accounts = some_of(accounts);
         out.about(Owner::Host(host), "").add(
             Warning,
             MemberCheck::SharedCheckpoint,
             format!(
-                "The backend alone could not load {accounts} of its accounts, whose checkpoints an \
-                 earlier release has put into the archive's folder."
+                "The backend alone could not load these of its accounts, whose checkpoints an \
+                 earlier release has put into the archive's folder: {accounts}."
             ),
             format!(
                 "Keep that folder mounted as --archive, and keep the hosts' data directories. The \
@@ -101,20 +103,31 @@ fn check_stranded(host: &str, accounts: usize, out: &mut Found) {
     }
 }
 
-fn check_backups(host: &str, accounts: usize, out: &mut Found) {
-    if accounts > 0 {
+fn check_backups(host: &str, accounts: &[String], out: &mut Found) {
+    if !accounts.is_empty() {
+        let accounts = some_of(accounts);
         out.about(Owner::Host(host), "").add(
             Warning,
             MemberCheck::Backup,
             format!(
-                "The backup of {accounts} of its accounts is missing, or does not end where the \
-                 journal does."
+                "The backup of these of its accounts is missing, outdated or perhaps a drill's: \
+                 {accounts}."
             ),
             format!(
-                "The host loads each of these accounts, which then writes a backup. If the number \
-                 does not fall, mend what the other findings name. {NOT_LOADED}"
+                "The host loads each of these accounts, which then writes a backup. If the list \
+                 does not shrink, mend what the other findings name. {NOT_LOADED}"
             ),
         );
+    }
+}
+
+/// The first few names, and the number of the others.
+fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(NAMES_SHOWN) {
+        Some((shown, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", shown.join(", "), rest.len())
+        }
+        _ => names.join(", "),
     }
 }
 

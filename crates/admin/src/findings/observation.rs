@@ -32,12 +32,12 @@ pub(crate) struct Observation {
     pub(crate) erasures: BTreeMap<AccountId, String>,
     #[serde(default)]
     pub(crate) journal_distance_seconds: Option<f64>,
-    /// The number of its accounts that the backend alone could not load.
+    /// The names of its accounts that the backend alone could not load.
     #[serde(default)]
-    pub(crate) stranded: usize,
-    /// The number of its accounts that have no backup.
+    pub(crate) stranded: Vec<String>,
+    /// The names of its accounts whose backup is missing or outdated.
     #[serde(default)]
-    pub(crate) without_backup: usize,
+    pub(crate) without_backup: Vec<String>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -94,8 +94,8 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         catalogue,
         accounts,
         erasures: api.obstacles.all(),
-        stranded: stranded::count(api, Lack::Checkpoint),
-        without_backup: stranded::count(api, Lack::Backup),
+        stranded: stranded::names(api, Lack::Checkpoint),
+        without_backup: stranded::names(api, Lack::Backup),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
 }

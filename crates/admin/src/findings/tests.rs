@@ -111,8 +111,12 @@ fn each_state_of_a_host_has_one_finding() {
 
 #[test]
 fn accounts_that_lack_a_backup_or_a_checkpoint_are_reported_by_their_host() {
-    assert_eq!(found(|it| observation(it, "h2").without_backup = 1), ["Warning backup host h2"]);
-    let stranded = found(|it| observation(it, "h2").stranded = 1);
+    let mut facts = service();
+    observation(&mut facts, "h2").without_backup = (1..=12).map(|n| format!("a{n}")).collect();
+    assert_eq!(headings(&facts, None), ["Warning backup host h2"]);
+    assert!(conclude(&facts, None).findings[0].problem.ends_with("a9, a10 and 2 more."));
+
+    let stranded = found(|it| observation(it, "h2").stranded = vec!["shop".to_owned()]);
     assert_eq!(stranded, ["Warning shared-checkpoint host h2"]);
 }
 

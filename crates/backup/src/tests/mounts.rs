@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::StoreId;
 use journal::{MemoryJournal, MemoryObjects, Objects};
 use state::Revision;
 
@@ -19,6 +20,7 @@ fn a_late_mount_gets_nothing_from_an_empty_store() {
             let before = real.list().await;
 
             (world.journal, world.local) = (MemoryJournal::default(), MemoryObjects::default());
+            world.id = StoreId(2);
             let empty = world.start().await;
             empty.write("first", 1).await;
             if is_worst_moment {

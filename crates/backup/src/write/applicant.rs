@@ -82,15 +82,19 @@ impl Applicant {
         clearance.decided().await
     }
 
-    /// Stops a store that this process has founded, or has not compared with its archive yet, if
-    /// `error` shows the archive to be that of a store with more.
+    /// Stops the store if `error` shows the archive to be that of one with more. An unrelated
+    /// archive stops only a store that this process has founded, or has not compared with its own
+    /// yet.
     pub(super) async fn yield_to_owner(&self, context: &Context, error: &Error) {
         let binding = &context.binding;
-        if (self.revision <= Revision::FIRST || binding.clearance.is_unchecked())
-            && let Some(refusal) =
-                binding.check_foreign(error, context.engine.status().revision).await
-        {
-            binding.clearance.decide(Some(refusal));
+        let mut refusal = binding.check_later_self(error, self.revision).await;
+        let is_unproven = self.revision <= Revision::FIRST || binding.clearance.is_unchecked();
+        if refusal.is_none() && is_unproven {
+            refusal = binding.check_foreign(error, context.engine.status().revision).await;
+        }
+
+        if refusal.is_some() {
+            binding.clearance.decide(refusal);
             context.engine.stop();
         }
     }

@@ -56,13 +56,29 @@ impl Binding {
     /// Tells from the `error` of a listing whether a store at `revision` was founded by mistake,
     /// while the archive of the real one was away. If the other store has less, it is the intruder,
     /// and must not keep this one from serving.
-    #[boxed]
     pub async fn check_foreign(&self, error: &Error, revision: Revision) -> Option<Refusal> {
+        Refusal::foreign(&self.foreign_catalog(error).await?, revision)
+    }
+
+    /// As [`check_foreign`](Self::check_foreign), but only for a copy of the store that has written
+    /// the archive. One from before that was turned on gets another owner on an empty mount point.
+    pub(super) async fn check_later_self(
+        &self,
+        error: &Error,
+        revision: Revision,
+    ) -> Option<Refusal> {
+        let catalog = self.foreign_catalog(error).await?;
+        let is_own = catalog.succession().has_writer(self.store.writer()?);
+        if is_own { Refusal::foreign(&catalog, revision) } else { None }
+    }
+
+    /// Lists the archive if `error` says that it has another owner.
+    #[boxed]
+    async fn foreign_catalog(&self, error: &Error) -> Option<Catalog> {
         if *error != owner::foreign() {
             return None;
         }
-        let archived = self.store.catalog().await.ok()?.highest_revision()?;
-        (archived > revision).then_some(Refusal::Foreign { revision, archived })
+        self.store.catalog().await.ok()
     }
 
     /// Lists the archive.

@@ -39,6 +39,11 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    pub(super) fn foreign(catalog: &Catalog, revision: Revision) -> Option<Self> {
+        let archived = catalog.highest_revision()?;
+        (archived > revision).then_some(Self::Foreign { revision, archived })
+    }
+
     pub(super) fn behind(catalog: &Catalog, lineage: &Lineage, revision: Revision) -> Option<Self> {
         let end = catalog.timeline(*lineage.missing.first()?)?.end();
         let timelines = lineage.missing.clone();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use serde_json::Value;
 
@@ -72,9 +73,39 @@ async fn a_deleted_account_without_a_backup_is_reported_until_it_has_one() {
 
     let host = setup.start();
     let diagnosis = until(&host, lacks_backups).await;
-    assert!(diagnosis.to_string().contains("undelete it"), "{diagnosis}");
+    assert!(diagnosis.to_string().contains(": shop."), "{diagnosis}");
 
     post(&host, "shop/undelete", Value::Null).await;
     until(&host, |diagnosis| !lacks_backups(diagnosis)).await;
     assert!(files(&backup).iter().any(|file| file.to_string_lossy().contains(".checkpoint-")));
+}
+
+#[tokio::test]
+async fn after_a_copy_is_abandoned_an_account_that_it_never_touched_restores_without_a_question() {
+    let host = with_archive(Setup::new(&[])).start();
+    create_archived(&host, "idle").await;
+    let backup = backup_of(&host, "idle").await;
+    let folder = host.setup.data_dir().join("accounts").join(id_of(&host, "idle").await);
+
+    // The directory goes on as a copy would, and the original is put back.
+    let setup = host.stop("TERM");
+    let original = setup.dir.path().join("original");
+    copy_over(&setup.data_dir(), &original);
+    let host = setup.start();
+    host.create("drill").await;
+    let setup = host.stop("TERM");
+    copy_over(&original, &setup.data_dir());
+
+    let catalogue =
+        format!("file://{}", backup.with_file_name("meridian.catalogue.backup").display());
+    let mut abandon = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    abandon.args(["backup", "abandon", &catalogue, "--timeline=1"]);
+    assert!(abandon.output().unwrap().status.success());
+
+    let before = files(&backup).len();
+    let host = setup.start();
+    eventually("the account to be archived again", || files(&backup).len() > before).await;
+    let setup = host.stop("TERM");
+    fs::remove_dir_all(folder).unwrap();
+    assert_eq!(post(&setup.start(), "idle/restore", Value::Null).await["from"], "archive");
 }

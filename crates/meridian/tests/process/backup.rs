@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
+use wire::etcdserverpb::{PutRequest, PutResponse};
 
 use super::running::{Process, free_address, meridian};
 use super::standby::Pair;
@@ -130,6 +131,34 @@ async fn a_store_that_was_founded_on_empty_mount_points_ends_when_the_real_archi
     let real = site.spawn("real", &[]);
     real.says(&["ready to serve"]);
     assert_eq!(real.client().await.range(everything()).await.unwrap().kvs.len(), 1);
+}
+
+#[tokio::test]
+async fn a_copy_from_before_the_archive_ends_when_the_real_archive_is_mounted() {
+    let site = Site::new();
+    let first = Process::start(&site.path("real"));
+    first.client().await.put("key", "old").await;
+    drop(first);
+    let copy = Command::new("cp").current_dir(&site.dir).args(["-a", "real", "old"]).status();
+    assert!(copy.unwrap().success());
+    site.add_key("real", &[], 1).await;
+    site.spawn("old", &[]).ended().said(3, &["from before that was turned on", "meridian restore"]);
+
+    fs::rename(site.path("archive"), site.path("away")).unwrap();
+    fs::create_dir(site.path("archive")).unwrap();
+    let old = site.spawn("old", &[]);
+    old.says(&["archived a checkpoint"]);
+    let mut client = old.client().await;
+    for _ in 0..3 {
+        client.put("key", "beyond the real revision").await;
+    }
+
+    // The next write makes the archiver look at the archive again. It may be cut short.
+    fs::rename(site.path("archive"), site.path("mount-point")).unwrap();
+    fs::rename(site.path("away"), site.path("archive")).unwrap();
+    let put = PutRequest { key: "key".into(), ..PutRequest::default() };
+    drop(client.call::<_, PutResponse>("/etcdserverpb.KV/Put", put).await);
+    old.ended().said(3, &["in use by another cluster", "meridian restore"]);
 }
 
 #[tokio::test]

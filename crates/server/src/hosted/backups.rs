@@ -1,6 +1,6 @@
 //! Compares a store with its backup, without loading it.
 
-use backup::{Catalog, Link, Store};
+use backup::{Catalog, Link, Point, Store};
 use boxed::boxed;
 use encryption::Encryption;
 use journal::file::{ReadOnlyDisk, Survey};
@@ -22,7 +22,7 @@ impl Site {
     /// The entries with which a restore of an account could end. `None` if its archive cannot be
     /// listed.
     #[boxed]
-    pub async fn ends_of_backup(&self, store: StoreName) -> Option<Vec<Link>> {
+    pub async fn ends_of_backup(&self, store: StoreName) -> Option<Vec<Point>> {
         let config = self.store_config(store);
         let backups = self.clients(store).backups(&config.archive.as_ref()?.url, &config).ok()?;
         let archive = Store::new(backups, Encryption::default());

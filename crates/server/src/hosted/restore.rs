@@ -216,7 +216,8 @@ impl StoppedStore {
         Err(HistoryError::Refused(format!(
             "nothing has changed, because the archive's newest state may be that of a drill: it is \
              from the time of a timeline of the catalogue that was abandoned. {otherwise}. To go \
-             on with the archive's state, add --timeline {timeline}"
+             on with the archive's state, restore this account by its name with \
+             --timeline {timeline}"
         )))
     }
 

@@ -9,6 +9,7 @@ use journal::FolderObjects;
 use super::hosting::Hosting;
 use crate::archive::{BACKUP, shell_word};
 
+const BEHIND: &str = "docs/operate/recover.md#the-store-is-behind-its-archive";
 /// The ending of the folder for the temporary files of a restore into a shared journal.
 const SCRATCH: &str = "restore";
 
@@ -94,8 +95,18 @@ pub(super) fn lost_journal(config: &Config, cause: &str) -> String {
     )
 }
 
-/// Completes the error for a store that does not belong to its archive.
+/// Completes the error for a store that does not belong to its archive. An earlier release has not
+/// noted which store writes an archive, so that may still be a later state of this one.
 pub(super) fn foreign_archive(config: &Config, cause: &str) -> String {
+    format!(
+        "{}. But if this may be a copy from before the archive was turned on, look for later \
+         writes with `meridian backup list {}`, and see {BEHIND}",
+        of_archive(config, cause),
+        backups(config)
+    )
+}
+
+fn of_archive(config: &Config, cause: &str) -> String {
     let url = config.archive.as_ref().map(|archive| archive.url.to_string()).unwrap_or_default();
     format!("--archive={url}: {cause}")
 }
@@ -104,7 +115,7 @@ pub(super) fn foreign_archive(config: &Config, cause: &str) -> String {
 pub(super) fn used_archive(config: &Config, cause: &str) -> String {
     format!(
         "{} or, if this cluster has lost its data, first run {}",
-        foreign_archive(config, cause),
+        of_archive(config, cause),
         restore(config, Target::Empty)
     )
 }
