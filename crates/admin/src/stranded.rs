@@ -47,8 +47,8 @@ enum Need<'a> {
     },
 }
 
-/// The last comparison of each idle account. It stands for as long as the backup is the same,
-/// because a member that adds to the journal adds to the backup too.
+/// The last comparison of each idle account. It stands until the account has been loaded, or its
+/// backup has changed.
 type Comparisons = Mutex<BTreeMap<AccountId, Comparison>>;
 
 struct Comparison {
@@ -112,7 +112,7 @@ async fn bring_checkpoints(api: &Api) -> Infallible {
 }
 
 /// Looks at every account at the start, whenever the catalogue's backup has begun anew, and from
-/// time to time.
+/// time to time. One that was unloaded gets a look too, because its archive may have been away.
 async fn make_backups(api: &Api) -> Infallible {
     let interval = match api.config.archive.as_ref().map(|archive| &archive.url) {
         None => return pending().await,
@@ -138,10 +138,17 @@ async fn make_backups(api: &Api) -> Infallible {
                 thorough_due = now + THOROUGH_INTERVAL;
                 comparisons.lock().clear();
             }
-            if is_new || due <= now {
+            let is_due = is_new || due <= now;
+            if is_due {
                 due = now + interval;
-                open = accounts(api, &BTreeSet::new());
             }
+
+            let mut wanted = api.host.take_departed();
+            comparisons.lock().retain(|id, _| !wanted.contains(id));
+            wanted.extend(open);
+            open = accounts(api, &BTreeSet::new());
+            open.retain(|id| is_due || wanted.contains(id));
+
             let need = Need::Backup { catalogue: &catalogue, comparisons: &comparisons };
             open = mend(api, need, open).await;
         }
@@ -215,7 +222,6 @@ async fn is_backed_up(
     comparisons: &Comparisons,
     id: AccountId,
 ) -> Option<bool> {
-    let earlier = comparisons.lock().remove(&id);
     // A member sees to its backup itself, and reports what goes wrong.
     if api.host.has_resident(id) {
         return Some(true);
@@ -225,6 +231,7 @@ async fn is_backed_up(
     let mut ends = api.site.ends_of_backup(store).await.unwrap_or_default();
     ends.retain(|end| !catalogue.was_astray_at(end.time));
     let ends_of_backup = Vec::from_iter(ends.iter().map(|end| end.link));
+    let earlier = comparisons.lock().remove(&id);
     let is_equal = match earlier {
         Some(earlier) if earlier.ends_of_backup == ends_of_backup => earlier.is_equal,
         _ => api.site.ends_with(store, &ends_of_backup).await.ok()?,

@@ -1,6 +1,7 @@
 //! The handle of a host, and its life from the start of the catalogue's member to the last account
 //! that it hands over.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;
@@ -294,6 +295,12 @@ impl Host {
     #[must_use]
     pub fn has_resident(&self, id: AccountId) -> bool {
         self.context.residents.get(id).is_some()
+    }
+
+    /// The accounts that have ceased to be residents since the last call.
+    #[must_use]
+    pub fn take_departed(&self) -> BTreeSet<AccountId> {
+        self.context.residents.take_departed()
     }
 
     /// The URLs for the clients of `account`. They include hosts that are down, because a client

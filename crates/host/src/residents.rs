@@ -3,7 +3,7 @@
 //! An account has at most one entry, and its task (`residence`) runs for exactly as long as that
 //! exists. So two members of one account never share a folder, whatever comes and goes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -200,6 +200,8 @@ impl Drop for CountedClient<'_> {
 pub(crate) struct Residents {
     entries: Mutex<BTreeMap<AccountId, Arc<Entry>>>,
     removed: Notify,
+    /// The accounts that have been removed since [`Residents::take_departed`].
+    departed: Mutex<BTreeSet<AccountId>>,
 }
 
 impl Residents {
@@ -225,7 +227,12 @@ impl Residents {
     pub(crate) fn remove(&self, entry: &Entry) {
         entry.state.send_replace(ResidentState::Leaving);
         self.entries.lock().remove(&entry.id);
+        self.departed.lock().insert(entry.id);
         self.removed.notify_waiters();
+    }
+
+    pub(crate) fn take_departed(&self) -> BTreeSet<AccountId> {
+        std::mem::take(&mut self.departed.lock())
     }
 
     pub(crate) fn get(&self, id: AccountId) -> Option<Arc<Entry>> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
@@ -15,6 +15,13 @@ use crate::support::eventually;
 
 async fn backup_of(host: &Host, name: &str) -> PathBuf {
     host.setup.dir.path().join(format!("backup/meridian.{}.backup", id_of(host, name).await))
+}
+
+/// The name of an object has the revision with which it ends.
+fn has_revision(backup: &Path, revision: i64) -> bool {
+    files(backup).iter().any(|file| {
+        file.file_name().unwrap().to_str().unwrap().split('-').nth(4) == Some(&revision.to_string())
+    })
 }
 
 fn lacks_backups(diagnosis: &Value) -> bool {
@@ -37,13 +44,9 @@ async fn an_outdated_backup_catches_up_and_a_whole_one_is_left_alone(setup: Setu
     let setup = host.stop("TERM");
     copy_over(&snapshot, &outdated);
 
-    // The name of an object has the revision with which it ends.
+    assert!(!has_revision(&outdated, revision));
     let host = setup.start();
-    let has_revision = |file: &PathBuf| {
-        file.file_name().unwrap().to_str().unwrap().split('-').nth(4) == Some(&revision.to_string())
-    };
-    assert!(!files(&snapshot).iter().any(has_revision));
-    eventually("the backup to catch up", || files(&outdated).iter().any(has_revision)).await;
+    eventually("the backup to catch up", || has_revision(&outdated, revision)).await;
 
     until(&host, |diagnosis| !lacks_backups(diagnosis)).await;
     let _setup = host.stop("TERM");
@@ -108,4 +111,21 @@ async fn after_a_copy_is_abandoned_an_account_that_it_never_touched_restores_wit
     let setup = host.stop("TERM");
     fs::remove_dir_all(folder).unwrap();
     assert_eq!(post(&setup.start(), "idle/restore", Value::Null).await["from"], "archive");
+}
+
+#[tokio::test]
+async fn an_account_that_was_unloaded_while_the_archive_was_away_is_backed_up_afterwards() {
+    let host = with_archive(Setup::new(&["--unload-after=200ms"])).start();
+    let account = create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    host.until("shop", |it| it["state"] == "unloaded").await;
+
+    let archive = host.setup.dir.path().join("backup");
+    let away = archive.with_file_name("away");
+    fs::rename(&archive, &away).unwrap();
+    let revision = put(&host, &account, "later").await;
+    host.until("shop", |it| it["state"] == "unloaded").await;
+    fs::rename(away, archive).unwrap();
+
+    eventually("the backup to catch up", || has_revision(&backup, revision)).await;
 }
