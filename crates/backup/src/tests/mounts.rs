@@ -9,7 +9,7 @@ use journal::{MemoryJournal, MemoryObjects, Objects};
 use state::Revision;
 
 use super::support::{contents, pass, simulate};
-use crate::{Selection, Target, TimelineId};
+use crate::{Refusal, Selection, Target, TimelineId};
 
 #[test]
 fn a_late_mount_gets_nothing_from_an_empty_store() {
@@ -34,6 +34,39 @@ fn a_late_mount_gets_nothing_from_an_empty_store() {
             assert!(empty.archiver.lag() >= Duration::from_secs(20));
             assert!(empty.stop().await.unwrap_err().to_string().contains("another cluster"));
             assert_eq!(real.list().await, before);
+        });
+    }
+}
+
+#[test]
+fn a_late_mount_ends_an_old_copy_of_its_store_and_no_other() {
+    // The id of the store, that of its cluster, whether the writer is noted, and whether it ends.
+    let cases =
+        [(1, 0, true, true), (2, 0, true, false), (1, 0, false, true), (2, 7, false, false)];
+    for (id, cluster_id, is_noted, ends) in cases {
+        simulate(async |world| {
+            let member = world.start().await;
+            member.write("common", 1).await;
+            let mut old = world.copy().await;
+            member.write("later", 3).await;
+            drop(member);
+
+            let real = world.archive.mount(Arc::default());
+            for name in real.names().await.unwrap() {
+                if name.starts_with("writer-") && !is_noted {
+                    real.delete(&name).await.unwrap();
+                }
+            }
+
+            // It has never had an archive, so it takes the empty mount point.
+            (old.id, old.local) = (StoreId(id), MemoryObjects::default());
+            old.options.cluster_id = cluster_id;
+            let old = old.start().await;
+            world.archive.mount(real);
+            pass(30).await;
+
+            let refusal = old.archiver.refusal();
+            assert_eq!(matches!(refusal, Some(Refusal::Foreign { .. })), ends, "{refusal:?}");
         });
     }
 }

@@ -87,7 +87,8 @@ impl Applicant {
     /// yet.
     pub(super) async fn yield_to_owner(&self, context: &Context, error: &Error) {
         let binding = &context.binding;
-        let mut refusal = binding.check_later_self(error, self.revision).await;
+        let cluster_id = context.options.cluster_id;
+        let mut refusal = binding.check_later_self(error, self.revision, cluster_id).await;
         let is_unproven = self.revision <= Revision::FIRST || binding.clearance.is_unchecked();
         if refusal.is_none() && is_unproven {
             refusal = binding.check_foreign(error, context.engine.status().revision).await;

@@ -66,9 +66,16 @@ impl Binding {
         &self,
         error: &Error,
         revision: Revision,
+        cluster_id: u64,
     ) -> Option<Refusal> {
         let catalog = self.foreign_catalog(error).await?;
-        let is_own = catalog.succession().has_writer(self.store.writer()?);
+        let succession = catalog.succession();
+        let newest = catalog.last_id();
+        let is_own = match succession.writer(newest) {
+            Some(_) => succession.has_writer(self.store.writer()?),
+            // An earlier release has noted only the cluster id.
+            None => catalog.origin(newest)?.cluster_id == cluster_id,
+        };
         if is_own { Refusal::foreign(&catalog, revision) } else { None }
     }
 
