@@ -179,7 +179,8 @@ impl Selection {
         let matters = |timeline: &&Timeline| match self.target {
             Target::Latest => true,
             Target::Time(time) => moment::has_begun(timeline, time),
-            Target::Revision(_) => timeline.id() == id,
+            // A revision names its state itself, unless several timelines have it.
+            Target::Revision(_) => false,
         };
         let abandoned = catalog.succession().abandoned_from(id);
         let mut abandoned = abandoned.into_iter().filter_map(|id| catalog.timeline(id));
