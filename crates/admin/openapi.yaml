@@ -171,6 +171,20 @@ paths:
               required: [to]
               properties:
                 to: {$ref: "#/components/schemas/Moment", description: With a time or a revision.}
+                prefix:
+                  type: string
+                  minLength: 1
+                  description: >-
+                    Only the keys that begin with this go back, by ordinary writes. With a
+                    namespace, it is the --etcd-prefix of the cluster.
+                namespace:
+                  type: string
+                  description: Only this namespace of Kubernetes goes back, with its objects.
+                unchanged_since:
+                  type: integer
+                  description: >-
+                    With a prefix or a namespace, keys that have changed after this revision are
+                    left alone. Give the from_revision of a dry run.
       responses:
         "200":
           description: What has changed, or would.
@@ -185,6 +199,7 @@ paths:
       description: >-
         Answers when the work is done, which goes on even if the client leaves. The same request
         finishes a branch that a host's stop has interrupted.
+      parameters: [{$ref: "#/components/parameters/DryRun"}]
       requestBody:
         required: true
         content:
@@ -210,6 +225,7 @@ paths:
                   name: {type: string}
                   source: {type: string}
                   at: {$ref: "#/components/schemas/ArchivedState"}
+                  changes: {$ref: "#/components/schemas/Changes", description: For a dry run.}
                   warnings: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
 
@@ -221,6 +237,7 @@ paths:
       description: >-
         Answers when the work is done, which goes on even if the client leaves. An account that
         serves is left as it is.
+      parameters: [{$ref: "#/components/parameters/DryRun"}]
       requestBody:
         content:
           application/json:
@@ -247,11 +264,12 @@ paths:
                   name: {type: string}
                   outcome:
                     type: string
-                    enum: [restored, serves, unused, whole]
+                    enum: [restored, planned, serves, unused, whole]
                     description: Only with "restored" has anything changed.
                   from: {type: string, enum: [journal, host, archive]}
                   kept_revision: {type: integer, description: The revision of the state from there.}
                   revision: {type: integer, description: The revision at which it goes on.}
+                  changes: {$ref: "#/components/schemas/Changes"}
                   warnings: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
 
@@ -628,7 +646,7 @@ components:
       description: Chooses a state in an account's archive, by a time or by a revision.
       additionalProperties: false
       properties:
-        time: {type: [string, "null"], format: date-time}
+        time: {type: [string, "null"], description: In RFC 3339 or as an age such as "5m ago".}
         revision: {type: [integer, "null"], minimum: 1}
         timeline: {type: [integer, "null"], minimum: 1, description: If several have that state.}
 
@@ -640,6 +658,38 @@ components:
         time: {type: string, format: date-time, description: That of its last entry.}
         timeline: {type: integer}
 
+    Counts:
+      type: object
+      required: [added, changed, removed]
+      properties:
+        added: {type: integer}
+        changed: {type: integer}
+        removed: {type: integer}
+
+    Changes:
+      type: object
+      description: The numbers of keys, in all and by prefix, and those of leases, users and roles.
+      required: [added, changed, removed, prefixes]
+      properties:
+        added: {type: integer}
+        changed: {type: integer}
+        removed: {type: integer}
+        prefixes:
+          type: array
+          items:
+            type: object
+            required: [prefix, added, changed, removed]
+            properties:
+              prefix: {type: string}
+              added: {type: integer}
+              changed: {type: integer}
+              removed: {type: integer}
+        leases: {$ref: "#/components/schemas/Counts"}
+        users: {$ref: "#/components/schemas/Counts"}
+        roles: {$ref: "#/components/schemas/Counts"}
+        authentication_before: {type: boolean}
+        authentication_after: {type: boolean}
+
     Rollback:
       type: object
       required: [rolled_back, from_revision, to, changes, warnings]
@@ -647,24 +697,7 @@ components:
         rolled_back: {type: boolean, description: False for a dry run.}
         from_revision: {type: integer}
         to: {$ref: "#/components/schemas/ArchivedState"}
-        changes:
-          type: object
-          description: The numbers of keys, in all and by prefix.
-          required: [added, changed, removed, prefixes]
-          properties:
-            added: {type: integer}
-            changed: {type: integer}
-            removed: {type: integer}
-            prefixes:
-              type: array
-              items:
-                type: object
-                required: [prefix, added, changed, removed]
-                properties:
-                  prefix: {type: string}
-                  added: {type: integer}
-                  changed: {type: integer}
-                  removed: {type: integer}
+        changes: {$ref: "#/components/schemas/Changes"}
         warnings: {$ref: "#/components/schemas/Texts"}
         revision: {type: integer, description: The revision at which the account goes on.}
         undo_revision: {type: integer, description: A rollback to this one undoes it.}

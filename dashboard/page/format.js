@@ -21,8 +21,8 @@ export function measured(seconds) {
   return seconds < 60 ? latency(Number(seconds.toFixed(4))) : duration(seconds);
 }
 
-/** RFC 3339, as `--at` takes it. @param {number} milliseconds */
-export const time = (milliseconds) => `${new Date(milliseconds).toISOString().slice(0, 19)}Z`;
+/** RFC 3339, as `--at` takes it. Without its milliseconds it would be before the last writes. @param {number} milliseconds */
+export const time = (milliseconds) => new Date(milliseconds).toISOString();
 
 /** The time of day in the browser's zone. @param {number} milliseconds */
 export const clock = (milliseconds) => new Date(milliseconds).toTimeString().slice(0, 8);

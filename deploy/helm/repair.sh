@@ -30,6 +30,11 @@ flags=$(printf '%s' "$server" | jq --raw-output '
   def below($name):
     if test("^(s3|az|gs)://") then sub("/?(?<query>[?].*)?$"; "/\($name)\(.query // "")") else . end;
 
+  def bytes:
+    capture("^(?<number>[0-9.]+)(?<unit>[kMGT]i?|Ki)?$")
+    | (.number | tonumber) * pow(if .unit // "" | endswith("i") then 1024 else 1000 end;
+        {k: 1, K: 1, M: 2, G: 3, T: 4}[.unit // "" | .[:1]] // 0);
+
   . as $server
   | [.command[] | capture("^--(?<key>[^=]+)=(?<value>.*)")] | from_entries
   | if $server.command[1] == "host" then
@@ -38,8 +43,11 @@ flags=$(printf '%s' "$server" | jq --raw-output '
       | .["initial-cluster-token"] = $catalogue
       | (.journal, .archive | strings) |= below($catalogue)
     else . end
+  # The limit of the pod applies to an ephemeral container, which cannot see it.
+  | .["memory-limit"] //= ([$server.resources.limits.memory // empty | bytes * 0.8 | floor] | first)
   | to_entries[]
-  | select(.key | IN("data-dir", "journal", "archive", "encryption-config", "initial-cluster-token"))
+  | select(.value and (.key | IN("data-dir", "journal", "archive", "encryption-config",
+      "initial-cluster-token", "memory-limit")))
   | reduce ($server.volumeMounts[] | select(.subPath)) as $mount
       ("--\(.key)=\(.value)"; split($mount.mountPath) | join("/volumes/\($mount.name)/\($mount.subPath)"))')
 

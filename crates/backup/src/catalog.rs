@@ -185,6 +185,15 @@ impl fmt::Display for Timeline {
     }
 }
 
+/// The place at which a rollback, a restore or a repair has left a history behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Jump {
+    /// The end of that history.
+    pub from: Point,
+    /// The start of the new timeline.
+    pub to: Point,
+}
+
 /// All objects of an archive at the time of a listing.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
@@ -270,6 +279,25 @@ impl Catalog {
         begun.next().filter(|newest| is_abandoned(newest)).is_some_and(|newest| {
             !begun.any(|earlier| !is_abandoned(earlier) && earlier.end().time > newest.end().time)
         })
+    }
+
+    /// The last jump to a new timeline on the way to a store that has `revision` now. `None` once
+    /// the timeline before it has expired.
+    #[must_use]
+    pub fn last_jump(&self, revision: Revision) -> Option<Jump> {
+        let begun = self.timelines().filter(|it| it.start().revision <= revision);
+        let new = begun.max_by_key(|it| it.start().revision)?;
+        let replaced = self.timelines().rev();
+        let mut replaced =
+            replaced.filter(|it| self.succession.successor(it.id()) == Some(new.id()));
+        let jump = Jump { from: replaced.next()?.end(), to: new.start() };
+
+        // A timeline also begins when a store comes back to an archive that it has done without.
+        // A jump skips 25 revisions for each millisecond, which is more than that store has
+        // written.
+        let skipped = jump.to.revision.0 - jump.from.revision.0;
+        let milliseconds = jump.to.time.0.saturating_sub(jump.from.time.0);
+        (skipped > milliseconds.cast_signed().max(1)).then_some(jump)
     }
 
     /// The stored size of all objects.

@@ -36,7 +36,7 @@ pub mod timestamp;
 mod write;
 
 pub use basics::Retention;
-pub use catalog::{Catalog, Checkpoint, Segment, Timeline};
+pub use catalog::{Catalog, Checkpoint, Jump, Segment, Timeline};
 pub use challenge::abandon;
 pub use error::Error;
 pub use heritage::{Ends, Heritage};

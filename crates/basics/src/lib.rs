@@ -6,6 +6,8 @@ mod engine_error;
 pub mod histogram;
 pub mod pacing;
 mod planted;
+mod plural;
+mod printable;
 mod retention;
 pub mod settings;
 mod size;
@@ -17,6 +19,8 @@ pub use engine_error::EngineError;
 #[cfg(feature = "planted")]
 pub use planted::plant;
 pub use planted::planted;
+pub use plural::counted;
+pub use printable::{shell_word, without_controls, without_error_numbers};
 pub use retention::Retention;
 pub use size::human_size;
 pub use slot::Slot;

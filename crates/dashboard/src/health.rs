@@ -21,7 +21,7 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
         "findings": found.findings.iter().map(finding_json).collect::<Value>(),
         "members": found.members.iter().map(|it| member(it, &found)).collect::<Value>(),
         "spread": diagnosis::is_spread(&found.members),
-        "summary": found.summary.as_ref().map(|it| summary(it, &found.version)),
+        "summary": found.summary.as_ref().map(|it| summary(it, &found)),
     }))
 }
 
@@ -55,7 +55,7 @@ fn standing(standing: &Standing) -> Value {
     })
 }
 
-fn summary(summary: &Summary, version: &str) -> Value {
+fn summary(summary: &Summary, found: &Diagnosis) -> Value {
     let journal = summary.journal.as_ref().map(|journal| {
         json!({
             "backend": journal.backend,
@@ -73,9 +73,25 @@ fn summary(summary: &Summary, version: &str) -> Value {
             "proven_revision": backup.proven_revision,
         })
     });
+    let went_back = summary.went_back.as_ref().map(|went_back| {
+        // The page does not know the certificates of its reader.
+        let urls = found.members.iter().flat_map(|member| &member.client_urls);
+        let urls = Vec::from_iter(urls.map(String::as_str)).join(",");
+        let mut undo = went_back.undo.clone();
+        if !went_back.is_account && !undo.is_empty() && !urls.is_empty() {
+            undo += &format!(" --endpoints {}", basics::shell_word(&urls));
+        }
+        json!({
+            "time_ms": went_back.time_ms,
+            "from_revision": went_back.from_revision,
+            "partial": went_back.is_partial,
+            "undo": non_empty(&undo),
+        })
+    });
     json!({
+        "went_back": went_back,
         "ready": summary.ready,
-        "version": version,
+        "version": found.version,
         "since_ms": summary.since_ms,
         // An id does not fit into one of JavaScript's numbers.
         "leader_id": (summary.leader_id != 0).then(|| format!("{:x}", summary.leader_id)),

@@ -80,6 +80,7 @@ checks! {
     Damage "damage" "Values are damaged on disk, or have been."
     Fetching "fetching" "A new member lacks some value files, so it is not yet a full copy."
     PrefixGrowth "prefix-growth" "The keys under a prefix keep growing."
+    LongRevisions "long-revisions" "Revisions have more than 14 digits, which clients in Lua round."
 
     // The machine.
     Writes "writes"

@@ -18,52 +18,20 @@ use observe::journal::SharedJournal;
 use observe::limits::Limit;
 use observe::usage::Report;
 use tokio::time::Instant;
-use wire::doctor::Diagnosis;
+use wire::doctor::{Diagnosis, Summary, WentBack};
 
+use crate::asker::{Asker, PATIENCE};
 use crate::cached::Cached;
 use crate::clock::now_ms;
 use crate::facts::{Backend, Database, Facts, Files, Read, Runtime, Settings, Share};
 use crate::gather::{self, Inspect, Running};
 use crate::peers::{Peers, Position, Survey};
 use crate::recent::{Recent, Totals};
+use crate::went_back::Rollbacks;
 use crate::{rules, summary};
 
-/// A little more than it takes to find that another member or the journal is silent.
-const PATIENCE: Duration = Duration::from_millis(2500);
-const SCRAPE_PATIENCE: Duration = Duration::from_millis(100);
 /// The clients whose certificates are examined: those that expire first.
 const MAX_CLIENT_CERTIFICATES: usize = 10;
-
-/// Who wants a diagnosis.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asker {
-    /// `meridian status` or `meridian doctor`, whose user may have changed something a moment ago.
-    Command,
-    /// The dashboard, which asks again every few seconds.
-    Page,
-    /// A scrape of the metrics, which must be quick even when something hangs.
-    Scrape,
-}
-
-impl Asker {
-    /// How long it waits for a fact.
-    #[must_use]
-    pub const fn patience(self) -> Duration {
-        match self {
-            Self::Command | Self::Page => PATIENCE,
-            Self::Scrape => SCRAPE_PATIENCE,
-        }
-    }
-
-    /// The greatest age of a fact, from the seconds for a command and for those who keep asking.
-    #[must_use]
-    pub const fn max_age(self, for_command: u64, for_others: u64) -> Duration {
-        Duration::from_secs(match self {
-            Self::Command => for_command,
-            Self::Page | Self::Scrape => for_others,
-        })
-    }
-}
 
 /// What a member has around it.
 pub struct Surroundings {
@@ -92,6 +60,7 @@ pub struct Examiner {
     read: Cached<Read>,
     usage: Cached<Arc<Report>>,
     recent: Recent,
+    rollbacks: Rollbacks,
     /// The journal had an outage when it was last looked at.
     had_outage: AtomicBool,
 }
@@ -114,12 +83,12 @@ impl Examiner {
         self.surroundings.read().clone()
     }
 
-    /// An examiner for the member of an account, on a host with this `config`.
+    /// An examiner for the member of the account `name`, on a host with this `config`.
     ///
     /// Files and database are the host's, which examines them once for all of its accounts. An
     /// account's clients can ask for a diagnosis, so it does not name their places either.
     #[must_use]
-    pub fn of_account(config: &Config) -> Self {
+    pub fn of_account(config: &Config, name: &str) -> Self {
         let host = gather::settings(config);
         let settings = Settings {
             backend: host.backend,
@@ -128,7 +97,12 @@ impl Examiner {
             is_account: true,
             ..Settings::default()
         };
-        Self { account: Some(settings), ..Self::default() }
+        Self { account: Some(settings), rollbacks: Rollbacks::of_account(name), ..Self::default() }
+    }
+
+    /// Notes that the keys which the command's `flags` name have just left the revision `from`.
+    pub fn note_partial_rollback(&self, from: state::Revision, flags: &str) {
+        self.rollbacks.note_partial(from, flags);
     }
 
     /// Returns the findings, the members and the summary. Takes 2.5 s at most, and 0.1 s for a
@@ -139,17 +113,18 @@ impl Examiner {
         let settings = self.settings();
 
         let has_outage = self.outage(member).is_some();
-        let (files, database, survey, read, usage) = tokio::join!(
+        let (files, database, survey, read, usage, went_back) = tokio::join!(
             self.files(asker),
             self.database(settings.backend, asker, has_outage),
             self.survey(member, &settings, asker),
             self.read(member, asker, has_outage),
             self.usage(member, asker, has_outage),
+            self.rollbacks.last(member, asker),
         );
 
         // The quick facts come after the wait, in which an outage may have become plain.
         let runtime = self.runtime(member, survey, read, usage);
-        let outside = Outside { files, database };
+        let outside = Outside { files, database, went_back };
         conclude(member, settings, outside, runtime, started_ms)
     }
 
@@ -324,17 +299,18 @@ impl Examiner {
 struct Outside {
     files: Option<Arc<Files>>,
     database: Option<Arc<Database>>,
+    went_back: Option<WentBack>,
 }
 
 fn conclude(
     member: &Running<'_>,
     settings: Settings,
-    Outside { files, database }: Outside,
+    Outside { files, database, went_back }: Outside,
     runtime: Runtime,
     started_ms: i64,
 ) -> Diagnosis {
     let members = summary::members(member, &settings, &runtime);
-    let summary = summary::summary(member, &settings, &runtime);
+    let summary = Summary { went_back, ..summary::summary(member, &settings, &runtime) };
     let name = member.name.to_owned();
     let member_id = runtime.status.member.0;
     let version = runtime.position.version.clone();

@@ -6,6 +6,7 @@
 //! lists all that can be found.
 
 mod archive_metrics;
+mod asker;
 mod cached;
 mod check;
 mod clock;
@@ -22,15 +23,17 @@ mod redact;
 mod rules;
 mod summary;
 mod verdict;
+mod went_back;
 
 pub use archive_metrics::expose_archive;
+pub use asker::Asker;
 use boxed::boxed;
 pub use cached::{Cached, Reading};
 pub use check::Check;
 pub use clock::now_ms;
 use config::Config;
 pub use distance::is_spread;
-pub use examiner::{Asker, Examiner, Surroundings};
+pub use examiner::{Examiner, Surroundings};
 pub use facts::Database;
 pub use findings::Findings;
 pub use gather::{Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate};

@@ -6,12 +6,13 @@ use crate::check::Check;
 
 /// The findings that speak only of the store and its clients. Any other may quote an error of the
 /// host's disk, database, archive or network.
-const OF_THE_ACCOUNT: [Check; 13] = [
+const OF_THE_ACCOUNT: [Check; 14] = [
     Check::Stopping,
     Check::Quota,
     Check::History,
     Check::Corruption,
     Check::PrefixGrowth,
+    Check::LongRevisions,
     Check::Overload,
     Check::Logins,
     Check::Snapshots,
@@ -48,6 +49,10 @@ pub fn redacted(mut found: Diagnosis) -> Diagnosis {
 
     for member in &mut found.members {
         member.client_urls.clear();
+    }
+    // The command may name keys.
+    if let Some(went_back) = found.summary.as_mut().and_then(|it| it.went_back.as_mut()) {
+        went_back.undo.clear();
     }
     without_storage(found)
 }

@@ -85,6 +85,7 @@ pub(super) fn summary(member: &Running<'_>, settings: &Settings, runtime: &Runti
         journal: Some(journal(member, settings, runtime)),
         backup: settings.archive.clone().map(|place| backup(place, runtime)),
         encryption: member.metrics.encryption.details(),
+        went_back: None,
     }
 }
 

@@ -241,6 +241,12 @@ impl Engine {
         self.shared.status.lock().epoch
     }
 
+    /// The member's clock.
+    #[must_use]
+    pub fn clock(&self) -> Arc<dyn crate::Clock> {
+        Arc::clone(&self.shared.clock)
+    }
+
     /// Opens a watch stream.
     #[must_use]
     pub fn watch(&self) -> Stream {

@@ -7,10 +7,13 @@
 use std::io::{self, Write};
 
 use bolt::{PAGE_SIZE, Plan, Planner, Writer};
-use state::{Auth, Checkpoint, ClusterVersion, KvRef};
+use state::{Auth, Checkpoint, ClusterVersion, KvRef, ModRevision, Revision};
 
 use super::key::{Message, RevisionKey};
-use super::{Member, Pair, STORAGE_VERSION, Surroundings, alarm, auth, bucket, lease};
+use super::{Member, Pair, STORAGE_VERSION, Surroundings, alarm, auth, bucket, lease, protobuf};
+
+/// The key that is shown as deleted at the first revision of a timeline. No client has it.
+const TIMELINE_KEY: &[u8] = b"\0meridian/timeline";
 
 /// A checkpoint and the page layout of its etcd database.
 pub struct Export {
@@ -151,10 +154,23 @@ fn visit_auth(auth: &Auth, pass: &mut impl Pass) -> io::Result<()> {
 fn visit_keys(checkpoint: &Checkpoint, pass: &mut impl Pass) -> io::Result<()> {
     pass.bucket(bucket::KEY)?;
     let mut message = Message::default();
-    for kv in checkpoint.view().records() {
+    let view = checkpoint.view();
+    let mut newest = Revision::FIRST;
+    for kv in view.records() {
         message.set(&kv);
         let key = RevisionKey::of(kv.at(), kv.tombstone);
         pass.record(key.as_slice(), &message, &kv)?;
+        newest = kv.mod_revision;
+    }
+
+    // No record has the first revision of a timeline, and `etcdutl snapshot restore
+    // --bump-revision` counts from the last record. A deletion at the compacted revision gives it
+    // the right one, and changes neither the keys nor HashKV.
+    if newest < view.revision() && view.compact_revision() == view.revision() {
+        let key = RevisionKey::of(ModRevision { main: view.revision(), sub: 0 }, true);
+        let mut deletion = Vec::new();
+        protobuf::put_bytes(&mut deletion, 1, TIMELINE_KEY);
+        pass.entry(key.as_slice(), &[&deletion])?;
     }
     Ok(())
 }

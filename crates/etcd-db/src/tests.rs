@@ -402,3 +402,15 @@ proptest! {
         prop_assert!(!bytes.is_empty() || messages == [true; 4], "an empty message");
     }
 }
+
+#[test]
+fn the_first_revision_of_a_timeline_has_a_record() {
+    let mut state = State::new();
+    apply(&mut state, vec![put("key", "value", 0)]);
+    state.bump_revision(1_000).unwrap();
+
+    let reader = Reader::new(file(&state)).unwrap();
+    let (key, _) = entries(&reader, bucket::KEY).pop().unwrap();
+    let last = super::key::decode_revision(&key).unwrap();
+    assert_eq!((last.at.main, last.tombstone), (state.revision(), true));
+}

@@ -191,7 +191,9 @@ impl Catalogue {
     }
 }
 
-fn read_all(view: &View) -> Contents {
+/// The contents of a catalogue that has the keys of `view`.
+#[must_use]
+pub fn read_all(view: &View) -> Contents {
     let mut contents = Contents::default();
     contents.revision = view.revision().0;
     for record in (0..view.len()).filter_map(|nth| view.nth(nth)) {

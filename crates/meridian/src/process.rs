@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use config::{Config, Notice};
+use engine::values::Scratch;
 use journal::StoreFailure;
 use observe::logs::{LAST, Terminals};
 use server::member::{MemberError, PANICKED};
@@ -14,6 +15,7 @@ use server::start::StartError;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
+use crate::commands::memory;
 use crate::signals::{Shutdown, Signals};
 
 /// Limit on writing the last log line, which blocks on a suspended terminal.
@@ -45,6 +47,10 @@ pub(crate) fn supervise(program: impl Program, notices: Vec<Notice>) -> ExitCode
             return ExitCode::FAILURE;
         }
     };
+    // A state that is restored or converted here shares the memory with the stores that run.
+    let scratch = memory::of_server(program.config());
+    Scratch { memory_limit: scratch.memory_limit.map(|limit| limit / 4), ..scratch }.choose();
+
     // Whether a panic ends a connection or the member is decided where it is caught.
     std::panic::set_hook(Box::new(|panic| {
         tracing::error!(severity = "panic", reason = %panic, "a thread panicked");

@@ -27,6 +27,7 @@ pub mod metrics;
 pub mod peers;
 pub mod process;
 pub mod profile;
+pub mod progress;
 pub mod request;
 pub mod rotation;
 pub mod spans;

@@ -8,7 +8,9 @@ use std::{fmt, io};
 pub struct StoreError(pub String);
 
 impl StoreError {
-    pub(crate) fn io(path: &Path, error: &io::Error) -> Self {
+    /// The failure of a file or folder.
+    #[must_use]
+    pub fn io(path: &Path, error: &io::Error) -> Self {
         Self(format!("cannot use {}: {error}", path.display()))
     }
 }

@@ -195,70 +195,47 @@ impl Salvage {
         self.state.undecided().is_some()
     }
 
-    /// Carries out [`Salvage::loss`] durably. Can be repeated after an interruption.
+    /// Carries out [`Salvage::loss`] durably, unless it rests on an assumption. The state that
+    /// follows from that is returned, and is still to be installed. Can be repeated after an
+    /// interruption.
     ///
     /// # Errors
     /// If the directory cannot be written, an alarm forbids the changes, or an assumption is
     /// needed.
     #[boxed]
-    pub async fn give_up(mut self) -> Result<(), StoreError> {
+    pub async fn give_up(mut self) -> Result<Option<Assumed>, StoreError> {
         if let Some(undecided) = self.state.undecided() {
             return Err(StoreError(undecided.to_string()));
         }
-        let Some(revision) = self.loss.compact else { return Ok(()) };
-
+        let Some(revision) = self.loss.compact else { return Ok(None) };
         if self.loss.undecided.is_some() {
-            self.replace_history(revision).await?;
-        } else {
-            // The deletions come first: a compaction never removes the current value of a key.
-            for command in self.deletions() {
-                self.commit(vec![command]).await?;
-            }
-            self.commit(vec![self.as_server(Command::Compact { revision })]).await?;
+            return self.assume(revision).map(Some);
         }
 
-        // A start that still finds the file only reads some values once more.
-        drop(std::fs::remove_file(self.folder.join(DAMAGED)));
-        Ok(())
+        // The deletions come first: a compaction never removes the current value of a key.
+        for command in self.deletions() {
+            self.commit(vec![command]).await?;
+        }
+        self.commit(vec![self.as_server(Command::Compact { revision })]).await?;
+        forget_damage(&self.folder);
+        Ok(None)
     }
 
-    /// Stores the assumed state as a checkpoint at `revision`, which no client has seen and before
-    /// which all is compacted, because the revisions up to it may have had other contents.
-    async fn replace_history(&mut self, revision: Revision) -> Result<(), StoreError> {
-        // The deletions follow from the assumption, so they go into the checkpoint only. An empty
-        // entry takes their slot, in a segment of its own so that all before it can be trimmed. If
-        // the command ends here, that entry has changed nothing.
-        let slot = self.state.slot().next();
-        let mut entry = Entry {
+    /// The deletions follow from the assumption, so they go into the state only, and the journal
+    /// gets an empty entry in their slot.
+    fn assume(mut self, revision: Revision) -> Result<Assumed, StoreError> {
+        let empty = Entry {
             epoch: self.state.epoch(),
             clock: self.state.clock(),
             commands: Vec::new(),
             origins: Vec::new(),
         };
-        self.journal.start_segment();
-        let append = append_until_known(
-            self.journal.clone(),
-            slot,
-            random_nonce(),
-            entry.encode(),
-            Level::NEWEST,
-        );
-        if !matches!(append.await, AppendOutcome::Committed) {
-            return Err(StoreError("the journal takes no entry; check the disk".to_owned()));
-        }
+        let deletions = Entry { commands: self.deletions(), ..empty.clone() };
+        check(&self.state.apply(self.state.slot().next(), &deletions))?;
 
-        entry.commands = self.deletions();
-        let state = &mut self.state;
-        check(&state.apply(slot, &entry))?;
-        let by = revision.0.abs_diff(state.revision().0);
-        state.bump_revision(by).map_err(|error| StoreError(error.to_string()))?;
-
-        // An archive that no longer finds its last entry in the journal begins a new timeline.
-        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption).map_err(|error| {
-            let needed = state.sizes().in_use.div_ceil(1 << 20) + 1;
-            StoreError(format!("{error}; nothing was given up, and this needs {needed} MiB there"))
-        })?;
-        Ok(salvaged::install(&self.folder, &*self.files).await?)
+        let Self { journal, files, folder, encryption, state, .. } = self;
+        let history = History { journal, files, folder, encryption, empty };
+        Ok(Assumed { state, revision, history })
     }
 
     /// The transactions that delete the keys without a value. Each takes one revision.
@@ -288,7 +265,61 @@ impl Salvage {
     }
 }
 
-/// Completes a [`Salvage::give_up`] that was interrupted after it had decided on a new history, if
+/// The state of a store under an [`Assumption`].
+pub struct Assumed {
+    /// It has no damaged value.
+    pub state: State,
+    /// It must go on at this revision, which no client has seen, with all before it compacted. The
+    /// revisions up to it may have had other contents.
+    pub revision: Revision,
+    /// What it replaces.
+    pub history: History,
+}
+
+/// The journal and the checkpoints of a locked data directory, which cannot be replayed.
+pub struct History {
+    journal: Arc<dyn Journal>,
+    files: Arc<dyn Journal>,
+    folder: PathBuf,
+    encryption: Encryption,
+    /// The entry for the last slot of the assumed state.
+    empty: Entry,
+}
+
+impl History {
+    /// Makes the assumed `state` the checkpoint from which the store goes on.
+    ///
+    /// # Errors
+    /// If the directory cannot be written.
+    #[boxed]
+    pub async fn replace_by(self, state: &State) -> Result<(), StoreError> {
+        // The entry has a segment of its own, so that all before it can be trimmed. If the command
+        // ends here, it has changed nothing.
+        self.journal.start_segment();
+        let body = self.empty.encode();
+        let append =
+            append_until_known(self.journal, state.slot(), random_nonce(), body, Level::NEWEST);
+        if !matches!(append.await, AppendOutcome::Committed) {
+            return Err(StoreError("the journal takes no entry; check the disk".to_owned()));
+        }
+
+        // An archive that no longer finds its last entry in the journal begins a new timeline.
+        salvaged::write(&self.folder, &state.checkpoint(), &self.encryption).map_err(|error| {
+            let needed = state.sizes().in_use.div_ceil(1 << 20) + 1;
+            StoreError(format!("{error}; nothing was given up, and this needs {needed} MiB there"))
+        })?;
+        salvaged::install(&self.folder, &*self.files).await?;
+        forget_damage(&self.folder);
+        Ok(())
+    }
+}
+
+/// A start that still finds the file only reads some values once more.
+fn forget_damage(folder: &Path) {
+    drop(std::fs::remove_file(folder.join(DAMAGED)));
+}
+
+/// Completes a [`History::replace_by`] that was interrupted after it had stored the new history, if
 /// there was one in `dir`. The store does not open before.
 ///
 /// # Errors

@@ -20,8 +20,9 @@ use engine::incarnation::{self, Database};
 use engine::recover;
 use engine::values::ValueFolder;
 use journal::{Journal, Objects};
-use state::{Base, Command, Identity, Level, Revision, State, Superseded, Timeline};
-use state::{Slot, View};
+use state::{
+    Base, Checkpoint, Command, FirstRevision, Identity, Level, Slot, State, Superseded, Timeline,
+};
 
 use crate::restore::StoreError;
 
@@ -32,12 +33,8 @@ const CONTEST: Duration = Duration::from_secs(60);
 pub struct Begun {
     /// The slot of its entry.
     pub slot: Slot,
-    /// Its first revision. Everything before is compacted.
-    pub revision: Revision,
-    /// True if the revision could not be taken from the clock; see [`state::FirstRevision`].
-    pub is_clock_wrong: bool,
-    /// The keys just before the entry, with all that running members have written until then.
-    pub before: View,
+    /// The state just before the entry, with all that running members have written until then.
+    pub before: Checkpoint,
 }
 
 /// The way to a store whose members share a journal.
@@ -51,7 +48,7 @@ pub struct SharedStore {
     pub encryption: Encryption,
     /// The database below the journal, if it tells its incarnation.
     pub database: Option<Arc<dyn Database>>,
-    /// Gives the first revision of a timeline.
+    /// The clock of the command.
     pub clock: Arc<dyn Clock>,
 }
 
@@ -91,15 +88,20 @@ impl OpenStore {
         &self.state
     }
 
+    /// The clock of the command.
+    #[must_use]
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        Arc::clone(&self.store.clock)
+    }
+
     /// The objects beside the journal.
     #[must_use]
     pub fn objects(&self) -> Arc<dyn Objects> {
         Arc::clone(&self.store.objects)
     }
 
-    /// Begins a timeline with `content`, or else with what the journal has. `highest_known` is the
-    /// highest revision that clients are known to have seen elsewhere. Can be repeated after an
-    /// interruption.
+    /// Begins a timeline with `content`, or else with what the journal has. Can be repeated after
+    /// an interruption.
     ///
     /// # Errors
     /// If the database does not answer, or running members leave no slot.
@@ -107,11 +109,8 @@ impl OpenStore {
     pub async fn begin_timeline(
         mut self,
         content: Option<State>,
-        highest_known: Revision,
+        chosen: FirstRevision,
     ) -> Result<Begun, StoreError> {
-        let known = content.iter().chain([&self.state]).map(State::revision);
-        let highest = known.fold(highest_known, Revision::max);
-        let chosen = state::first_revision(self.store.clock.wall(), highest);
         let first = chosen.revision;
         let objects = Arc::clone(&self.store.objects);
 
@@ -127,15 +126,25 @@ impl OpenStore {
             stored.map_err(failed)?.map_err(failed)?;
         }
 
+        // A base brings its epoch. Without one, the leader goes on in an epoch above those of the
+        // entries that the database has lost.
+        let cluster = self.state.cluster();
+        let mut members = cluster.leader().into_iter().chain(cluster.members().keys().copied());
+        if content.is_none()
+            && let Some(member) = members.find(|member| cluster.may_lead(*member))
+        {
+            self.append(Command::Claim { epoch: chosen.epoch(), member }).await?;
+        }
+
         let timeline = Timeline { first, base: content.as_ref().map(|_| Base::Everything) };
-        let before = self.append(timeline).await?;
+        let before = self.append(Command::Timeline(timeline).by(Identity::Server)).await?;
         let slot = self.state.slot();
         self.finish(timeline, content).await?;
-        Ok(Begun { slot, revision: first, is_clock_wrong: chosen.is_clock_wrong, before })
+        Ok(Begun { slot, before })
     }
 
-    /// Appends the entry after whatever running members append. Returns the keys just before it.
-    async fn append(&mut self, timeline: Timeline) -> Result<state::View, StoreError> {
+    /// Appends `command` after whatever running members append. Returns the state just before it.
+    async fn append(&mut self, command: Command) -> Result<Checkpoint, StoreError> {
         let SharedStore { journal, clock, .. } = &self.store;
         let deadline = clock.monotonic() + CONTEST;
         while clock.monotonic() < deadline {
@@ -150,8 +159,11 @@ impl OpenStore {
                 self.state = replay.await.map_err(failed)?.state;
             }
 
-            let before = self.state.view();
-            let commands = vec![Command::Timeline(timeline).by(Identity::Server)];
+            if self.state.superseded().is_some() {
+                return Err(failed("another timeline has begun meanwhile"));
+            }
+            let before = self.state.checkpoint();
+            let commands = vec![command.clone()];
             let appended =
                 append_and_apply(&mut self.state, journal, &**clock, commands, Level::NEWEST);
             match appended.await.map_err(failed)?.as_deref() {

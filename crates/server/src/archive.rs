@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use backup::Error;
+use basics::shell_word;
 use config::ArchiveUrl;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -39,17 +40,20 @@ pub(crate) fn open(
     Ok(Arc::new(OwnFolder { objects, mounted, name, path, witness }))
 }
 
+/// Opens the backups of the store with this `token` in the archive of a service. Changes nothing.
+pub fn of_hosted(url: &ArchiveUrl, token: &str) -> Result<Arc<dyn Objects>, Error> {
+    match url {
+        ArchiveUrl::Bucket(address) => bucket(&address.join(token)),
+        ArchiveUrl::Folder(folder) => {
+            let own = FolderObjects::subfolder(folder, &format!("{token}.{BACKUP}"))?;
+            Ok(Arc::new(FolderObjects::at(own)))
+        }
+    }
+}
+
 /// The text by which a cluster remembers that it has used an archive before.
 pub(crate) fn location(url: &ArchiveUrl, token: &str) -> String {
     format!("{url} {token}")
-}
-
-/// Quotes `text` if a shell would take it apart.
-pub fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_ascii_alphanumeric() || "_/.:=,@%+?-".contains(c)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 /// A cluster's subfolder, whose errors give the remedy if it is gone.

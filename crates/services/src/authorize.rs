@@ -55,6 +55,7 @@ const fn required_access(method: Method) -> Access {
         | Method::Defragment
         | Method::Diagnose
         | Method::Rollback
+        | Method::RollbackKeys
         | Method::Move
         | Method::ImportStep
         | Method::Hash

@@ -161,16 +161,17 @@ impl Services {
     }
 
     /// Begins what the Timeline service does, for a caller who needs no user of the store: the
-    /// operator of the service that it is an account of.
+    /// operator of the service that it is an account of. Without a prefix or a namespace, the whole
+    /// store goes back.
     ///
     /// # Errors
     /// If the rollback is refused before its state is read.
     #[boxed]
     pub async fn begin_rollback(
         &self,
-        request: wire::timeline::RollbackRequest,
+        request: wire::timeline::RollbackKeysRequest,
     ) -> Result<RollbackSteps, Status> {
-        rollback::begin(self, self.rollbacks.as_ref(), request).await
+        rollback::begin(self, self.rollbacks.as_ref(), &self.examiner, request).await
     }
 
     /// Enables the Dashboard service. `source` may hold a clone of `self`, but none of the result:
@@ -300,9 +301,10 @@ impl Services {
                 Ok(self.shutdown.interrupt_stream(leaders))
             }
             Method::Snapshot => snapshot::snapshot(self, &self.snapshots, &decode(message)?).await,
-            Method::Rollback => {
+            Method::Rollback | Method::RollbackKeys => {
                 self.audience.may_roll_back()?;
-                rollback::rollback(self, self.rollbacks.as_ref(), decode(message)?).await
+                let request = rollback::decode(method, message)?;
+                Ok(rollback::encode(self.begin_rollback(request).await?))
             }
             Method::Move => {
                 let steps = moves::begin(self, self.mover.clone(), context, decode(message)?)?;

@@ -2,7 +2,7 @@
 //! clients away from that store meanwhile.
 
 use grpc::{Code, Context, Status};
-use state::{Command, Entry, ImportPhase, Intake};
+use state::{Command, Entry, ImportPhase, ImportStep, Intake};
 use wire::import::intake::Phase;
 use wire::import::{self as pb, IMPORTER};
 use wire::status;
@@ -32,7 +32,10 @@ pub(super) async fn admit(
 /// False for the calls that concern the members, and for those of the importer.
 fn needs_content(method: Method, context: &Context) -> bool {
     match method {
-        Method::Range | Method::HashKv => context.metadata.get(IMPORTER).is_none(),
+        // An importer logs in to the source, whose address this store may have taken over.
+        Method::Range | Method::HashKv | Method::Authenticate => {
+            context.metadata.get(IMPORTER).is_none()
+        }
         Method::ImportPosition
         | Method::ImportStep
         | Method::Status
@@ -99,6 +102,12 @@ pub(super) async fn step(
 
     if command.cost() > 0 && !server.engine.check_quota(command.cost()).await? {
         return Err(state::Refusal::NoSpace.into());
+    }
+    // Clients that come over from the source may find its cluster id here, and must not find a
+    // lower Raft term.
+    if matches!(&command, Command::Import(it) if it.step == ImportStep::Enter(ImportPhase::Fencing))
+    {
+        server.engine.raise_epoch().await?;
     }
     server.engine.commit_internal(command).await?.result?;
     Ok(pb::StepResponse {})

@@ -121,6 +121,7 @@ methods! {
     }
     "meridian.timeline.v1.Timeline" {
         Rollback "Rollback" ServerStream,
+        RollbackKeys "RollbackKeys" ServerStream,
     }
     "meridian.dashboard.v1.Dashboard" {
         DashboardPage "Page" Unary,

@@ -1,24 +1,28 @@
 //! The Timeline service, which takes a running store back to an earlier state from its archive.
 //!
-//! A call rebuilds the earlier state, sends a preview of the differences and, if it is asked to,
-//! has [`Engine::roll_back`](engine::Engine::roll_back) begin a new timeline with that state.
-//! Everything before that last step leaves the store as it is.
+//! A call rebuilds the earlier state, has the crate `recovery` plan the change, and sends that as a
+//! preview. If it is asked to, it then carries the plan out.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backup::{Archiver, Doubt, Restored, Selection, Store, Target, TimelineId};
-use engine::timeline::{Bases, Changes, Difference, RollbackError};
+use bytes::Bytes;
+use diagnosis::Examiner;
+use engine::timeline::{Bases, RollbackError};
 use engine::{Clock, Engine, SystemClock};
 use futures::stream;
 use grpc::{Code, Messages, Status, frame};
-use state::{Revision, Timestamp};
-use tokio::runtime::Handle;
+use recovery::partial::{Partial, Scope};
+use recovery::targets::Member;
+use recovery::{Content, Present, Revisions, Source};
+use state::{Checkpoint, Revision, State, Timestamp};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wire::timeline::rollback_response::Step;
 use wire::timeline::{self as pb, rollback_request};
 
-use super::ServerState;
+use super::{Method, ServerState};
 
 /// How long a rollback waits until the archive has the store's present state, and how often it
 /// looks.
@@ -46,25 +50,34 @@ impl Rollbacks {
 /// The steps of a preview or rollback. Dropping this before the entry is appended cancels it.
 pub type RollbackSteps = mpsc::Receiver<Result<Step, Status>>;
 
-pub(super) async fn rollback(
-    server: &ServerState,
-    rollbacks: Option<&Rollbacks>,
-    request: pb::RollbackRequest,
-) -> Result<Messages, Status> {
-    let mut responses = begin(server, rollbacks, request).await?;
+/// The request of either method, as one that may name some keys.
+pub(super) fn decode(method: Method, message: Bytes) -> Result<pb::RollbackKeysRequest, Status> {
+    if method == Method::Rollback {
+        let rollback = Some(super::decode(message)?);
+        return Ok(pb::RollbackKeysRequest { rollback, ..Default::default() });
+    }
+    let request: pb::RollbackKeysRequest = super::decode(message)?;
+    if request.prefix.is_none() && request.namespace.is_none() {
+        return Err(invalid("no prefix or namespace"));
+    }
+    Ok(request)
+}
+
+pub(super) fn encode(mut steps: RollbackSteps) -> Messages {
     let encode = |step| frame(&pb::RollbackResponse { step: Some(step) });
     let next = move |cx: &mut std::task::Context<'_>| {
-        responses.poll_recv(cx).map(|step| step.map(|step| step.map(encode)))
+        steps.poll_recv(cx).map(|step| step.map(|step| step.map(encode)))
     };
-    Ok(Box::pin(stream::poll_fn(next)))
+    Box::pin(stream::poll_fn(next))
 }
 
 pub(super) async fn begin(
     server: &ServerState,
     rollbacks: Option<&Rollbacks>,
-    request: pb::RollbackRequest,
+    examiner: &Arc<Examiner>,
+    request: pb::RollbackKeysRequest,
 ) -> Result<RollbackSteps, Status> {
-    let selection = selection(&request)?;
+    let task = Task::of(request)?;
     let (Some(rollbacks), Some(archiver)) = (rollbacks, server.archiver()) else {
         return Err(refused(
             "this member has no --archive, which is where earlier states are kept; with a \
@@ -75,7 +88,9 @@ pub(super) async fn begin(
     let turn = Arc::clone(&rollbacks.turn).try_acquire_owned();
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
-    server.engine.check_rollback().map_err(status_of)?;
+    if task.scope.is_none() {
+        server.engine.check_rollback().map_err(status_of)?;
+    }
 
     // The read is linearizable, because a member that lags would wait for too old a revision.
     // Writes that were acknowledged before this call could then be missing from the archive, and so
@@ -88,6 +103,7 @@ pub(super) async fn begin(
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
         store: archiver.store().clone().sparing_memory(),
+        examiner: Arc::clone(examiner),
         archived,
         runtime: Handle::current(),
         steps,
@@ -96,20 +112,43 @@ pub(super) async fn begin(
     // The thread owns the turn. If the call held it, a client that left and called again could
     // start a second job while the first still has its keys in memory.
     let span = tracing::Span::current();
-    let work = move || span.in_scope(|| job.run(selection, request.carry_out, turn));
+    let work = move || span.in_scope(|| job.run(&task, turn));
     let started = std::thread::Builder::new().name("rollback".to_owned()).spawn(work);
     started.map_err(|error| refused(format!("cannot start a thread: {error}")))?;
     Ok(responses)
 }
 
-fn selection(request: &pb::RollbackRequest) -> Result<Selection, Status> {
-    let target = match request.target {
-        Some(rollback_request::Target::TimeMs(time)) => Target::Time(Timestamp(time)),
-        Some(rollback_request::Target::Revision(revision)) => Target::Revision(Revision(revision)),
-        None => return Err(Status::fixed(Code::InvalidArgument, "meridian: no time or revision")),
-    };
-    let timeline = (request.timeline != 0).then_some(TimelineId(request.timeline));
-    Ok(Selection { target, timeline })
+/// A request that has been checked.
+struct Task {
+    selection: Selection,
+    /// `None` for the whole store.
+    scope: Option<Scope>,
+    unchanged_since: Option<Revision>,
+    carry_out: bool,
+}
+
+impl Task {
+    fn of(request: pb::RollbackKeysRequest) -> Result<Self, Status> {
+        let pb::RollbackRequest { target, timeline, carry_out } =
+            request.rollback.unwrap_or_default();
+        let target = match target {
+            Some(rollback_request::Target::TimeMs(time)) => Target::Time(Timestamp(time)),
+            Some(rollback_request::Target::Revision(revision)) => {
+                Target::Revision(Revision(revision))
+            }
+            None => return Err(invalid("no time or revision")),
+        };
+        let timeline = (timeline != 0).then_some(TimelineId(timeline));
+
+        let scope = Scope::new(request.prefix, request.namespace).map_err(invalid)?;
+        let unchanged_since = request.unchanged_since.map(Revision);
+        if unchanged_since.is_some_and(|revision| scope.is_none() || revision < Revision::FIRST) {
+            return Err(invalid(
+                "unchanged_since is a revision, and needs a prefix or a namespace",
+            ));
+        }
+        Ok(Self { selection: Selection { target, timeline }, scope, unchanged_since, carry_out })
+    }
 }
 
 /// Waits until the archive has `revision`. It then has every earlier state, and a rollback can be
@@ -141,6 +180,7 @@ struct Job {
     engine: Engine,
     bases: Bases,
     store: Store,
+    examiner: Arc<Examiner>,
     /// The store's revision when the call arrived, which the archive has.
     archived: Revision,
     runtime: Handle,
@@ -148,15 +188,10 @@ struct Job {
 }
 
 impl Job {
-    fn run(self, selection: Selection, carry_out: bool, turn: OwnedSemaphorePermit) {
-        let last = self.preview(selection).and_then(|(restored, preview)| {
-            if !carry_out {
-                return Ok(preview);
-            }
-
-            // Sending fails only if the client has left, which `carry_out` notices.
-            drop(self.steps.try_send(Ok(preview)));
-            self.carry_out(&restored)
+    fn run(self, task: &Task, turn: OwnedSemaphorePermit) {
+        let last = self.read(task.selection).and_then(|(restored, present)| match &task.scope {
+            None => self.take_all_back(task, restored, present),
+            Some(scope) => self.take_part_back(task, scope, restored, present),
         });
 
         // The turn is given back first. The client may send its next request as soon as it has the
@@ -165,68 +200,149 @@ impl Job {
         drop(self.steps.try_send(last));
     }
 
-    fn preview(&self, selection: Selection) -> Result<(Restored, Step), Status> {
-        let mut reported = Instant::now();
-        let mut progress = |done, total| {
-            if reported.elapsed() >= PROGRESS_INTERVAL && self.steps.capacity() == QUEUE {
-                reported = Instant::now();
-                drop(self.steps.try_send(Ok(Step::Progress(pb::Progress { done, total }))));
-            }
-        };
-
+    /// The earlier state and the present one.
+    fn read(&self, selection: Selection) -> Result<(Restored, Checkpoint), Status> {
         let values = self.engine.rollback_scratch(&self.bases);
-        let restored = self.runtime.block_on(async {
+        let mut progress = self.progress();
+        let read = async {
+            let restored = backup::restore_into(&self.store, selection, &values, &mut progress);
+            let restored = restored.await.map_err(refused)?;
+            self.engine.linearizable_view().await.map_err(refused)?;
+            Ok((restored, self.engine.inspect(State::checkpoint).await.map_err(refused)?))
+        };
+        let (mut restored, present) = self.runtime.block_on(async {
             tokio::select! {
-                restored = backup::restore_into(&self.store, selection, &values, &mut progress) => {
-                    restored.map_err(refused)
-                }
+                read = read => read,
                 () = self.steps.closed() => Err(refused("the client has left")),
             }
-        });
-        let mut restored = restored?;
+        })?;
 
         // A time after the last entry of the present timeline only means that nothing was written
         // since.
         if restored.state.revision() >= self.archived {
             restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
         }
-
-        let present = self.engine.view();
-        let Difference { total, by_prefix } = Difference::between(&present, &restored.state.view());
-        let preview = pb::Preview {
-            revision: restored.state.revision().0,
-            time_ms: restored.time.0,
-            timeline: restored.timeline.0,
-            present_revision: present.revision().0,
-            total: Some(changes(Vec::new(), total)),
-            by_prefix: by_prefix.into_iter().map(|(prefix, it)| changes(prefix, it)).collect(),
-            warnings: restored.warnings(SystemClock::new().wall()),
-        };
-        Ok((restored, Step::Preview(preview)))
+        Ok((restored, present))
     }
 
-    fn carry_out(&self, earlier: &Restored) -> Result<Step, Status> {
-        // This is asked once the earlier state is stored, which can take long. An operator who
-        // interrupts the command until then has changed nothing.
-        let is_wanted = || !self.steps.is_closed();
-        let done = self.engine.roll_back(&self.bases, &earlier.state, is_wanted);
+    fn take_all_back(
+        &self,
+        task: &Task,
+        restored: Restored,
+        present: Checkpoint,
+    ) -> Result<Step, Status> {
+        let mut preview = preview(&restored, present.view().revision());
+        let source = Source::of(Content::Whole(restored.state));
+        let plan = recovery::plan(source, Present::Served(present), Revisions::NewTimeline);
+        let plan = plan.map_err(refused)?;
+        plan.difference().add_to(&mut preview);
+        preview.warnings.extend_from_slice(plan.warnings());
+        if !task.carry_out {
+            return Ok(Step::Preview(preview));
+        }
+
+        // Sending fails only if the client has left, which `is_wanted` notices. An operator who
+        // interrupts the command before the entry is appended has changed no key.
+        drop(self.steps.try_send(Ok(Step::Preview(preview))));
+        let steps = self.steps.clone();
+        let member =
+            Member::new(self.engine.clone(), self.bases.clone(), move || !steps.is_closed());
+        let to_revision = plan.revision();
+        let done = timers()?.block_on(recovery::install(
+            plan,
+            member,
+            &*self.engine.clock(),
+            &mut |_, _| {},
+        ));
         let done = done.map_err(status_of)?;
+
         tracing::warn!(
-            to_revision = %earlier.state.revision(),
-            last_revision = %done.last,
-            revision = %done.first,
+            %to_revision,
+            last_revision = %done.receipt.last,
+            revision = %done.revision,
             "rolled the store back; a rollback to its last revision undoes that"
         );
         Ok(Step::Done(pb::Done {
-            last_revision: done.last.0,
-            first_revision: done.first.0,
+            last_revision: done.receipt.last.0,
+            first_revision: done.revision.0,
             is_clock_wrong: done.is_clock_wrong,
+            warnings: done.receipt.warnings,
         }))
+    }
+
+    fn take_part_back(
+        &self,
+        task: &Task,
+        scope: &Scope,
+        restored: Restored,
+        present: Checkpoint,
+    ) -> Result<Step, Status> {
+        let partial = Partial::plan(&restored.state, &present, scope, task.unchanged_since);
+        let partial = partial.map_err(refused)?;
+        let mut preview = preview(&restored, partial.previewed);
+        partial.difference.add_to(&mut preview);
+        preview.warnings.extend_from_slice(&partial.warnings);
+        if !task.carry_out {
+            return Ok(Step::Preview(preview));
+        }
+
+        // This is logged first, because it is needed most if the member does not get to the end.
+        let last = partial.previewed;
+        tracing::warn!(
+            to_revision = preview.revision,
+            last_revision = %last,
+            "rolling some keys back; a rollback of the same keys to the last revision undoes that"
+        );
+        drop(self.steps.try_send(Ok(Step::Preview(preview))));
+        drop((restored, present));
+
+        let changes_keys = partial.difference.total.sum() > 0;
+        let is_wanted = || !self.steps.is_closed();
+        let written =
+            timers()?.block_on(partial.write(&self.engine, &is_wanted, &mut self.progress()));
+        if changes_keys && !matches!(written, Err(RollbackError::Refused(_))) {
+            self.examiner.note_partial_rollback(last, &scope.flags());
+        }
+
+        let written = written.map_err(status_of)?;
+        Ok(Step::Done(pb::Done {
+            last_revision: last.0,
+            first_revision: written.revision.0,
+            is_clock_wrong: false,
+            warnings: written.warnings,
+        }))
+    }
+
+    fn progress(&self) -> impl FnMut(u64, u64) {
+        let mut reported = Instant::now();
+        move |done, total| {
+            if reported.elapsed() >= PROGRESS_INTERVAL && self.steps.capacity() == QUEUE {
+                reported = Instant::now();
+                drop(self.steps.try_send(Ok(Step::Progress(pb::Progress { done, total }))));
+            }
+        }
     }
 }
 
-fn changes(prefix: Vec<u8>, Changes { added, changed, removed }: Changes) -> pb::Changes {
-    pb::Changes { prefix: prefix.into(), added, changed, removed }
+/// The job's own timers, because those of the member end with it.
+fn timers() -> Result<Runtime, Status> {
+    Builder::new_current_thread().enable_time().build().map_err(refused)
+}
+
+/// A preview that has no changes yet.
+fn preview(restored: &Restored, present: Revision) -> pb::Preview {
+    pb::Preview {
+        revision: restored.state.revision().0,
+        time_ms: restored.time.0,
+        timeline: restored.timeline.0,
+        present_revision: present.0,
+        warnings: restored.warnings(SystemClock::new().wall()),
+        ..pb::Preview::default()
+    }
+}
+
+fn invalid(why: &str) -> Status {
+    Status::new(Code::InvalidArgument, format!("meridian: {why}"))
 }
 
 fn refused(why: impl std::fmt::Display) -> Status {
@@ -236,7 +352,7 @@ fn refused(why: impl std::fmt::Display) -> Status {
 fn status_of(error: RollbackError) -> Status {
     let code = match error {
         RollbackError::Refused(_) => Code::FailedPrecondition,
-        RollbackError::Unknown { .. } => Code::Unknown,
+        RollbackError::Unfinished(_) | RollbackError::Unknown { .. } => Code::Unknown,
     };
     Status::new(code, error.to_string())
 }

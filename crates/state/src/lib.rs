@@ -72,7 +72,7 @@ pub use outcome::{Alarm, KeyValue, Misfit, OpReply, Outcome, Refusal, Reply, Txn
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
 pub use state::{RevisionOverflow, State, Superseded};
-pub use timeline::{Base, FirstRevision, REVISION_LIMIT, Timeline, first_revision};
+pub use timeline::{Base, FirstRevision, LONG_REVISIONS, REVISION_LIMIT, Timeline, first_revision};
 pub use txn::ReadOnlyTxn;
 pub use undecided::{Assumption, Undecided};
 pub use version::{ClusterVersion, Level};

@@ -84,6 +84,16 @@ impl State {
         entry.commands.iter().map(|command| self.apply_command(command)).collect()
     }
 
+    /// Applies one command as an entry of its own, to a state that no journal continues.
+    ///
+    /// # Panics
+    /// As [`State::apply`].
+    pub fn apply_alone(&mut self, command: Command) {
+        let commands = vec![command];
+        let entry = Entry { epoch: self.epoch, clock: self.clock, commands, origins: Vec::new() };
+        self.apply(self.slot.next(), &entry);
+    }
+
     fn apply_command(&mut self, command: &Command) -> Outcome {
         let before = self.revision();
         if let Some(Undecided { value, .. }) = &self.undecided {
@@ -433,6 +443,16 @@ impl State {
             while self.maintain(usize::MAX) {}
         }
         Ok(())
+    }
+
+    /// Goes on in `epoch` at least. For a state that no journal continues.
+    pub fn raise_epoch(&mut self, epoch: Epoch) {
+        self.epoch = self.epoch.max(epoch);
+    }
+
+    /// Takes the users, roles and tokens of another state. For a state that no journal continues.
+    pub fn set_auth(&mut self, auth: Auth) {
+        self.auth = Arc::new(auth);
     }
 
     /// Turns this into the state before the first entry of another journal. Its members are

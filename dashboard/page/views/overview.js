@@ -6,7 +6,7 @@ import { fill, h, refresh } from "../dom.js";
 import { bytes, count, duration, latency, moment, percent, plural, visible } from "../format.js";
 import { poll } from "../poll.js";
 import { onVerdict } from "../verdict.js";
-import { badge, tiles } from "../widgets.js";
+import { badge, card, note, tiles } from "../widgets.js";
 import { activity } from "./activity.js";
 import { healthCard } from "./findings.js";
 import { jobCard } from "./jobs.js";
@@ -73,9 +73,19 @@ function figures(now, health) {
   );
 }
 
+/** Says when the store last went back, and how to undo that. @param {Health} health */
+function wentBackCard({ summary }) {
+  if (!summary.went_back) return null;
+  const { time_ms: at, from_revision: from, partial, undo } = summary.went_back;
+  const text = `${partial ? "Some keys" : "The store"} went back at ${moment(at)}, from revision ${from}.`;
+  if (!undo) return card("Went back", note(text));
+  return card("Went back", note(`${text} To undo it:`), h("pre", "", visible(undo)));
+}
+
 /** @param {Context} context */
 export function overview({ root, signal }) {
   const verdictCard = healthCard();
+  const wentBack = h("div");
   const numbers = h("div");
   const journalNow = h("div");
   const members = h("div");
@@ -92,6 +102,7 @@ export function overview({ root, signal }) {
   onVerdict(signal, (verdict) => {
     health = verdict.health ?? null;
     verdictCard.update(verdict, health && describeMember(health));
+    refresh(wentBack, health && wentBackCard(health));
     refresh(journalNow, health && describeJournal(health));
     refresh(members, health && memberCards(health));
     if (health) charts.hideLeaders(health.summary.journal.backend === "file");
@@ -116,5 +127,5 @@ export function overview({ root, signal }) {
     refresh(ended, jobCard("Recent jobs", endedJobs.reverse()));
   });
 
-  fill(root, errors, verdictCard.element, running, numbers, members, charts.element, ended);
+  fill(root, errors, verdictCard.element, running, numbers, wentBack, members, charts.element, ended);
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use account::{Account, Change, Clients, Contents, Document, Name, Phase};
 use backup::{Doubt, Restored, Selection, TimelineId, timestamp};
+use recovery::{Plan, Present, Revisions, Source};
 use server::hosted::{HistoryError, StoppedStore};
 use state::State;
 use tokio::time::{sleep, timeout};
@@ -29,6 +30,7 @@ pub(crate) async fn branch(call: Call) -> Result<Reply, ApiError> {
     let body: BranchRequest = call.json()?;
     let name = body.name.parse::<Name>().map_err(|why| ApiError::invalid(why.to_string()))?;
     let selection = common::selection(&body.at)?;
+    let is_dry_run = call.switch("dry_run")?;
     let contents = call.api.fresh().await?;
     let source = find(&contents, call.name())?.clone();
     // The archive of an account that is deleted or half restored is as good as any.
@@ -38,12 +40,24 @@ pub(crate) async fn branch(call: Call) -> Result<Reply, ApiError> {
     common::require_archive(&call.api)?;
     unfinished_or_vacant(&contents, &name)?;
 
-    if let Some(reply) = common::pass_on(&call, &contents, &source, "branch", &body).await? {
+    let route = common::route("branch", is_dry_run);
+    if let Some(reply) = common::pass_on(&call, &contents, &source, &route, &body).await? {
         return Ok(reply);
     }
 
     let claim = Claim::take(&call.api, &name).await?;
-    let answer = claim.run(async move |claim| copy(claim, &source, name, selection).await).await?;
+    let job = async move |claim: &Claim| {
+        let (plan, answer) = plan(claim, &source, &name, selection).await?;
+        if is_dry_run {
+            return Ok(Branch { changes: Some(plan.difference()), ..answer });
+        }
+        copy(claim, &source, name, plan, answer).await
+    };
+    let answer = claim.run(job).await?;
+    if is_dry_run {
+        return Ok(Reply::json(&answer));
+    }
+
     tracing::info!(
         account = answer.name,
         source = answer.source,
@@ -66,27 +80,43 @@ fn unfinished_or_vacant(contents: &Contents, name: &Name) -> Result<Option<Accou
     }
 }
 
+async fn plan(
+    claim: &Claim,
+    source: &Account,
+    name: &Name,
+    selection: Selection,
+) -> Result<(Plan, Branch), ApiError> {
+    let restored = read(claim, source, selection).await?;
+    let answer = Branch {
+        name: name.to_string(),
+        source: source.name().to_string(),
+        at: ArchivedState {
+            revision: restored.state.revision().0,
+            time: timestamp::format(restored.time),
+            timeline: restored.timeline.0,
+        },
+        changes: None,
+        warnings: restored.warnings(common::wall_clock()),
+    };
+    let plan = recovery::plan(Source::copy_of(restored.state), Present::Nothing, Revisions::Kept);
+    Ok((plan.map_err(HistoryError::from)?, answer))
+}
+
 async fn copy(
     claim: &Claim,
     source: &Account,
     name: Name,
-    selection: Selection,
+    plan: Plan,
+    mut answer: Branch,
 ) -> Result<Branch, ApiError> {
     let api = &*claim.api;
-    let restored = read(claim, source, selection).await?;
-    let mut warnings = restored.warnings(common::wall_clock());
-    let at = ArchivedState {
-        revision: restored.state.revision().0,
-        time: timestamp::format(restored.time),
-        timeline: restored.timeline.0,
-    };
 
     // A certificate of the source must not open the copy, so its own clients are left out.
     let document = Document { name, clients: Clients::default(), ..source.document.clone() };
     let account = reserve(claim, document).await?;
     let store = common::store_of(api, &account)?;
     claim.confirm(account.id).await?;
-    let filled = store.fill_as_branch(restored.state, &mut claim.step(Step::Writing)).await;
+    let filled = store.fill_as_branch(plan, &mut claim.step(Step::Writing)).await;
     filled.map_err(|why| {
         ApiError::unavailable(format!(
             "the branch is unfinished: {why}. Run the same command again, or delete {}",
@@ -95,9 +125,8 @@ async fn copy(
     })?;
     common::activate(claim, account.id).await?;
 
-    warnings.extend(common::load_anew(claim, &account, at.revision).await);
-    let (name, source) = (account.name().to_string(), source.name().to_string());
-    Ok(Branch { name, source, at, warnings })
+    answer.warnings.extend(common::load_anew(claim, &account, answer.at.revision).await);
+    Ok(answer)
 }
 
 /// Rebuilds the selected state, once the archive has all that the source has acknowledged.

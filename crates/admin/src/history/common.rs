@@ -25,11 +25,6 @@ const LOAD_PAUSE: Duration = Duration::from_millis(20);
 /// The clock of the operator's machine may be this far ahead of the host's.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
-pub(super) const WRONG_CLOCK: &str = "the host's clock is behind the account's revisions or \
-                                      centuries ahead, so the new ones may not be above all that \
-                                      clients have seen: set it right, and restart the account's \
-                                      API servers";
-
 /// Has the account's first host do the request, and returns its answer. `None` if this host is to
 /// do it. A request is passed on only once, even if the hosts disagree.
 pub(super) async fn pass_on(
@@ -54,6 +49,11 @@ pub(super) async fn pass_on(
     Ok(Some(Reply::json(&answer)))
 }
 
+/// The route of a request that may be a dry run. A host of an earlier release refuses one.
+pub(super) fn route(name: &str, is_dry_run: bool) -> String {
+    if is_dry_run { format!("{name}?dry_run=true") } else { name.to_owned() }
+}
+
 /// Checks a request's choice of a state.
 pub(super) fn selection(moment: &Moment) -> Result<Selection, ApiError> {
     let target = match (&moment.time, moment.revision) {
@@ -70,9 +70,7 @@ pub(super) fn selection(moment: &Moment) -> Result<Selection, ApiError> {
 }
 
 fn past_time(text: &str) -> Result<Timestamp, ApiError> {
-    let time = timestamp::parse(text).ok_or_else(|| {
-        ApiError::invalid("write the time with its zone, as in 2026-03-01T14:30:00Z")
-    })?;
+    let time = timestamp::parse_moment(text, wall_clock()).map_err(ApiError::invalid)?;
     if time.0 > wall_clock().0 + CLOCK_TOLERANCE_MS {
         return Err(ApiError::invalid("that time is in the future by the host's clock"));
     }

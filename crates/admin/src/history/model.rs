@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use backup::{Selection, Target, timestamp};
+use recovery::Difference;
 use serde::{Deserialize, Serialize};
+use state::Timestamp;
+use wire::timeline as pb;
 
 pub use crate::jobs::{Job, Progress, Step};
 
@@ -14,7 +17,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Moment {
-    /// In RFC 3339.
+    /// In RFC 3339, or an age such as `5m ago`.
     pub time: Option<String>,
     /// A revision of the account.
     pub revision: Option<i64>,
@@ -50,6 +53,35 @@ pub struct ArchivedState {
 pub struct RollbackRequest {
     /// The state to go back to. It needs a time or a revision.
     pub to: Moment,
+    // A host of an earlier release refuses these fields, so they are left out unless they are set.
+    /// Only the keys that begin with this. With a namespace, the `--etcd-prefix` of its cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
+    /// Only this namespace of Kubernetes, with all objects in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Of those keys, the ones that have changed after this revision are left alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchanged_since: Option<i64>,
+}
+
+impl RollbackRequest {
+    /// The same as a member takes it. `selection` is that of [`RollbackRequest::to`].
+    #[must_use]
+    pub fn for_member(&self, selection: Selection, carry_out: bool) -> pb::RollbackKeysRequest {
+        let target = match selection.target {
+            Target::Time(time) => Some(pb::rollback_request::Target::TimeMs(time.0)),
+            Target::Revision(revision) => Some(pb::rollback_request::Target::Revision(revision.0)),
+            Target::Latest => None,
+        };
+        let timeline = selection.timeline.map_or(0, |timeline| timeline.0);
+        pb::RollbackKeysRequest {
+            rollback: Some(pb::RollbackRequest { target, timeline, carry_out }),
+            prefix: self.prefix.clone(),
+            namespace: self.namespace.clone(),
+            unchanged_since: self.unchanged_since,
+        }
+    }
 }
 
 /// The answer to a rollback or its preview. It has the fields of `meridian rollback -w json`.
@@ -61,13 +93,42 @@ pub struct Rollback {
     pub from_revision: i64,
     /// The earlier state.
     pub to: ArchivedState,
-    /// What going back does to the keys.
-    pub changes: Changes,
+    /// What going back does.
+    pub changes: Difference,
     /// Reasons to check the result.
     pub warnings: Vec<String>,
     /// Present if the account was rolled back.
     #[serde(flatten)]
     pub done: Option<RolledBack>,
+}
+
+impl From<pb::Preview> for Rollback {
+    fn from(preview: pb::Preview) -> Self {
+        Self {
+            rolled_back: false,
+            from_revision: preview.present_revision,
+            to: ArchivedState {
+                revision: preview.revision,
+                time: timestamp::format(Timestamp(preview.time_ms)),
+                timeline: preview.timeline,
+            },
+            changes: Difference::of_preview(&preview),
+            warnings: preview.warnings,
+            done: None,
+        }
+    }
+}
+
+impl Rollback {
+    /// Adds the member's result to its preview.
+    pub fn complete(&mut self, done: pb::Done, serves: bool) {
+        let pb::Done { first_revision, last_revision, is_clock_wrong, warnings } = done;
+        self.rolled_back = true;
+        self.done =
+            Some(RolledBack { revision: first_revision, undo_revision: last_revision, serves });
+        self.warnings.extend(warnings);
+        self.warnings.extend(is_clock_wrong.then(|| recovery::WRONG_CLOCK.to_owned()));
+    }
 }
 
 /// A rollback that has taken effect.
@@ -79,37 +140,6 @@ pub struct RolledBack {
     pub undo_revision: i64,
     /// The account has been loaded again, and serves the new timeline.
     pub serves: bool,
-}
-
-/// The keys that a rollback adds, changes and removes.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Changes {
-    /// Of all keys.
-    #[serde(flatten)]
-    pub total: Counts,
-    /// By the prefixes of the keys.
-    pub prefixes: Vec<PrefixChanges>,
-}
-
-/// The changes below one prefix.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PrefixChanges {
-    /// Bytes that are not UTF-8 are replaced.
-    pub prefix: String,
-    /// Of the keys below it.
-    #[serde(flatten)]
-    pub counts: Counts,
-}
-
-/// Numbers of keys.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Counts {
-    /// They come back.
-    pub added: u64,
-    /// They get an earlier value.
-    pub changed: u64,
-    /// They did not exist yet.
-    pub removed: u64,
 }
 
 /// The body of a branch.
@@ -132,6 +162,9 @@ pub struct Branch {
     pub source: String,
     /// The state that it begins with.
     pub at: ArchivedState,
+    /// In the answer to a dry run, what the new account would have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Difference>,
     /// Reasons to check the result.
     pub warnings: Vec<String>,
 }
@@ -154,6 +187,9 @@ pub struct Restore {
     /// What was done.
     #[serde(flatten)]
     pub outcome: Outcome,
+    /// What a restore does or would do to the state in the journal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Difference>,
     /// Reasons to check the result.
     pub warnings: Vec<String>,
 }
@@ -168,6 +204,13 @@ pub enum Outcome {
     Unused,
     /// Nothing, because its file journal has all that its archive has.
     Whole,
+    /// Nothing, because of a dry run. It would begin a new timeline.
+    Planned {
+        /// The place whose state it would go on with.
+        from: Place,
+        /// The revision of that state.
+        kept_revision: i64,
+    },
     /// It has begun a new timeline.
     Restored {
         /// The place whose state it goes on with.

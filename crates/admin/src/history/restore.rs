@@ -7,13 +7,12 @@
 use std::time::Duration;
 
 use account::{Account, Change, Contents, Phase};
-use backup::Selection;
 use host::ResidentState;
-use server::hosted::{HistoryError, Origin, Recovered, StoreName, UseOfJournal};
+use server::hosted::{HistoryError, Origin, Recovered, RestoreOptions, StoreName, UseOfJournal};
 use tokio::time::timeout;
 
 use super::claim::Claim;
-use super::common::{self, WRONG_CLOCK};
+use super::common;
 use super::model::{Outcome, Place, Progress, Restore, RestoreRequest, Step, TIMEOUT};
 use crate::accounts::find;
 use crate::api::Api;
@@ -28,39 +27,57 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) async fn restore(call: Call) -> Result<Reply, ApiError> {
     let body: RestoreRequest = call.json()?;
     let selection = common::selection(&body.at)?;
+    let is_dry_run = call.switch("dry_run")?;
+    let route = common::route("restore", is_dry_run);
     let contents = call.api.fresh().await?;
     let account = find(&contents, call.name())?.clone();
     check_phase(&account)?;
-    if let Some(reply) = common::pass_on(&call, &contents, &account, "restore", &body).await? {
+    if let Some(reply) = common::pass_on(&call, &contents, &account, &route, &body).await? {
         return Ok(reply);
     }
 
     let name = account.name().to_string();
     if serves(&call.api, &account).await {
         if body != RestoreRequest::default() {
-            return Err(ApiError::conflict(format!(
-                "the account {name} serves, and a restore is for one that cannot: take it back to \
-                 an earlier state with 'meridian account rollback {name}'"
-            )));
+            return Err(needs_rollback(&name, "serves"));
         }
-        return Ok(Reply::json(&Restore { name, outcome: Outcome::Serves, warnings: Vec::new() }));
+        return Ok(Reply::json(&unchanged(name, Outcome::Serves)));
     }
 
     if let Some(host) = other_host_with_lost_entries(&call.api, &account).await {
-        let request = Request::post(format!("/v1/accounts/{name}/restore")).json(&body);
+        let request = Request::post(format!("/v1/accounts/{name}/{route}")).json(&body);
         let answer: Restore = call.api.ask(&host, request.within(TIMEOUT)).await?;
         return Ok(Reply::json(&answer));
     }
 
     let journal = if body.discard_journal { UseOfJournal::Discard } else { UseOfJournal::Compare };
+    let has_failed = matches!(state_of(&call.api, &account), Some(ResidentState::Failed(_)));
+    let is_known_to_fail = has_failed || account.phase == Phase::Filling;
+    let options = RestoreOptions { selection, journal, is_known_to_fail };
+
     let claim = Claim::take(&call.api, account.name()).await?;
-    let job = async move |claim: &Claim| bring_back(claim, &account, selection, journal).await;
+    let job = async move |claim: &Claim| bring_back(claim, &account, options, is_dry_run).await;
     let answer = claim.run(job).await?;
     if let Outcome::Restored { from, kept_revision, revision } = answer.outcome {
         let by = &call.caller;
         tracing::info!(account = name, %by, ?from, kept_revision, revision, "restored an account");
     }
     Ok(Reply::json(&answer))
+}
+
+fn needs_rollback(name: &str, condition: &str) -> ApiError {
+    ApiError::conflict(format!(
+        "the account {name} {condition}, and a restore is for one that cannot serve: take it back \
+         to an earlier state with 'meridian account rollback {name}'"
+    ))
+}
+
+const fn unchanged(name: String, outcome: Outcome) -> Restore {
+    Restore { name, outcome, changes: None, warnings: Vec::new() }
+}
+
+fn state_of(api: &Api, account: &Account) -> Option<ResidentState> {
+    api.host.residents().into_iter().find(|it| it.id == account.id).map(|it| it.state)
 }
 
 fn check_phase(account: &Account) -> Result<(), ApiError> {
@@ -71,8 +88,7 @@ fn check_phase(account: &Account) -> Result<(), ApiError> {
 /// True if the account is loaded here and its journal has all that it has applied. One that is not
 /// loaded is left so: on a journal that has lost entries it would begin a timeline without them.
 async fn serves(api: &Api, account: &Account) -> bool {
-    let resident = api.host.residents().into_iter().find(|it| it.id == account.id);
-    let Some(ResidentState::Serving(door)) = resident.map(|it| it.state) else { return false };
+    let Some(ResidentState::Serving(door)) = state_of(api, account) else { return false };
     door.services().engine.linearizable_view().await.is_ok()
 }
 
@@ -92,8 +108,8 @@ async fn other_host_with_lost_entries(api: &Api, account: &Account) -> Option<St
 async fn bring_back(
     claim: &Claim,
     account: &Account,
-    selection: Selection,
-    journal: UseOfJournal,
+    options: RestoreOptions,
+    is_dry_run: bool,
 ) -> Result<Restore, ApiError> {
     let api = &*claim.api;
     let name = account.name().to_string();
@@ -107,18 +123,37 @@ async fn bring_back(
                  {STOP_TIMEOUT:?}: check the hosts with 'meridian host list'"
             ))
         })?;
-        store.plan_restore(selection, journal, &mut claim.step(Step::Reading)).await
+        store.plan_restore(options, &mut claim.step(Step::Reading)).await
     };
     let restoration = match planned.await {
         Ok(restoration) => restoration,
         Err(error) => {
             put_back(claim, &before).await?;
-            if matches!(error, HistoryError::NothingLeft(_)) && !before.is_founded {
-                return Ok(Restore { name, outcome: Outcome::Unused, warnings: Vec::new() });
-            }
-            return Err(error.into());
+            return match error {
+                HistoryError::NothingLeft(_) if !before.is_founded => {
+                    Ok(unchanged(name, Outcome::Unused))
+                }
+                HistoryError::Whole => Err(needs_rollback(&name, "has lost nothing")),
+                error => Err(error.into()),
+            };
         }
     };
+
+    let kept_revision = restoration.kept.0;
+    let from = match restoration.origin {
+        Origin::Journal => Place::Journal,
+        Origin::Member => Place::Host,
+        Origin::Archive => Place::Archive,
+    };
+    let changes = restoration.difference();
+    if is_dry_run {
+        let warnings = restoration.warnings.clone();
+        drop(restoration);
+        put_back(claim, &before).await?;
+        let planned = Outcome::Planned { from, kept_revision };
+        let outcome = if changes.is_some() { planned } else { Outcome::Whole };
+        return Ok(Restore { name, outcome, changes, warnings });
+    }
 
     claim.confirm(account.id).await?;
     let recovered = restoration.carry_out(&mut claim.step(Step::Writing)).await.map_err(|why| {
@@ -128,17 +163,11 @@ async fn bring_back(
     })?;
     common::activate(claim, account.id).await?;
 
-    let Recovered { origin, kept, revision, is_clock_wrong, mut warnings } = recovered;
-    warnings.extend(is_clock_wrong.then(|| WRONG_CLOCK.to_owned()));
+    let Recovered { revision, mut warnings } = recovered;
     warnings.extend(common::load_anew(claim, account, revision.0).await);
-    let from = match origin {
-        Origin::Journal => Place::Journal,
-        Origin::Member => Place::Host,
-        Origin::Archive => Place::Archive,
-    };
-    let restored = Outcome::Restored { from, kept_revision: kept.0, revision: revision.0 };
-    let outcome = if revision == kept { Outcome::Whole } else { restored };
-    Ok(Restore { name, outcome, warnings })
+    let restored = Outcome::Restored { from, kept_revision, revision: revision.0 };
+    let outcome = if changes.is_some() { restored } else { Outcome::Whole };
+    Ok(Restore { name, outcome, changes, warnings })
 }
 
 /// Has all hosts stop the account. Returns its record as it was.

@@ -32,7 +32,7 @@ pub(crate) enum Goal {
     Last,
     /// At the first entry after the slot `after` whose clock is later than `time`.
     Time { time: Timestamp, after: Slot },
-    /// At exactly this revision.
+    /// At exactly this revision, and not before the end of an import that has it.
     Revision(Revision),
 }
 
@@ -211,7 +211,7 @@ impl Replay {
                     link.slot
                 )));
             }
-            if matches!(self.goal, Goal::Revision(revision) if revision <= self.state.revision()) {
+            if matches!(self.goal, Goal::Revision(revision) if has_reached(&self.state, revision)) {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -246,6 +246,11 @@ fn apply(state: &mut State, entry: &Entry) {
     state.apply(state.slot().next(), entry);
 }
 
+/// An import gets its leases and users after its last revision, and takes none for them.
+pub(super) fn has_reached(state: &State, revision: Revision) -> bool {
+    state.revision() > revision || (state.revision() == revision && state.intake().is_none())
+}
+
 /// Applies commands until the state has `revision`, which can be in the middle of the entry. Each
 /// command then counts as an entry, so the state's slot runs ahead of the journal's; a restore
 /// resets it anyway.
@@ -258,7 +263,7 @@ fn apply_until(state: &mut State, entry: Entry, revision: Revision) {
     }
 
     for command in entry.commands {
-        if state.revision() < revision && state.undecided().is_none() {
+        if !has_reached(state, revision) && state.undecided().is_none() {
             let epoch = state.epoch();
             let clock = entry.clock;
             apply(state, &Entry { epoch, clock, commands: vec![command], origins: Vec::new() });

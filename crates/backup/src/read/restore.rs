@@ -1,11 +1,11 @@
 //! Rebuilds the state at a point in time.
 
 use boxed::boxed;
-use engine::ValueFolder;
+use engine::values::{Scratch, ValueFolder};
 use state::{Revision, State, Timestamp};
 
 use super::doubt::Doubt;
-use super::replay::{Goal, Progress, Replay};
+use super::replay::{Goal, Progress, Replay, has_reached};
 use super::target::{Route, Selection};
 use crate::catalog::{Catalog, Checkpoint};
 use crate::error::Error;
@@ -66,7 +66,11 @@ pub async fn restore(
     selection: Selection,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    restore_into(store, selection, &ValueFolder::temporary(), progress).await
+    let mut store = store.clone();
+    if Scratch::current().memory_limit.is_some() {
+        store = store.sparing_memory();
+    }
+    restore_into(&store, selection, &ValueFolder::temporary(), progress).await
 }
 
 /// As [`restore`]. Values that do not fit into memory go to `values`.
@@ -147,6 +151,12 @@ async fn follow(
             loaded => loaded?,
         };
         replay.advance(store, timeline, route.last_needed(checkpoint.end), &mut on_read).await?;
+        // The names do not show where an import ends.
+        if matches!(goal, Goal::Revision(revision) if !has_reached(&replay.state, revision))
+            && replay.state.intake().is_some()
+        {
+            replay.advance(store, timeline, timeline.end().link, &mut on_read).await?;
+        }
 
         let Replay { state, time, hidden_step, .. } = replay;
         if matches!(goal, Goal::Revision(revision) if revision != state.revision()) {

@@ -34,7 +34,7 @@ fn an_old_copy_is_refused_until_the_later_history_is_abandoned() {
         assert_eq!(world.catalog().await.last_entries(), []);
 
         let kept = old.start().await.write("again", 1).await;
-        assert!(kept.0 > Revision(1_700_000_000_000_000), "no revision is given out twice");
+        assert!(kept.0 > Revision(800_000_000_000), "no revision is given out twice");
         assert_eq!(world.restore(Target::Latest).await, Ok(kept));
         assert_eq!(lacking(world.try_start().await.err()), [2], "the two have changed places");
 

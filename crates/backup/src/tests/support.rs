@@ -51,7 +51,7 @@ struct SimulatedClock {
 
 impl SimulatedClock {
     fn true_time(&self) -> Timestamp {
-        Timestamp(1_700_000_000_000 + self.began.elapsed().as_millis() as u64)
+        Timestamp(1_800_000_000_000 + self.began.elapsed().as_millis() as u64)
     }
 }
 

@@ -69,7 +69,8 @@ async fn roll_back(world: &World, member: &Member, to: Revision) {
 
     world.fail(Fault::Outage);
     member.write("unarchived", 2).await;
-    let work = move || engine.roll_back(&bases, &earlier, || true).map(drop);
+    let first = state::first_revision(engine.clock().wall(), engine.view().revision()).revision;
+    let work = move || engine.roll_back(&bases, &earlier, first, || true).map(drop);
     tokio::task::spawn_blocking(work).await.unwrap().unwrap();
 }
 

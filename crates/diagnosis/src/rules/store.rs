@@ -5,8 +5,8 @@
 use basics::human_size;
 use basics::settings::WhenFull;
 use engine::{Pressure, StopReason, WritesRefused};
-use state::{AlarmType, ImportPhase};
-use wire::doctor::Severity::{Critical, Warning};
+use state::{AlarmType, ImportPhase, LONG_REVISIONS};
+use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use crate::check::Check;
 use crate::facts::Runtime;
@@ -86,6 +86,16 @@ pub(super) fn check(runtime: &Runtime, out: &mut Findings) {
     check_quota(runtime, out);
     check_history(runtime, out);
     check_memory(runtime, out);
+
+    if runtime.status.revision >= LONG_REVISIONS {
+        let problem = "Revisions have more than 14 digits. Clients in Lua, such as APISIX and \
+                       others that use lua-resty-etcd, round them, so their watches miss events \
+                       and their comparisons fail. Kubernetes, Patroni and clients in Go, Java, \
+                       Python or JavaScript are not affected.";
+        let remedy = "Without such clients, do nothing. Otherwise copy their keys into a new store \
+                      with `etcdctl make-mirror`, and restart them there.";
+        out.add(Notice, Check::LongRevisions, problem, remedy);
+    }
 }
 
 fn check_import(runtime: &Runtime, out: &mut Findings) {

@@ -38,8 +38,10 @@ pub(crate) struct Continuity {
     led: Option<Epoch>,
     /// The archive has a history up to this revision. A store below it has gone back.
     pub(crate) archived: Revision,
-    /// When this member last appended a timeline.
-    attempted_at: Option<Duration>,
+    /// The epoch that this member has claimed for the present doubt, above those of a lost history.
+    pub(super) raised: Option<Epoch>,
+    /// In which epoch and when this member last appended something to end a doubt.
+    attempted: Option<(Epoch, Duration)>,
 }
 
 impl Continuity {
@@ -58,7 +60,8 @@ impl Continuity {
             witness,
             led: None,
             archived: Revision::default(),
-            attempted_at: None,
+            raised: None,
+            attempted: None,
         };
 
         // If the database is the recorded one, this member witnesses all further changes while it
@@ -112,11 +115,13 @@ impl Continuity {
         revision >= self.archived && self.present().is_none_or(|present| self.has_settled(present))
     }
 
-    /// True if a timeline may be appended now, which then counts as an attempt.
-    pub(super) fn may_attempt(&mut self, now: Duration) -> bool {
-        let is_due = self.attempted_at.is_none_or(|at| now >= at + ATTEMPT_INTERVAL);
+    /// True if the leader of `epoch` may append now to end a doubt, which then counts as an
+    /// attempt.
+    pub(super) fn may_attempt(&mut self, epoch: Epoch, now: Duration) -> bool {
+        let is_due =
+            self.attempted.is_none_or(|(of, at)| of != epoch || now >= at + ATTEMPT_INTERVAL);
         if is_due {
-            self.attempted_at = Some(now);
+            self.attempted = Some((epoch, now));
         }
         is_due
     }
@@ -124,6 +129,7 @@ impl Continuity {
     /// Ends all doubts: this member has begun a timeline, or cannot.
     pub(super) fn settle(&mut self) {
         self.archived = Revision::default();
+        self.raised = None;
         if let Some(present) = self.present() {
             self.accept(present);
         }

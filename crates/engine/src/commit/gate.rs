@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Objects};
-use state::{Cluster, Command, Timeline};
+use state::{Cluster, Command, Epoch, Timeline};
 
 use super::backlog::Batch;
 use super::node::Node;
@@ -73,19 +73,34 @@ impl Node {
             return true;
         }
 
-        // The doubt ends only when this entry is applied. Until then the member is not at the
-        // tail, so it appends no second one; if the entry loses its slot, it gets here again.
-        if self.is_at_tail() && shared.continuity.lock().may_attempt(shared.clock.monotonic()) {
-            tracing::warn!(
-                doubt,
-                last_revision = %revision,
-                first_revision = %first.revision,
-                clock_is_wrong = first.is_clock_wrong,
-                "acknowledged writes may have been lost: beginning a new timeline, so that clients \
-                 list again"
-            );
-            self.append(Batch::internal(vec![shared.internal(command)]));
+        // The doubt ends only when the timeline's entry is applied. Until then the member is not at
+        // the tail, so it appends no second one; if the entry loses its slot, it gets here again.
+        let mut continuity = shared.continuity.lock();
+        if !self.is_at_tail() || !continuity.may_attempt(epoch, shared.clock.monotonic()) {
+            return false;
         }
+
+        // The lost history may have had later epochs too. The claim comes first, so that a crash
+        // between the two entries leaves the doubt to the next leader.
+        if continuity.raised != Some(epoch) {
+            let raised = first.epoch().max(Epoch(epoch.0 + 1));
+            continuity.raised = Some(raised);
+            drop(continuity);
+            let member = shared.status.lock().member;
+            self.append(Batch::internal(vec![Command::Claim { epoch: raised, member }]));
+            return false;
+        }
+
+        drop(continuity);
+        tracing::warn!(
+            doubt,
+            last_revision = %revision,
+            first_revision = %first.revision,
+            clock_is_wrong = first.is_clock_wrong,
+            "acknowledged writes may have been lost: beginning a new timeline, so that clients \
+             list again"
+        );
+        self.append(Batch::internal(vec![shared.internal(command)]));
         false
     }
 

@@ -16,6 +16,7 @@ use super::ends::{EndsReader, Source};
 use super::file::{FileInfo, OpenFile};
 use super::options::ValueOptions;
 use super::plan::Budget;
+use super::scratch::Scratch;
 use super::writer::{Destination, NewFile};
 use super::{format, machine};
 use crate::error::OpenError;
@@ -70,11 +71,12 @@ impl ValueFolder {
         }
     }
 
-    /// For a subcommand. Values that do not fit into memory go to encrypted files without a name in
-    /// `$TMPDIR` or `/var/tmp`.
+    /// For a state that is not served, in the [`Scratch`] of the process.
     #[must_use]
     pub fn temporary() -> Self {
-        Self::scratch(std::env::var_os("TMPDIR").map_or("/var/tmp".into(), PathBuf::from), None)
+        // A comparison has two states at a time.
+        let Scratch { folder, memory_limit } = Scratch::current();
+        Self::scratch(folder, memory_limit.map(|limit| limit / 2))
     }
 
     /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a
@@ -217,9 +219,11 @@ impl ValueFolder {
 
             let written = written.map_err(|error| {
                 let folder = self.destination.folder.display();
+                let is_temporary = self.destination.folder == Scratch::current().folder;
+                let or_else = if is_temporary { ", or set TMPDIR to another folder" } else { "" };
                 OpenError::Io(format!(
                     "the values do not fit into memory and cannot be written to {folder}: {error}; \
-                     make room there"
+                     make room there{or_else}"
                 ))
             })?;
             self.install(&mut layout, &moved, written);

@@ -40,6 +40,7 @@ mod place;
 mod plan;
 mod pool;
 mod read_ahead;
+mod scratch;
 mod shares;
 mod writer;
 
@@ -57,4 +58,5 @@ pub(crate) use place::{AWAITED, Place, REPORTED};
 pub(crate) use plan::keys_fill_limit;
 pub use plan::{Pressure, ValueStatus};
 pub use pool::MemoryPool;
+pub use scratch::Scratch;
 pub use shares::MemoryShares;

@@ -11,10 +11,10 @@ use config::{FlagHelp, Placeholder};
 use self::Group::{Backups, Migration, Other, Running, Service, Stopped};
 use crate::commands::contract::{Job, Purpose, Sources, Subcommand, UsageError, parse_switch};
 use crate::commands::output::OutputFlags;
-use crate::commands::remote::RemoteFlags;
+use crate::commands::remote_flags::RemoteFlags;
 use crate::commands::{
-    account, backup, check, completion, cosmos, dashboard, doctor, hosts, import, man, moves,
-    probe, repair, restore, revert, rollback, salvage, status, version,
+    account, backup, check, completion, cosmos, dashboard, doctor, drill, hosts, import, man,
+    moves, probe, repair, restore, revert, rollback, salvage, status, version,
 };
 
 /// Every subcommand, in the order of `meridian -h`. A new one needs a line here, and nothing else
@@ -26,6 +26,7 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<backup::BackupFlags>("backup", Backups),
     Entry::new::<rollback::RollbackFlags>("rollback", Backups),
     Entry::new::<restore::RestoreFlags>("restore", Backups),
+    Entry::new::<drill::DrillFlags>("drill", Backups),
     Entry::new::<check::CheckFlags>("check", Stopped),
     Entry::new::<salvage::SalvageFlags>("salvage", Stopped),
     Entry::new::<repair::RepairFlags>("repair", Stopped).with_server_flags(),

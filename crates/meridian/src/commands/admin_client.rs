@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use admin::{Answer, ApiError, ExchangeError, MAX_REQUEST_BYTES, Request};
+use basics::{shell_word, without_controls};
 use bytes::Bytes;
 use clap::{Arg, ValueHint};
 use config::Url;
+use remote::{Dialer, Failure, Limits, Protocol, authority, block_on};
 use security::{ClientTls, SettingNames};
 use serde::de::DeserializeOwned;
 use tls::Cause;
 use wire::grpc::ByteStream;
 
 use super::contract::{Job, Sources, UsageError};
-use super::layout::without_controls;
 use super::output::Console;
-use super::remote::{Dialer, Failure, Limits, Protocol, authority, block_on};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:2383";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -113,7 +113,12 @@ impl AdminFlags {
             Some(text) => time_limit("--admin-timeout", &text.to_string_lossy())?,
             None => DEFAULT_TIMEOUT,
         };
-        Ok(AdminClient::new(url, tls, timeout))
+        let flags = if self.is_given() {
+            format!(" --admin {}{}", shell_word(url.as_str()), remote::tls_flags(&tls, "admin-"))
+        } else {
+            String::new()
+        };
+        Ok(AdminClient { flags, ..AdminClient::new(url, tls, timeout) })
     }
 }
 
@@ -144,6 +149,8 @@ pub(crate) struct AdminClient {
     url: Url,
     tls: ClientTls,
     timeout: Duration,
+    /// Empty if it has come from variables alone, which reach a pasted command too.
+    flags: String,
 }
 
 /// Why a request has no result. It is displayed ready to be printed.
@@ -157,11 +164,16 @@ pub(in crate::commands) enum ClientError {
 
 impl AdminClient {
     pub(in crate::commands) const fn new(url: Url, tls: ClientTls, timeout: Duration) -> Self {
-        Self { url, tls, timeout }
+        Self { url, tls, timeout, flags: String::new() }
     }
 
     pub(in crate::commands) fn url(&self) -> &str {
         self.url.as_str()
+    }
+
+    /// The flags with which a printed command reaches the same service, each after a space.
+    pub(in crate::commands) fn flags(&self) -> &str {
+        &self.flags
     }
 
     /// Sends a request, and waits for its JSON.

@@ -1,63 +1,63 @@
-//! Prints what a new timeline does to the keys, by prefix.
+//! Prints what a new state does to the keys, by prefix, and to leases and users.
 
-use engine::timeline::{Changes, Difference};
-use serde_json::{Value, json};
+use recovery::{Changes, Difference, Rest};
 
 /// The rows of the table. The rest is summed up in one more.
 const MAX_ROWS: usize = 40;
 
-/// A table with the largest changes first, or a sentence if there are none. Ends without a line
+/// A table with the largest changes of keys first, and a line on all else. Ends without a line
 /// break.
 pub(super) fn table(difference: &Difference) -> String {
-    if difference.total.sum() == 0 {
-        return "  no key changes".to_owned();
-    }
-    let mut rows: Vec<_> = difference.by_prefix.iter().collect();
-    rows.sort_by_key(|(_, changes)| std::cmp::Reverse(changes.sum()));
-    rows.truncate(MAX_ROWS);
-
-    let mut lines = vec![format!("  {:>9} {:>9} {:>9}  prefix", "added", "changed", "removed")];
-    let mut rest = difference.total;
-    for (prefix, changes) in rows {
-        // Keys are their users' text, and may have escape sequences.
-        lines.push(row(*changes, &String::from_utf8_lossy(prefix).escape_debug().to_string()));
-        rest.added -= changes.added;
-        rest.changed -= changes.changed;
-        rest.removed -= changes.removed;
-    }
-    if rest.sum() > 0 {
-        lines.push(row(rest, "(other prefixes)"));
-    }
-    lines.push(row(difference.total, "(all keys)"));
+    let mut lines = keys(difference);
+    lines.extend(difference.rest.map(rest));
     lines.join("\n")
 }
 
-/// The same for a JSON document, with every prefix.
-pub(super) fn json(difference: &Difference) -> Value {
-    let prefixes = difference.by_prefix.iter().map(|(prefix, changes)| {
-        let mut row = counts(*changes);
-        row["prefix"] = String::from_utf8_lossy(prefix).into();
-        row
-    });
+fn keys(difference: &Difference) -> Vec<String> {
+    if difference.total.sum() == 0 {
+        return vec!["  no key changes".to_owned()];
+    }
+    let mut rows: Vec<_> = difference.prefixes.iter().collect();
+    rows.sort_by_key(|it| std::cmp::Reverse(it.changes.sum()));
+    rows.truncate(MAX_ROWS);
 
-    let mut all = counts(difference.total);
-    all["prefixes"] = prefixes.collect();
-    all
-}
-
-fn counts(Changes { added, changed, removed }: Changes) -> Value {
-    json!({ "added": added, "changed": changed, "removed": removed })
+    let mut lines = vec![format!("  {:>9} {:>9} {:>9}  prefix", "added", "changed", "removed")];
+    let mut others = difference.total;
+    for it in rows {
+        // Keys are their users' text, and may have escape sequences.
+        lines.push(row(it.changes, &it.prefix.escape_debug().to_string()));
+        others.added -= it.changes.added;
+        others.changed -= it.changes.changed;
+        others.removed -= it.changes.removed;
+    }
+    if others.sum() > 0 {
+        lines.push(row(others, "(other prefixes)"));
+    }
+    lines.push(row(difference.total, "(all keys)"));
+    lines
 }
 
 fn row(Changes { added, changed, removed }: Changes, name: &str) -> String {
     format!("  {added:>9} {changed:>9} {removed:>9}  {name}")
 }
 
-/// The warning for a timeline whose first revision is not from the clock.
-pub(super) const WRONG_CLOCK: &str = "the clock is behind the store's revisions or centuries \
-                                      ahead, so the new ones may not be above those of a history \
-                                      that left no trace. Set the clocks right; if another copy of \
-                                      this store has served clients, restart the API servers";
+fn rest(rest: Rest) -> String {
+    let authentication = match (rest.authentication_before, rest.authentication_after) {
+        (false, false) => "stays off",
+        (true, true) => "stays on",
+        (false, true) => "is turned on",
+        (true, false) => "is TURNED OFF",
+    };
+    let [leases, users, roles] = [rest.leases, rest.users, rest.roles].map(counts);
+    format!("  leases: {leases}; users: {users}; roles: {roles}; authentication {authentication}")
+}
+
+fn counts(Changes { added, changed, removed }: Changes) -> String {
+    let counts = [(added, "added"), (changed, "changed"), (removed, "removed")];
+    let counts = counts.iter().filter(|(count, _)| *count > 0);
+    let text = Vec::from_iter(counts.map(|(count, what)| format!("{count} {what}"))).join(", ");
+    if text.is_empty() { "no change".to_owned() } else { text }
+}
 
 #[cfg(test)]
 mod tests {
@@ -67,8 +67,9 @@ mod tests {
     fn the_rows_add_up_and_keys_cannot_steer_the_terminal() {
         let changes = |removed| Changes { removed, ..Changes::default() };
         let mut difference = Difference { total: changes(150), ..Difference::default() };
-        difference.by_prefix.insert(b"\x1b[2J/".to_vec(), changes(100));
-        difference.by_prefix.extend((0..50).map(|n| (vec![b'a', n], changes(1))));
+        let row = |prefix, count| recovery::PrefixChanges { prefix, changes: changes(count) };
+        difference.prefixes.push(row("\x1b[2J/".to_owned(), 100));
+        difference.prefixes.extend((0..50).map(|n| row(format!("a{n}"), 1)));
 
         let table = table(&difference);
         let lines: Vec<&str> = table.lines().collect();

@@ -5,8 +5,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use engine::values::Scratch;
 
-use super::contract::UsageError;
+use super::contract::{Sources, UsageError};
+use super::memory::MemoryFlags;
 
 #[derive(clap::Args)]
 pub(super) struct DirectoryFlags {
@@ -23,6 +25,9 @@ pub(super) struct DirectoryFlags {
     /// The keys of an encrypted store
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     encryption_config: Option<OsString>,
+
+    #[command(flatten)]
+    memory: MemoryFlags,
 }
 
 /// A data directory, and the keys that read it.
@@ -30,6 +35,7 @@ pub(super) struct DirectoryFlags {
 pub(crate) struct Directory {
     pub(super) path: PathBuf,
     pub(super) encryption_config: Option<PathBuf>,
+    pub(super) scratch: Scratch,
 }
 
 impl DirectoryFlags {
@@ -39,12 +45,13 @@ impl DirectoryFlags {
         words.into_iter().map(respell).collect()
     }
 
-    pub(super) fn resolve(self) -> Result<Directory, UsageError> {
+    pub(super) fn resolve(self, sources: &Sources<'_>) -> Result<Directory, UsageError> {
         let given: Vec<OsString> = self.directory.into_iter().chain(self.data_dir).collect();
         let Ok([path]) = <[OsString; 1]>::try_from(given) else {
             return Err("give exactly one data directory".into());
         };
         let encryption_config = self.encryption_config.map(PathBuf::from);
-        Ok(Directory { path: path.into(), encryption_config })
+        let scratch = self.memory.resolve(Some(path.as_ref()), sources);
+        Ok(Directory { path: path.into(), encryption_config, scratch })
     }
 }

@@ -7,6 +7,7 @@ use std::env;
 use std::io::{IsTerminal, stdout};
 
 use anstyle::{AnsiColor, Style};
+use basics::without_controls;
 use unicode_width::UnicodeWidthStr;
 
 /// The width to which lines are wrapped.
@@ -99,6 +100,11 @@ impl Sheet {
         }
     }
 
+    /// Adds `label` followed by a `command`, which stays on one line so that it can be pasted.
+    pub(super) fn command(&mut self, label: &Cell, command: &str) {
+        self.lines.push(format!("{}{}", self.paint(label), without_controls(command)));
+    }
+
     /// Adds aligned rows. The last column is left out if it would make them too wide.
     pub(super) fn table<const COLUMNS: usize>(&mut self, rows: &[[Cell; COLUMNS]]) {
         const SEPARATOR: &str = "  ";
@@ -155,25 +161,6 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-pub(super) fn without_controls(text: &str) -> String {
-    text.replace(char::is_control, " ")
-}
-
-/// Removes each " (os error 111)", which Rust adds to the system's own words for an error.
-pub(super) fn without_error_numbers(text: &str) -> String {
-    const MARKER: &str = " (os error ";
-    let mut parts = text.split(MARKER);
-    let mut result = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let after_number = part.trim_start_matches(|letter: char| letter.is_ascii_digit());
-        match after_number.strip_prefix(')') {
-            Some(rest) => result.push_str(rest),
-            None => result.extend([MARKER, part]),
-        }
-    }
-    result
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -202,11 +189,5 @@ mod tests {
         let mut sheet = Sheet::new(Medium::Pipe);
         sheet.table(&[row("東京"), row("abc")]);
         assert_eq!(sheet.finish(), "東京  x\nabc   x");
-    }
-
-    #[test]
-    fn error_numbers_are_removed() {
-        let text = "refused (os error 111): gone (os error 2), odd (os error x)";
-        assert_eq!(without_error_numbers(text), "refused: gone, odd (os error x)");
     }
 }

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use backup::timestamp;
+use basics::counted;
 use clap::{Arg, Command, ValueHint};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
@@ -14,7 +15,6 @@ use state::Timestamp;
 
 use super::contract::{Job, Purpose, Sources, Subcommand, UsageError};
 use super::output::Console;
-use super::plural::counted;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -1,6 +1,8 @@
 //! `meridian move`: has the leader of a running store move its journal (docs/operate/migrate.md).
 
 use config::{JournalPlace, Url};
+use observe::progress::Lines;
+use remote::{Client, Failure, Remote, Responses};
 use serde_json::json;
 use tokio::runtime::Runtime;
 use wire::grpc::Code;
@@ -9,8 +11,8 @@ use wire::moves::{MoveRequest, MoveResponse, Moved, NOT_LEADER};
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::output::Console;
-use super::progress::Lines;
-use super::remote::{Client, Failure, Remote, RemoteFlags, Responses};
+use super::remote_flags::RemoteFlags;
+use crate::commands::progress;
 
 const METHOD: &str = "meridian.moves.v1.Journal/Move";
 
@@ -90,7 +92,7 @@ impl Arguments {
     fn move_journal(&self, console: &mut Console<'_>) -> Result<Moved, String> {
         let runtime = Runtime::new().map_err(|error| format!("cannot start threads: {error}"))?;
         let client = Client::new(&self.remote)?;
-        let mut lines = Lines::open("move", console.err, &[])?;
+        let mut lines = progress::open("move", console.err, &[])?;
 
         let mut urls = self.remote.endpoints.clone();
         let mut failures = Vec::new();

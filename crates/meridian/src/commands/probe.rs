@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use basics::without_controls;
 use clap::Arg;
 use config::Url;
+use remote::{Dialer, Failure, Limits, Page, Port, Remote, block_on, identify};
 use serde_json::json;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
-use super::layout::without_controls;
 use super::output::Console;
-use super::remote::{Dialer, Failure, Limits, Page, Port, Remote, RemoteFlags, block_on, identify};
+use super::remote_flags::RemoteFlags;
 
 /// The page of a URL without a path.
 const DEFAULT_PATH: &str = "/readyz";

@@ -4,14 +4,17 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::ValueHint;
-use offline::conversion::{Reverted, revert};
+use offline::conversion::{Revert, Reverted};
+use recovery::Difference;
 use serde_json::json;
 use server::keys;
+use state::State;
 
+use super::changes;
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::directory::{Directory, DirectoryFlags};
 use super::output::Console;
-use super::progress::Lines;
+use crate::commands::progress;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,9 +33,13 @@ pub(crate) struct RevertFlags {
     #[command(flatten)]
     directory: DirectoryFlags,
 
-    /// The --wal-dir of that etcd, which is only read
+    /// The --wal-dir of that etcd
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     wal_dir: Option<PathBuf>,
+
+    /// Only show what etcd would get
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// What `meridian revert` is asked to do.
@@ -40,6 +47,7 @@ pub(crate) struct RevertFlags {
 pub(crate) struct Arguments {
     directory: Directory,
     wal_dir: Option<PathBuf>,
+    is_dry_run: bool,
 }
 
 impl Subcommand for RevertFlags {
@@ -49,20 +57,60 @@ impl Subcommand for RevertFlags {
         DirectoryFlags::respell(words)
     }
 
-    fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
-        Ok(Arguments { directory: self.directory.resolve()?, wal_dir: self.wal_dir })
+    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
+        Ok(Arguments {
+            directory: self.directory.resolve(sources)?,
+            wal_dir: self.wal_dir,
+            is_dry_run: self.dry_run,
+        })
     }
 }
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
-        let Reverted { revision, aside } = match self.revert(console) {
-            Ok(reverted) => reverted,
-            Err(why) => {
-                console.error(&why);
-                return 1;
+        self.directory.scratch.clone().choose();
+        let done = self.open().and_then(|revert| {
+            if self.is_dry_run {
+                self.preview(&revert, console);
+                return Ok(());
             }
+            self.carry_out(revert, console)
+        });
+        done.inspect_err(|why| console.error(why)).map_or(1, |()| 0)
+    }
+}
+
+impl Arguments {
+    fn open(&self) -> Result<Revert, String> {
+        let Directory { path, encryption_config, .. } = &self.directory;
+        let keys = keys::load(encryption_config.as_deref()).map_err(|error| error.to_string())?;
+        let runtime = tokio::runtime::Runtime::new()
+            .map_err(|error| format!("cannot start threads: {error}"))?;
+        runtime
+            .block_on(Revert::open(path, self.wal_dir.as_deref(), &keys))
+            .map_err(|error| error.0)
+    }
+
+    fn preview(&self, revert: &Revert, console: &mut Console<'_>) {
+        let Some(state) = revert.state() else {
+            let text = format!("{} is etcd's already", self.directory.path.display());
+            return console.result(&text, &json!({ "revision": null, "aside": null }));
         };
+        let difference = Difference::between(&State::new().checkpoint(), &state.checkpoint());
+        let text = format!(
+            "etcd would go on at revision {}, with:\n{}\nnothing was changed",
+            state.revision(),
+            changes::table(&difference)
+        );
+        let json = json!({ "revision": state.revision().0, "aside": null, "changes": difference });
+        console.result(&text, &json);
+    }
+
+    fn carry_out(&self, revert: Revert, console: &mut Console<'_>) -> Result<(), String> {
+        let mut lines = progress::open("revert", console.err, &[])?;
+        let reverted = lines.phase("writing etcd's database", |step| revert.carry_out(step));
+        let Reverted { revision, aside } = reverted.map_err(|error| error.0)?;
+        drop(lines);
 
         let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
         let mut text = format!(
@@ -77,21 +125,6 @@ impl Job for Arguments {
         }
         let revision = revision.map(|revision| revision.0);
         console.result(&text, &json!({ "revision": revision, "aside": aside }));
-        0
-    }
-}
-
-impl Arguments {
-    fn revert(&self, console: &mut Console<'_>) -> Result<Reverted, String> {
-        let Directory { path, encryption_config } = &self.directory;
-        let keys = keys::load(encryption_config.as_deref()).map_err(|error| error.to_string())?;
-        let runtime = tokio::runtime::Runtime::new()
-            .map_err(|error| format!("cannot start threads: {error}"))?;
-
-        let mut lines = Lines::open("revert", console.err, &[])?;
-        let reverted = lines.phase("writing etcd's database", |step| {
-            runtime.block_on(revert(path, self.wal_dir.as_deref(), &keys, step))
-        });
-        reverted.map_err(|error| error.0)
+        Ok(())
     }
 }

@@ -6,9 +6,12 @@ use std::io;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use engine::SystemClock;
 use offline::data_dir::DataDir;
 use offline::restore::StoreError;
-use offline::salvage::{Loss, Salvage};
+use offline::salvage::{Assumed, Loss, Salvage};
+use recovery::targets::Salvaged;
+use recovery::{Content, Present, Revisions, Source};
 use serde_json::{Value, json};
 use server::keys;
 
@@ -46,6 +49,10 @@ pub(crate) struct SalvageFlags {
     #[arg(long)]
     yes: bool,
 
+    /// Only list them, also with --yes
+    #[arg(long)]
+    dry_run: bool,
+
     /// Whether comparisons with a lost value held
     ///
     /// This is about transactions that the journal holds. The command asks for true or false if it
@@ -74,9 +81,9 @@ impl Subcommand for SalvageFlags {
         DirectoryFlags::respell(words)
     }
 
-    fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
-        let directory = self.directory.resolve()?;
-        Ok(Arguments { directory, confirmed: self.yes, assume: self.assume })
+    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
+        let directory = self.directory.resolve(sources)?;
+        Ok(Arguments { directory, confirmed: self.yes && !self.dry_run, assume: self.assume })
     }
 }
 
@@ -91,6 +98,7 @@ enum Status {
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
+        self.directory.scratch.clone().choose();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let result = runtime
             .map_err(|error| StoreError(error.to_string()))
@@ -149,7 +157,11 @@ async fn salvage(
         return print("Nothing was given up. To do so, add --yes.")
             .map(|()| (Status::Damaged, json));
     }
-    salvage.give_up().await?;
+    if let Some(Assumed { state, revision, history }) = salvage.give_up().await? {
+        let revisions = Revisions::RaisedBy(revision.0.abs_diff(state.revision().0));
+        let plan = recovery::plan(Source::of(Content::Whole(state)), Present::Nothing, revisions)?;
+        recovery::install(plan, Salvaged(history), &SystemClock::new(), &mut |_, _| {}).await?;
+    }
     print("The values were given up. Start the server.").map(|()| (Status::GivenUp, json))
 }
 
@@ -177,6 +189,7 @@ fn describe(loss: &Loss) -> Vec<String> {
     if let Some(revision) = loss.compact {
         lines.push(format!("compact at revision {revision}: earlier revisions become unreadable"));
     }
+    lines.push("keep    all leases, users and roles, and authentication as it is".to_owned());
     if loss.undecided.is_some() {
         lines.push("If the assumption is wrong, so are the writes that depend on it.".to_owned());
     }

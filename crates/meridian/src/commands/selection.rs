@@ -1,12 +1,11 @@
-//! The flags that choose a state in an archive, and its rebuilding: shared by `restore` and `backup
-//! export`.
+//! The flags that choose a state in an archive, and its rebuilding: shared by all commands that
+//! read one.
 
 use backup::{Error, Restored, Selection, Store, Target, TimelineId, timestamp};
 use engine::{Clock, SystemClock};
+use observe::progress::Lines;
 use state::{Revision, Timestamp};
 use tokio::runtime::Runtime;
-
-use super::progress::Lines;
 
 /// The flags that choose a state in an archive.
 #[derive(clap::Args)]
@@ -14,8 +13,9 @@ pub(super) struct SelectionFlags {
     // Lists, so that two states are refused: a store must not be replaced by the wrong one.
     /// Take the archive's state at this time
     ///
-    /// The time needs its zone, as in 2026-03-01T14:30:00Z. The default is the latest state.
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    /// Give a time with its zone, as in 2026-03-01T14:30:00Z, or an age, as in "5m ago". The
+    /// default is the latest state.
+    #[arg(long, alias = "to", value_name = "TIME", value_parser = past_time)]
     at: Vec<Timestamp>,
 
     /// Take the archive's state at this revision
@@ -50,9 +50,9 @@ pub(super) fn timeline(text: &str) -> Result<TimelineId, &'static str> {
 }
 
 pub(super) fn past_time(text: &str) -> Result<Timestamp, &'static str> {
-    let time = timestamp::parse(text);
-    let time = time.ok_or("expected a time with its zone, as in 2026-03-01T14:30:00Z")?;
-    if time > SystemClock::new().wall() {
+    let now = SystemClock::new().wall();
+    let time = timestamp::parse_moment(text, now)?;
+    if time > now {
         return Err("that time is in the future; check its zone");
     }
     Ok(time)

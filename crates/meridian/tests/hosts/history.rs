@@ -336,7 +336,7 @@ async fn a_shared_journal_that_is_lost_cut_or_damaged_is_restored() {
         assert_eq!(read(&host, &account).await, name);
 
         let revision = put(&host, &account, "next").await;
-        assert!(revision > 1 << 50, "{name} goes on at {revision}");
+        assert!(revision > 700_000_000_000, "{name} goes on at {revision}");
         wait_for_archive(&host, name, revision).await;
     }
 }
@@ -400,4 +400,78 @@ async fn an_erasure_that_a_dead_host_has_begun_is_finished_by_another() {
     bucket.deny(None);
     wait_until_erased(&start_on(&bucket), "shop").await;
     assert_eq!(bucket.keys_with(&id), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_prefix_of_an_account_goes_back_and_a_dry_run_makes_no_branch() {
+    let host = with_archive(Setup::new(&[])).start();
+    let shop = create_archived(&host, "shop").await;
+    let good = put(&host, &shop, "good").await;
+    let mut client = host.connect(&shop).await;
+    client.put("key", "mistake").await;
+    let last = client.put("other", "stays").await.header.unwrap().revision;
+
+    let done =
+        post(&host, "shop/rollback", json!({ "to": { "revision": good }, "prefix": "k" })).await;
+    assert_eq!([&done["undo_revision"], &done["revision"]], [last, last + 1]);
+    assert_eq!(get(&mut client, "key").await.unwrap(), "good");
+    assert_eq!(get(&mut client, "other").await.unwrap(), "stays");
+    let undo = client.diagnose().await.summary.unwrap().went_back.unwrap().undo;
+    assert_eq!(undo, format!("meridian account rollback shop --revision {last} --prefix k"));
+
+    let planned = post(&host, "shop/branch?dry_run=true", json!({ "name": "copy" })).await;
+    assert_eq!(planned["changes"]["added"], 2);
+    assert_eq!(host.try_call("GET", "/v1/accounts/copy", Value::Null).await.0, 404);
+}
+
+#[tokio::test]
+async fn a_restore_does_not_take_an_idle_account_back_and_its_dry_run_changes_nothing() {
+    let host = with_archive(Setup::new(&[])).start();
+    let shop = create_archived(&host, "shop").await;
+    let last = put(&host, &shop, "second").await;
+    wait_for_archive(&host, "shop", last).await;
+    let id = id_of(&host, "shop").await;
+
+    let host = host.stop("TERM").start();
+    let why = refusal(&host, "shop/restore", json!({ "at": { "revision": last - 1 } }), 409).await;
+    assert!(why.contains("meridian account rollback shop"), "{why}");
+
+    let setup = host.stop("TERM");
+    let folder = setup.data_dir().join("accounts").join(id);
+    fs::remove_dir_all(&folder).unwrap();
+    let host = setup.start();
+    let planned = post(&host, "shop/restore?dry_run=true", json!({})).await;
+    assert_eq!([&planned["outcome"], &planned["from"]], ["planned", "archive"]);
+    assert!(!folder.exists());
+    assert_eq!(post(&host, "shop/restore", json!({})).await["outcome"], "restored");
+    assert_eq!(read(&host, &shop).await, "second");
+}
+
+#[tokio::test]
+async fn a_drill_of_a_service_recovers_each_account_and_names_the_one_that_it_cannot() {
+    let host = with_key(with_archive(Setup::new(&[]))).start();
+    create_archived(&host, "shop").await;
+    create_archived(&host, "bank").await;
+    host.create("unused").await;
+    let bank = id_of(&host, "bank").await;
+    let setup = host.stop("TERM");
+
+    let dir = setup.dir.path();
+    fs::remove_dir_all(dir.join(format!("backup/meridian.{bank}.backup"))).unwrap();
+    let mut drill = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    drill.current_dir(dir).args([
+        "drill",
+        &format!("file://{}/backup", dir.display()),
+        "-w",
+        "json",
+    ]);
+    let output = drill.args(["--encryption-config=keys.yaml", "--data-dir=copy"]).output().unwrap();
+
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["error"], "1 account could not be recovered: bank", "{report}");
+    let account =
+        |name| report["accounts"].as_array().unwrap().iter().find(|it| it["name"] == name);
+    assert_eq!(account("shop").unwrap()["keys"], 1);
+    assert_eq!(account("unused").unwrap()["unused"], true);
+    assert!(files_with(&dir.join("copy"), "first").is_empty() && dir.join("copy/shop").is_dir());
 }

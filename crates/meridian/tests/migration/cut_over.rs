@@ -248,3 +248,47 @@ async fn a_source_whose_address_was_taken_over_returns_while_the_store_is_stoppe
     import(&source, &target, &[UNDO]).says(&["the source takes writes again"]);
     assert_undone(&source, &target).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_term_does_not_fall_and_the_last_revision_restores_with_its_leases() {
+    let mut source = small_source().await;
+    for _ in 0..3 {
+        source = Store::start_in(source.kill(), free_address(), &[]).await;
+    }
+    source.grant(9, 600).await;
+    let last = source.put_leased("leased", 9).await.unwrap();
+    let term = async |store: &Store| {
+        store.client.clone().range(everything()).await.unwrap().header.unwrap().raft_term
+    };
+    let before = term(&source).await;
+
+    let backups = tempfile::tempdir().unwrap();
+    let archive = format!("file://{}", backups.path().display());
+    let target = Store::start(&[&format!("--archive={archive}")]).await;
+    cut_over(&source, &target).await;
+    assert!(term(&target).await > before);
+
+    target.put("later").await.unwrap();
+    let mut rollback = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    rollback.args(["rollback", "--dry-run", "-w", "json", &format!("--revision={last}")]);
+    let output = rollback.arg(format!("--endpoints={}", target.address())).output().unwrap();
+    let preview: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let changes = &preview["changes"];
+    assert_eq!([&changes["removed"], &changes["leases"]["removed"]], [1, 0], "{preview}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_importers_login_is_not_held_during_the_cut_over() {
+    let source = small_source().await;
+    let target = Store::start(&[]).await;
+    fence(&source, &target).signal("KILL");
+
+    // The target is at one of the addresses of the source, as after it has taken that over.
+    let mut import = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    let same_target = format!("--to=localhost:{}", target.address().port());
+    import.args(["import", "--cut-over", "--trust-fence", "--user=root:secret", &same_target]);
+    import.args([&format!("--from={}", target.address()), "--command-timeout=1h"]);
+    source.kill();
+    crate::process::running::Process::spawn(import, target.address()).ended().said(0, &[]);
+    target.put("after").await.unwrap();
+}

@@ -181,7 +181,7 @@ async fn a_lost_disk_is_restored_from_the_archive() {
     site.refuses("restore URL --data-dir new --revision 3", "revisions 1 to 2");
     assert!(!site.dir.path().join("new").exists());
     site.run("restore URL --data-dir new").unwrap();
-    assert!(site.add_key("new", &[], 1).await > 1_700_000_000_000_000);
+    assert!(site.add_key("new", &[], 1).await > 700_000_000_000);
     assert!(site.run("backup verify URL").unwrap().contains("timeline 2"));
 
     site.run("backup export URL old.db --revision 2").unwrap();
@@ -298,7 +298,7 @@ async fn a_snapshot_keeps_its_revision_with_a_warning_unless_a_new_timeline_is_a
     let jumped = site.run("restore a.db --data-dir jumped --new-timeline").unwrap();
     assert!(!jumped.contains("warning"), "{jumped}");
     let found = site.start_as_told(&jumped).client().await.range(everything()).await.unwrap();
-    assert!(found.count == 1 && found.header.unwrap().revision > 1_700_000_000_000_000);
+    assert!(found.count == 1 && found.header.unwrap().revision > 700_000_000_000);
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ mod files;
 mod findings;
 mod flags;
 mod frames;
+mod going_back;
 mod identity;
 mod json;
 mod kms;

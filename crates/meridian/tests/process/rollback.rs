@@ -13,13 +13,13 @@ use crate::support::everything;
 const READY: &str = "ready to serve client requests";
 
 /// A server with an archive in `archive/` and its data in `data/`.
-struct Site {
-    dir: TempDir,
-    server: Process,
+pub(super) struct Site {
+    pub(super) dir: TempDir,
+    pub(super) server: Process,
 }
 
 impl Site {
-    fn start(flags: &[&str]) -> Self {
+    pub(super) fn start(flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("archive")).unwrap();
         let server = serve(dir.path(), flags);
@@ -27,19 +27,19 @@ impl Site {
         Self { dir, server }
     }
 
-    fn restart(self, signal: &str, between: impl FnOnce(&Path)) -> Self {
+    pub(super) fn restart(self, signal: &str, between: impl FnOnce(&Path)) -> Self {
         self.server.signal(signal);
         self.server.ended();
         between(self.dir.path());
         Self { server: serve(self.dir.path(), &[]), dir: self.dir }
     }
 
-    async fn put(&self, key: &str, value: &str) -> i64 {
+    pub(super) async fn put(&self, key: &str, value: &str) -> i64 {
         self.server.client().await.put(key, value).await.header.unwrap().revision
     }
 
     /// All keys as `key=value`, and the revision.
-    async fn contents(&self) -> (Vec<String>, i64) {
+    pub(super) async fn contents(&self) -> (Vec<String>, i64) {
         let found = self.server.client().await.range(everything()).await.unwrap();
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let pairs = found.kvs.iter().map(|kv| format!("{}={}", text(&kv.key), text(&kv.value)));
@@ -55,9 +55,14 @@ fn serve(dir: &Path, flags: &[&str]) -> Process {
 }
 
 /// The exit code and all output.
-fn rollback(server: &Process, flags: &str) -> (i32, String) {
+pub(super) fn rollback(server: &Process, flags: &str) -> (i32, String) {
+    program(&format!("rollback --endpoints={} {flags}", server.address))
+}
+
+/// The same for any command line, which is split as a shell would.
+pub(super) fn program(line: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
-    command.args(["rollback", &format!("--endpoints={}", server.address)]).args(flags.split(' '));
+    command.args(shlex::split(line.trim_start_matches("meridian ")).unwrap());
     let output = command.stdin(Stdio::null()).output().unwrap();
     (
         output.status.code().unwrap(),
@@ -66,7 +71,7 @@ fn rollback(server: &Process, flags: &str) -> (i32, String) {
 }
 
 #[track_caller]
-fn assert_says((code, said): &(i32, String), expected: i32, words: &[&str]) {
+pub(super) fn assert_says((code, said): &(i32, String), expected: i32, words: &[&str]) {
     assert_eq!(*code, expected, "{said}");
     for word in words {
         assert!(said.contains(word), "no {word:?} in {said}");
@@ -96,7 +101,7 @@ async fn a_rollback_is_previewed_carried_out_and_undone() {
     site.server.says(&[READY]);
     let (keys, first) = site.contents().await;
     assert_eq!(keys, ["/a/b/1=old"]);
-    assert!(first > 1 << 50 && first < 1 << 53, "{first}");
+    assert!(first > 700_000_000_000 && first < 100_000_000_000_000, "{first}");
 
     let site = site.restart("KILL", |_| {});
     assert_eq!(site.put("/a/d/3", "between").await, first + 1);

@@ -76,7 +76,7 @@ fn streaming_and_loading_report_the_same_damage() {
             let destination =
                 Destination::claim(&store.target(), &Default::default()).expect("claimed");
             let loaded = database.load(&mut |_, _| {});
-            match database.transcribe(&destination, &mut |_, _| {}) {
+            match database.transcribe(&destination, state::Timestamp(0), &mut |_, _| {}) {
                 Ok(Some(made)) => {
                     let state = loaded.expect("sound").state;
                     assert_eq!(made.digest, state.digest(), "byte {at}");

@@ -41,9 +41,11 @@ fn a_checkpoint_is_the_same_by_both_ways() {
         };
         let streamed = claim("streamed");
         let loaded = claim("loaded");
-        let transcribed = database.transcribe(&streamed, &mut |_, _| {}).expect("sound");
+        let transcribed =
+            database.transcribe(&streamed, state::Timestamp(0), &mut |_, _| {}).expect("sound");
         let transcribed = transcribed.expect("nothing is left to be compacted");
-        let state = database.load(&mut |_, _| {}).expect("sound").state;
+        let mut state = database.load(&mut |_, _| {}).expect("sound").state;
+        state.raise_epoch(transcribed.rest.epoch());
         assert_eq!(state.compact_revision().0, compacted, "there is something to be left out");
         let Saved { bytes, digest } = loaded.write(&state, &mut |_| {}).expect("written");
         assert_eq!((transcribed.bytes, transcribed.digest), (bytes, digest));

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
 use journal::file::{RealDisk, refuse_mixed};
-pub use revert::{Reverted, revert};
+pub use revert::{Revert, Reverted};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 

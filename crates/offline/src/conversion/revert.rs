@@ -1,9 +1,11 @@
 //! The way back: makes a converted directory etcd's again, with the writes made since.
 //!
 //! Only etcd's database is replaced. The new one says that it holds every entry of the write-ahead
-//! log, so etcd applies none of them again. The log, the members and the storage version stay as
-//! that etcd left them, and so suit it whatever its version.
+//! log, so etcd applies none of them again. The entries, the members and the storage version stay
+//! as that etcd left them, and so suit it whatever its version. The log only gets the store's
+//! epoch as its term, which clients must not see fall.
 
+use std::any::Any;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
@@ -21,7 +23,7 @@ use crate::data_dir::names::{
 };
 use crate::restore::{Directory, Member, Progress, StoreError};
 
-/// The result of [`revert`].
+/// The result of a [`Revert`].
 #[derive(Debug)]
 pub struct Reverted {
     /// The revision at which etcd goes on. `None` if an interrupted run had got that far.
@@ -31,52 +33,90 @@ pub struct Reverted {
     pub aside: Option<PathBuf>,
 }
 
-/// Gives `dir` back to etcd. `wal_dir` is that etcd's `--wal-dir`. It may be interrupted and
-/// repeated.
-///
-/// # Errors
-/// If the directory is in use or damaged, or was not converted from that of a sole etcd.
-#[boxed(local)]
-pub async fn revert(
-    dir: &Path,
-    wal_dir: Option<&Path>,
-    encryption: &Encryption,
-    progress: Progress<'_>,
-) -> Result<Reverted, StoreError> {
-    let failed = |error| StoreError::io(dir, &error);
-    let conversion = Conversion::lock(dir)?;
-    if !conversion.needs_building() {
-        conversion.complete()?;
-    }
-    let is_interrupted = dir.join(REVERTING).exists();
-    if dir.join(MEMBER).is_dir() && (is_interrupted || !DataDir::at(dir).has_segments()) {
-        let aside = is_interrupted.then(|| move_aside(dir)).transpose().map_err(failed)?;
-        return Ok(Reverted { revision: None, aside });
-    }
-    check_converted(dir)?;
-    check_log(dir, wal_dir)?;
+/// A directory that is about to go back to etcd. It stays Meridian's until [`Revert::carry_out`].
+pub struct Revert {
+    dir: PathBuf,
+    /// `None` if the directory is etcd's already.
+    stores: Option<Stores>,
+    _conversion: Conversion,
+}
 
-    // The lock is held until the exchange, so that no server takes writes that etcd would lack.
-    let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
-    if directory.is_sealed() {
-        return Err(StoreError(format!(
-            "the store has moved out of {}, which lacks its later writes: start the server there, \
-             and bring the store back with `meridian move --to file`",
-            dir.display()
-        )));
+struct Stores {
+    state: State,
+    etcd: Member,
+    /// Held until the exchange, so that no server takes writes that etcd would lack.
+    lock: Box<dyn Any>,
+}
+
+impl Revert {
+    /// Reads the store in `dir`. `wal_dir` is the `--wal-dir` of its etcd.
+    ///
+    /// # Errors
+    /// If the directory is in use or damaged, or was not converted from that of a sole etcd.
+    #[boxed(local)]
+    pub async fn open(
+        dir: &Path,
+        wal_dir: Option<&Path>,
+        encryption: &Encryption,
+    ) -> Result<Self, StoreError> {
+        let conversion = Conversion::lock(dir)?;
+        if !conversion.needs_building() {
+            conversion.complete()?;
+        }
+        let mut revert = Self { dir: dir.to_owned(), stores: None, _conversion: conversion };
+        let is_interrupted = dir.join(REVERTING).exists();
+        if dir.join(MEMBER).is_dir() && (is_interrupted || !DataDir::at(dir).has_segments()) {
+            return Ok(revert);
+        }
+        check_converted(dir)?;
+        check_log(dir, wal_dir)?;
+
+        let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
+        if directory.is_sealed() {
+            return Err(StoreError(format!(
+                "the store has moved out of {}, which lacks its later writes: start the server \
+                 there, and bring the store back with `meridian move --to file`",
+                dir.display()
+            )));
+        }
+        let lock = Box::new(directory.lock());
+        let etcd = Member::open(&dir.join(ORIGINAL), wal_dir, &mut |_, _| {})?;
+        check_alone(dir, &etcd)?;
+        let state = directory.replay(&mut |_, _| {}).await?;
+        revert.stores = Some(Stores { state, etcd, lock });
+        Ok(revert)
     }
-    let lock = directory.lock();
-    let etcd = Member::open(&dir.join(ORIGINAL), wal_dir, &mut |_, _| {})?;
-    check_alone(dir, &etcd)?;
-    let state = directory.replay(&mut |_, _| {}).await?;
 
-    replace_database(dir, &state, &etcd, progress)?;
-    drop(etcd);
-    exchange(&dir.join(MEMBER), &dir.join(ORIGINAL)).and_then(|()| sync(dir)).map_err(failed)?;
-    drop(lock);
+    /// The state that etcd will have; `None` if the directory is etcd's already.
+    #[must_use]
+    pub fn state(&self) -> Option<&State> {
+        self.stores.as_ref().map(|stores| &stores.state)
+    }
 
-    let aside = Some(move_aside(dir).map_err(failed)?);
-    Ok(Reverted { revision: Some(state.revision()), aside })
+    /// Gives the directory back to etcd. It may be interrupted and repeated.
+    ///
+    /// # Errors
+    /// If the directory or etcd's log cannot be written.
+    pub fn carry_out(self, progress: Progress<'_>) -> Result<Reverted, StoreError> {
+        let dir = &self.dir;
+        let failed = |error| StoreError::io(dir, &error);
+        let Some(Stores { state, etcd, lock }) = self.stores else {
+            let is_interrupted = dir.join(REVERTING).exists();
+            let aside = is_interrupted.then(|| move_aside(dir)).transpose().map_err(failed)?;
+            return Ok(Reverted { revision: None, aside });
+        };
+
+        etcd.raise_term(state.epoch())?;
+        replace_database(dir, &state, &etcd, progress)?;
+        drop(etcd);
+        exchange(&dir.join(MEMBER), &dir.join(ORIGINAL))
+            .and_then(|()| sync(dir))
+            .map_err(failed)?;
+        drop(lock);
+
+        let aside = Some(move_aside(dir).map_err(failed)?);
+        Ok(Reverted { revision: Some(state.revision()), aside })
+    }
 }
 
 fn check_converted(dir: &Path) -> Result<(), StoreError> {

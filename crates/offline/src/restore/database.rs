@@ -246,15 +246,17 @@ impl Database {
 
     /// Writes the checkpoint of a new data directory. Returns `None` if that needs
     /// [`Database::load`], as it does when etcd had not finished a compaction.
+    /// Its epoch is that of a timeline that begins `now`.
     ///
     /// # Errors
     /// [`StoreError`] as from loading, or if it cannot be written.
     pub fn transcribe(
         &self,
         destination: &Destination,
+        now: state::Timestamp,
         progress: Progress<'_>,
     ) -> Result<Option<Transcribed>, StoreError> {
-        transcribe::transcribe(self, destination, progress)
+        transcribe::transcribe(self, destination, now, progress)
     }
 
     fn load_all_but_records(&self) -> Result<(Import, Vec<String>), StoreError> {

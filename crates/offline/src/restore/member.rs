@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use etcd_db::Surroundings;
-use state::{Command, Entry, Epoch, MemberId, State, Timestamp};
+use state::{Command, Epoch, MemberId, State};
 
 use super::database::{Database, Loaded};
 use super::wal::{Owner, Proposal, Torn, VoterChange, Wal};
@@ -92,6 +92,14 @@ impl Member {
     #[must_use]
     pub const fn owner(&self) -> Owner {
         self.wal.owner()
+    }
+
+    /// Makes etcd go on in a Raft term of at least `epoch`.
+    ///
+    /// # Errors
+    /// If its log cannot be written.
+    pub fn raise_term(&self, epoch: Epoch) -> Result<(), StoreError> {
+        self.wal.raise_term(epoch.0)
     }
 
     /// Reads the database and applies the later entries of the log.
@@ -194,7 +202,7 @@ impl Member {
             // Clients see the epoch as the Raft term, so it follows the log's.
             let epoch = Epoch(entry.term);
             if epoch > state.epoch() {
-                apply_command(state, Command::Claim { epoch, member });
+                state.apply_alone(Command::Claim { epoch, member });
             }
 
             applied += 1;
@@ -203,7 +211,8 @@ impl Member {
                 StoreError(format!("entry {} of the write-ahead log: {why}", entry.index))
             })?;
             if let Some(command) = command {
-                apply_command(state, command);
+                // A command that etcd refused is refused here too.
+                state.apply_alone(command);
             }
             if applied.is_multiple_of(MAINTAIN_EVERY) {
                 state.maintain(usize::MAX);
@@ -215,17 +224,6 @@ impl Member {
         state.start_new_journal();
         Ok(applied)
     }
-}
-
-/// Applies a command. One that etcd refused is refused here too.
-fn apply_command(state: &mut State, command: Command) {
-    let entry = Entry {
-        epoch: state.epoch(),
-        clock: Timestamp::default(),
-        commands: vec![command],
-        origins: Vec::new(),
-    };
-    state.apply(state.slot().next(), &entry);
 }
 
 /// The folder that contains `snap`: `dir/member` or `dir` itself.

@@ -5,13 +5,14 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use backup::{Heritage, Restored, Selection, Store};
+use backup::{Restored, Selection, Store};
 use boxed::boxed;
 use config::Config;
 use encryption::Encryption;
-use offline::data_dir::Role;
-use offline::restore::{Destination, EmptyJournal};
-use state::{AuthChange, Command, Entry, Identity, State};
+use engine::SystemClock;
+use offline::restore::{Destination, EmptyJournal, StoreError};
+use recovery::targets::{Directory, Journal};
+use recovery::{Installed, Plan, install};
 
 use super::directory;
 use super::keys::Keys;
@@ -33,6 +34,8 @@ pub enum HistoryError {
     NoArchive,
     /// No place has a state of the store. The text has the remedy.
     NothingLeft(String),
+    /// An earlier state was chosen for a store that has lost nothing, which takes a rollback.
+    Whole,
     /// The request cannot be carried out as it is. The text has the remedy.
     Refused(String),
     /// A place has failed, and the same request may succeed later.
@@ -52,12 +55,19 @@ impl fmt::Display for HistoryError {
                 "the service has no archive, which is where earlier states are kept: start every \
                  host with the same --archive, which keeps them from then on",
             ),
+            Self::Whole => f.write_str("the account has lost nothing"),
             Self::NothingLeft(why) | Self::Refused(why) | Self::Failed(why) => f.write_str(why),
         }
     }
 }
 
 impl std::error::Error for HistoryError {}
+
+impl From<StoreError> for HistoryError {
+    fn from(error: StoreError) -> Self {
+        Self::failed(error)
+    }
+}
 
 impl From<backup::Error> for HistoryError {
     fn from(error: backup::Error) -> Self {
@@ -129,79 +139,41 @@ impl StoppedStore {
         Ok(restored)
     }
 
-    /// Makes this new store a copy of another one's `state`, with the same revisions and users. It
-    /// replaces what an interrupted attempt has left.
+    /// Makes this new store the copy of another one that `plan` has. It replaces what an
+    /// interrupted attempt has left.
     ///
     /// # Errors
     /// If the journal or the disk fails. No member can start on what is left then.
     #[boxed(local)]
     pub async fn fill_as_branch(
         &self,
-        mut state: State,
+        plan: Plan,
         progress: Progress<'_>,
     ) -> Result<(), HistoryError> {
-        forget_tokens(&mut state);
         self.site.remove_folder(self.name).await.map_err(HistoryError::failed)?;
-        self.fill(state, None, progress).await
+        self.fill(plan, progress).await.map(drop)
     }
 
-    /// Makes `state` the store's first. `heritage` lets it continue an archive. A shared journal is
-    /// erased first; the folder of a file journal must be out of the way.
+    /// Makes the state of `plan` the store's first. A shared journal is erased first; the folder of
+    /// a file journal must be out of the way.
     pub(super) async fn fill(
         &self,
-        mut state: State,
-        heritage: Option<&Heritage>,
+        plan: Plan,
         progress: Progress<'_>,
-    ) -> Result<(), HistoryError> {
-        state.start_new_journal();
-        if self.config.journal.is_shared() {
-            self.fill_journal(state, heritage, progress).await
-        } else {
-            self.fill_folder(&state, heritage, progress).await
+    ) -> Result<Installed<()>, HistoryError> {
+        let clock = SystemClock::new();
+        if !self.config.journal.is_shared() {
+            let destination = Destination::claim(&self.config.data_dir, &self.keys)?;
+            let directory = Directory { destination, identity: self.config.identity };
+            return Ok(install(plan, directory, &clock, progress).await?.without_receipt());
         }
-    }
 
-    async fn fill_journal(
-        &self,
-        mut state: State,
-        heritage: Option<&Heritage>,
-        progress: Progress<'_>,
-    ) -> Result<(), HistoryError> {
-        let scratch = Destination::claim(&self.work_folder()?, &self.keys);
-        let scratch = scratch.map_err(HistoryError::failed)?;
+        let scratch = Destination::claim(&self.work_folder()?, &self.keys)?;
         self.site.erase_journal(self.name).await.map_err(HistoryError::failed)?;
-
         let opened = self.site.open_journal(self.name).await.map_err(HistoryError::failed)?;
         let objects = opened.objects.expect("a shared journal stores objects");
-        let empty = EmptyJournal::check(opened.journal, objects, &self.keys).await;
-        let reserved = empty.map_err(HistoryError::failed)?.reserve().await;
-        let reserved = reserved.map_err(HistoryError::failed)?;
-        if let Some(heritage) = heritage {
-            heritage.give_to(reserved.objects()).await.map_err(HistoryError::failed)?;
-        }
-        reserved.fill(&mut state, &scratch, progress).await.map_err(HistoryError::failed)?;
-        Ok(())
-    }
-
-    async fn fill_folder(
-        &self,
-        state: &State,
-        heritage: Option<&Heritage>,
-        progress: Progress<'_>,
-    ) -> Result<(), HistoryError> {
-        let folder = &self.config.data_dir;
-        let destination = Destination::claim(folder, &self.keys).map_err(HistoryError::failed)?;
-        let total = state.sizes().in_use;
-        let written = destination.write(state, &mut |bytes| progress(bytes, total.max(bytes)));
-        written.map_err(HistoryError::failed)?;
-
-        let data_dir = destination.data_dir();
-        if let Some(heritage) = heritage {
-            let local = data_dir.create_archive_objects().map_err(HistoryError::failed)?;
-            heritage.give_to(&local).await.map_err(HistoryError::failed)?;
-        }
-        data_dir.set_role(&Role::File(self.config.identity)).map_err(HistoryError::failed)?;
-        destination.finish().map_err(HistoryError::failed)
+        let journal = EmptyJournal::check(opened.journal, objects, &self.keys).await?;
+        Ok(install(plan, Journal { journal, scratch }, &clock, progress).await?.without_receipt())
     }
 
     /// The path for temporary files, cleared of those of an interrupted attempt.
@@ -210,17 +182,4 @@ impl StoppedStore {
         directory::remove(&folder).map_err(HistoryError::failed)?;
         Ok(folder)
     }
-}
-
-/// Ends the sessions of the source's clients, because a token of one account opens no other.
-fn forget_tokens(state: &mut State) {
-    let digests = state.auth().tokens().map(|(digest, _)| *digest).collect();
-    let expire = Command::Auth(AuthChange::TokenExpire { digests }).by(Identity::Server);
-    let entry = Entry {
-        epoch: state.epoch(),
-        clock: state.clock(),
-        commands: vec![expire],
-        origins: Vec::new(),
-    };
-    state.apply(state.slot().next(), &entry);
 }

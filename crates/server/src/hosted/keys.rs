@@ -26,7 +26,10 @@ pub enum Keys {
 
 impl Keys {
     /// The encryption of a store, on a host whose own keys are `of_service`.
-    pub(super) fn encryption(&self, of_service: &Encryption) -> Result<Encryption, StartError> {
+    ///
+    /// # Errors
+    /// If the store's own key is damaged.
+    pub fn encryption(&self, of_service: &Encryption) -> Result<Encryption, StartError> {
         match self {
             Self::None => Ok(Encryption::default()),
             Self::OfService => Ok(of_service.clone()),

@@ -20,7 +20,7 @@ mod threads;
 
 pub use self::history::{HistoryError, Progress, StoppedStore};
 pub use self::keys::Keys;
-pub use self::restore::{Origin, Recovered, Restoration, UseOfJournal};
+pub use self::restore::{Origin, Recovered, Restoration, RestoreOptions, UseOfJournal};
 pub use self::site::Site;
 pub use self::tenant::{Founding, StoreName, Tenant};
 pub use crate::serve::Door;

@@ -13,12 +13,13 @@ use backup::owner::Owner;
 use backup::{Catalog, Heritage, Restored, Selection};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
-use journal::Objects;
 use offline::data_dir::DataDir;
-use offline::repair::member_state;
 use offline::restore::{Directory, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
-use state::{Revision, State, Timestamp};
+use recovery::repair::member_state;
+use recovery::targets::Cluster;
+use recovery::{Content, Difference, Plan, Present, Revisions, Source, WRONG_CLOCK};
+use state::{Checkpoint, Revision, State, Timestamp};
 
 use super::directory;
 use super::history::{HistoryError, Progress, REPLACED, StoppedStore};
@@ -45,45 +46,45 @@ pub enum Origin {
     Archive,
 }
 
-/// A finished restore.
-#[derive(Clone, Debug)]
-pub struct Recovered {
-    /// Where the state is from.
-    pub origin: Origin,
-    /// The revision of that state.
-    pub kept: Revision,
-    /// The revision at which the store goes on.
-    pub revision: Revision,
-    /// That revision could not be taken from the clock; see [`state::FirstRevision`].
-    pub is_clock_wrong: bool,
-    /// The reasons why an archived state may not be the one that was asked for.
-    pub warnings: Vec<String>,
+/// What an operator asks of a restore.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreOptions {
+    /// Any but the default chooses that state of the archive.
+    pub selection: Selection,
+    /// Whether the journal counts.
+    pub journal: UseOfJournal,
+    /// The store has failed, or a restore of it was interrupted.
+    pub is_known_to_fail: bool,
 }
 
 /// A restore whose state has been chosen. Nothing is changed until [`Restoration::carry_out`].
 pub struct Restoration<'a> {
     store: &'a StoppedStore,
-    journal: Found,
-    origin: Origin,
-    /// `None` if the origin is the journal.
-    state: Option<State>,
-    kept: Revision,
-    /// The highest revision in any of the places.
-    highest: Revision,
-    /// `None` without an archive.
-    heritage: Option<Heritage>,
-    warnings: Vec<String>,
+    work: Work,
+    /// Where the state is from.
+    pub origin: Origin,
+    /// The revision of that state.
+    pub kept: Revision,
+    /// Why that may not be the state that was asked for, and what clients will notice.
+    pub warnings: Vec<String>,
+}
+
+enum Work {
+    /// The file journal has everything, so no client can have seen more. It only gets its claim to
+    /// the archive.
+    None(Option<Heritage>),
+    /// The store is made anew.
+    Fill(Plan),
+    /// A timeline begins in its shared journal.
+    Replace(Plan, Box<OpenStore>),
 }
 
 /// What the journal still holds.
 enum Found {
     Nothing,
     /// A file journal that is whole up to there.
-    File(Extent),
-    Shared {
-        store: Box<OpenStore>,
-        objects: Arc<dyn Objects>,
-    },
+    File(Checkpoint),
+    Shared(Box<OpenStore>),
 }
 
 /// How far a state reaches. A change of users or leases takes no revision, so of two states with
@@ -104,8 +105,10 @@ impl Found {
     fn extent(&self) -> Option<Extent> {
         match self {
             Self::Nothing => None,
-            Self::File(extent) => Some(*extent),
-            Self::Shared { store, .. } => Some(Extent::of(store.state())),
+            Self::File(state) => {
+                Some(Extent { revision: state.view().revision(), clock: state.clock() })
+            }
+            Self::Shared(store) => Some(Extent::of(store.state())),
         }
     }
 }
@@ -126,23 +129,22 @@ fn may_count(archive: &Catalog, known: Option<Extent>) -> bool {
 }
 
 impl StoppedStore {
-    /// Reads the three places and chooses among them. A `selection` other than the default chooses
-    /// that state of the archive.
+    /// Reads the three places and chooses among them.
     ///
     /// # Errors
     /// If a place cannot be read, or none has a state.
     pub async fn plan_restore(
         &self,
-        selection: Selection,
-        use_of_journal: UseOfJournal,
+        options: RestoreOptions,
         progress: Progress<'_>,
     ) -> Result<Restoration<'_>, HistoryError> {
+        let selection = options.selection;
         let is_chosen = selection != Selection::default();
         let listed = match self.config.archive {
             Some(_) => self.archive()?.catalog().await?,
             None => Catalog::default(),
         };
-        let journal = match use_of_journal {
+        let journal = match options.journal {
             UseOfJournal::Compare if self.config.journal.is_shared() => self.read_shared().await?,
             UseOfJournal::Compare => self.read_file().await,
             UseOfJournal::Discard => Found::Nothing,
@@ -150,6 +152,14 @@ impl StoppedStore {
         let saved = self.saved_state();
 
         let known = journal.extent().max(saved.as_ref().map(Extent::of));
+        let ends = listed
+            .timelines()
+            .map(|it| Extent { revision: it.end().revision, clock: it.end().time });
+        let lacks_nothing = journal.extent().is_some() && journal.extent() >= known.max(ends.max());
+        if is_chosen && lacks_nothing && !options.is_known_to_fail {
+            return Err(HistoryError::Whole);
+        }
+
         let archived = if is_chosen || may_count(&listed, known) {
             Some(self.rebuild(selection, progress).await?)
         } else {
@@ -181,16 +191,30 @@ impl StoppedStore {
             listed.highest_revision().max(archived.as_ref().map(|it| it.highest_revision));
         let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
-        let (state, warnings) = match (origin, archived) {
-            (Origin::Archive, Some(archived)) => {
+        let (content, mut warnings) = match (origin, archived, saved) {
+            (Origin::Archive, Some(archived), _) => {
                 let warnings = archived.warnings(SystemClock::new().wall());
-                (Some(archived.state), warnings)
+                (Content::Whole(archived.state), warnings)
             }
-            (Origin::Member, _) => (saved, Vec::new()),
-            _ => (None, Vec::new()),
+            (Origin::Member, _, Some(saved)) => (Content::Whole(saved), Vec::new()),
+            _ => (Content::OfTarget, Vec::new()),
         };
-        let highest = highest.unwrap_or(kept);
-        Ok(Restoration { store: self, journal, origin, state, kept, highest, heritage, warnings })
+
+        let source = Source { content, highest: highest.unwrap_or(kept), heritage };
+        let mut plan = |source, present| {
+            let plan = recovery::plan(source, present, Revisions::NewTimeline)?;
+            warnings.extend_from_slice(plan.warnings());
+            Ok::<_, HistoryError>(plan)
+        };
+        let work = match journal {
+            Found::Shared(store) => {
+                Work::Replace(plan(source, Present::Stored(store.state().checkpoint()))?, store)
+            }
+            Found::File(_) if origin == Origin::Journal => Work::None(source.heritage),
+            Found::File(present) => Work::Fill(plan(source, Present::Stored(present))?),
+            Found::Nothing => Work::Fill(plan(source, Present::Nothing)?),
+        };
+        Ok(Restoration { store: self, work, origin, kept, warnings })
     }
 
     /// Asks before it takes a state that was archived while the service was on a timeline of the
@@ -241,13 +265,13 @@ impl StoppedStore {
         let encryption = self.keys.for_other_store();
         let shared = SharedStore {
             journal: encryption.journal(opened.journal),
-            objects: Arc::clone(&objects),
+            objects,
             encryption,
             database: opened.database,
             clock: Arc::new(SystemClock::new()),
         };
         let store = OpenStore::open(shared, &self.work_folder()?).await;
-        Ok(Found::Shared { store: Box::new(store.map_err(|why| unreadable(&why))?), objects })
+        Ok(Found::Shared(Box::new(store.map_err(|why| unreadable(&why))?)))
     }
 
     /// A file journal that cannot be read, or is another store's, counts as lost. That destroys
@@ -264,7 +288,7 @@ impl StoppedStore {
             Err(error) => Err(error),
         };
         match replayed {
-            Ok(state) => Found::File(Extent::of(&state)),
+            Ok(state) => Found::File(state.checkpoint()),
             Err(error) => {
                 tracing::warn!(store = %self.name, %error, "cannot read the journal to restore");
                 Found::Nothing
@@ -314,51 +338,53 @@ impl StoppedStore {
 }
 
 impl Restoration<'_> {
-    /// Begins the new timeline. A file journal that has everything is left as it is, because no
-    /// client can have seen more than it has.
+    /// What the restore does to the state in the journal; `None` if it leaves the store as it is.
+    /// Blocks.
+    #[must_use]
+    pub fn difference(&self) -> Option<Difference> {
+        match &self.work {
+            Work::None(_) => None,
+            Work::Fill(plan) | Work::Replace(plan, _) => Some(plan.difference()),
+        }
+    }
+
+    /// Begins the new timeline.
     ///
     /// # Errors
     /// If the journal or the disk fails. The store may be unusable until a restore has succeeded.
     #[boxed(local)]
     pub async fn carry_out(self, progress: Progress<'_>) -> Result<Recovered, HistoryError> {
-        let Self { store, journal, origin, state, kept, highest, heritage, warnings } = self;
-        let mut recovered =
-            Recovered { origin, kept, revision: kept, is_clock_wrong: false, warnings };
-
-        match (journal, state) {
-            // An entry in the journal itself reaches every member, also one that still runs on a
-            // host that the others take for dead.
-            (Found::Shared { store: open, objects }, state) => {
-                if let Some(owner) = heritage.as_ref().and_then(|it| it.owner.as_ref()) {
-                    owner.return_to(&*objects).await.map_err(HistoryError::failed)?;
-                }
-                let begun = open.begin_timeline(state, highest).await;
-                let begun = begun.map_err(HistoryError::failed)?;
-                // An outdated store must not get this, so it comes after the new state.
-                if let Some(heritage) = heritage {
-                    heritage.give_to(&*objects).await.map_err(HistoryError::failed)?;
-                }
-                recovered.revision = begun.revision;
-                recovered.is_clock_wrong = begun.is_clock_wrong;
-            }
-            (_, Some(mut state)) => {
-                let first = state::first_revision(SystemClock::new().wall(), highest);
-                let jump = first.revision.0.abs_diff(kept.0);
-                state.bump_revision(jump).map_err(HistoryError::failed)?;
-                if !store.config.journal.is_shared() {
-                    store.put_folder_aside()?;
-                }
-                store.fill(state, heritage.as_ref(), progress).await?;
-                recovered.revision = first.revision;
-                recovered.is_clock_wrong = first.is_clock_wrong;
-            }
-            (_, None) => {
+        let Self { store, work, kept, mut warnings, .. } = self;
+        let installed = match work {
+            Work::None(heritage) => {
                 let local = DataDir::at(&store.config.data_dir).archive_objects();
                 if let (Some(heritage), Some(local)) = (heritage, local) {
                     heritage.give_to(&local).await.map_err(HistoryError::failed)?;
                 }
+                return Ok(Recovered { revision: kept, warnings });
             }
-        }
-        Ok(recovered)
+            Work::Fill(plan) => {
+                if !store.config.journal.is_shared() {
+                    store.put_folder_aside()?;
+                }
+                store.fill(plan, progress).await?
+            }
+            Work::Replace(plan, open) => {
+                let clock = open.clock();
+                recovery::install(plan, Cluster(*open), &*clock, progress).await?.without_receipt()
+            }
+        };
+
+        warnings.extend(installed.is_clock_wrong.then(|| WRONG_CLOCK.to_owned()));
+        Ok(Recovered { revision: installed.revision, warnings })
     }
+}
+
+/// A finished restore.
+#[derive(Clone, Debug)]
+pub struct Recovered {
+    /// The revision at which the store goes on.
+    pub revision: Revision,
+    /// Those of the [`Restoration`], and any that has come since.
+    pub warnings: Vec<String>,
 }

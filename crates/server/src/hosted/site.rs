@@ -206,6 +206,7 @@ impl Site {
         };
         let hosting = Hosting {
             is_account: tenant.store != StoreName::Catalogue,
+            label: tenant.label.clone(),
             pool: self.pool().cloned(),
             clients: self.clients(tenant.store),
             key: tenant.keys.account_key(),

@@ -57,6 +57,7 @@ impl Assembly<'_> {
         let Self { keys, dialer, directory, clearance, .. } = self;
         let Directory { config, hosting, .. } = directory;
         let is_account = hosting.is_some_and(|hosting| hosting.is_account);
+        let account = hosting.filter(|_| is_account).map(|hosting| hosting.label.as_str());
         let mut metrics = Services::metrics(metrics_settings(config));
         let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
         metrics.spans = spans;
@@ -111,8 +112,8 @@ impl Assembly<'_> {
         hand_over(storage, &mut member, &metrics).await?;
 
         let services = member.serving.services.clone().with_audit_log(self.audit_log);
-        let (examiner, audience) = if is_account {
-            (Examiner::of_account(config), Audience::Tenant)
+        let (examiner, audience) = if let Some(name) = account {
+            (Examiner::of_account(config, name), Audience::Tenant)
         } else {
             (
                 Examiner::new(cluster::surroundings(config, &services.identity, dialer.clone())),

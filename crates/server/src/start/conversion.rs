@@ -5,19 +5,21 @@ use std::time::{Duration, Instant};
 
 use backup::owner::Owner;
 use backup::{Catalog, Ends, Heritage, Store};
+use basics::shell_word;
 use config::{Config, Identity};
 use encryption::{Encryption, unblock};
-use engine::StoreId;
+use engine::{StoreId, SystemClock};
 use observe::jobs::Estimate;
 use offline::conversion::Conversion;
+use offline::data_dir::DataDir;
 use offline::data_dir::names::ETCD_ORIGINAL;
-use offline::data_dir::{DataDir, Role};
 use offline::restore::{Loaded, Member, StoreError};
+use recovery::targets::Directory;
+use recovery::{Content, Present, Revisions, Source};
 use tokio::runtime::Handle;
 
 use super::StartError;
 use super::clients::Clients;
-use crate::archive::shell_word;
 use crate::etcd_log;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,35 +96,29 @@ fn convert_blocking(
     let Loaded { state, notes } = etcd.load(&mut etcd_log::command, reading)?;
     notes.iter().for_each(|note| tracing::info!(note, "read the data of etcd"));
 
-    let destination = conversion.destination(keys)?;
     let expected = state.sizes().in_use;
-    let mut writing = report("writing the checkpoint");
-    let unfinished = |error: StoreError| {
+    let heritage = archive.map(|archive| archive.heritage(state.revision()));
+    let source = Source { heritage, ..Source::of(Content::Whole(state)) };
+    let plan = recovery::plan(source, Present::Nothing, Revisions::Kept)?;
+
+    let owner = etcd.owner();
+    let identity = Identity { member_id: owner.member, cluster_id: owner.cluster };
+    let directory = Directory { destination: conversion.destination(keys)?, identity };
+    let writing = &mut report("writing the checkpoint");
+    let installed =
+        runtime.block_on(recovery::install(plan, directory, &SystemClock::new(), writing));
+    let installed = installed.map_err(|error| {
         StoreError(format!(
             "the conversion has failed, and etcd's data is untouched: {error}. It needs room for \
              about {} of data and for a journal. Start again when the cause is removed",
             basics::human_size(expected)
         ))
-    };
-    let saved = destination
-        .write(&state, &mut |bytes| writing(bytes, expected.max(bytes)))
-        .map_err(unfinished)?;
-
-    let owner = etcd.owner();
-    let ids = Identity { member_id: owner.member, cluster_id: owner.cluster };
-    destination.data_dir().set_role(&Role::File(ids)).map_err(unfinished)?;
-    if let Some(archive) = archive {
-        let heritage = archive.heritage(state.revision());
-        let give =
-            async { heritage.give_to(&destination.data_dir().create_archive_objects()?).await };
-        runtime.block_on(give).map_err(|error| unfinished(StoreError(error.to_string())))?;
-    }
-    destination.finish().map_err(unfinished)?;
+    })?;
     conversion.switch()?;
 
     tracing::info!(
-        revision = %state.revision(),
-        hash = saved.digest.keys,
+        revision = %installed.revision,
+        hash = installed.receipt.digest.keys,
         original = %dir.join(ETCD_ORIGINAL).display(),
         way_back = format!("meridian revert {}", shell_word(&dir.to_string_lossy())),
         "converted the data directory of etcd"

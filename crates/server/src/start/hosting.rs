@@ -26,6 +26,8 @@ const RETIRE_AFTER: Duration = Duration::from_secs(5);
 pub(crate) struct Hosting {
     /// False for the catalogue, which only the host itself uses.
     pub(crate) is_account: bool,
+    /// The name of the account.
+    pub(crate) label: String,
     /// `None` unless the journal is in PostgreSQL.
     pub(crate) pool: Option<Pool>,
     pub(crate) clients: Clients,

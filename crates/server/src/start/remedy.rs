@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use backup::{Refusal, TimelineId};
+use basics::shell_word;
 use config::{ArchiveUrl, Config};
 use journal::FolderObjects;
 
 use super::hosting::Hosting;
-use crate::archive::{BACKUP, shell_word};
+use crate::archive::BACKUP;
 
 const BEHIND: &str = "docs/operate/recover.md#the-store-is-behind-its-archive";
 /// The ending of the folder for the temporary files of a restore into a shared journal.

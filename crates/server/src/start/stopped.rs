@@ -11,17 +11,23 @@ use engine::{JournalContents, StoreId, SystemClock};
 use journal::{Journal, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Intent, Record, decide};
-use offline::repair::{Comparison, Keep, Repair, Repaired};
-use offline::restore::StoreError;
-use offline::timeline::SharedStore;
+use offline::timeline::{Begun, SharedStore};
+use recovery::repair::{Comparison, Keep, PlannedRepair, Repair};
+use recovery::{Installed, Plan};
 
 use super::journal::Context;
 use super::{StartError, backend, moves};
 use crate::keys;
 
-/// A stopped member and its journal, opened for `meridian repair`.
-pub struct StoppedMember {
-    repair: Repair,
+/// A stopped member and its journal, opened for `meridian repair`. `R` is the repair, before or
+/// after the choice of a side.
+pub struct StoppedMember<R = Repair> {
+    repair: R,
+    around: Around,
+}
+
+/// What a repair has to put right besides the state.
+struct Around {
     /// The objects beside the journal.
     objects: Arc<dyn Objects>,
     store_id: Option<StoreId>,
@@ -42,22 +48,36 @@ impl StoppedMember {
     /// the target a store of its own, so the old journal must never be used again.
     #[must_use]
     pub fn unfinished_move(&self) -> Option<&str> {
-        self.unfinished_move.as_deref()
+        self.around.unfinished_move.as_deref()
     }
 
-    /// Begins a timeline with one of the two.
+    /// Plans a timeline with one of the two.
     ///
     /// # Errors
-    /// As [`Repair::keep`].
-    #[boxed]
-    pub async fn keep(self, keep: Keep) -> Result<Repaired, StartError> {
-        let Self { repair, objects, store_id, archive_owner, unfinished_move, lock: _held } = self;
-        let failed = |error: StoreError| StartError(error.to_string());
+    /// As [`Repair::plan`].
+    pub fn plan(self, keep: Keep) -> Result<StoppedMember<PlannedRepair>, StartError> {
+        Ok(StoppedMember { repair: self.repair.plan(keep)?, around: self.around })
+    }
+}
+
+impl StoppedMember<PlannedRepair> {
+    /// What the repair does.
+    #[must_use]
+    pub const fn planned(&self) -> &Plan {
+        &self.repair.plan
+    }
+
+    /// Begins the timeline.
+    ///
+    /// # Errors
+    /// As [`PlannedRepair::install`].
+    #[boxed(local)]
+    pub async fn install(self) -> Result<Installed<Begun>, StartError> {
+        let Around { objects, store_id, archive_owner, unfinished_move, lock: _held } = self.around;
 
         // With its entries, the database may have lost the ids by which members and the archive
         // know the store. They go back before the timeline begins, because a finished repair cannot
-        // be repeated; and only after the check, so that a repair that is refused changes nothing.
-        repair.check(keep).map_err(failed)?;
+        // be repeated.
         let not_begun = |error: backup::Error| {
             StartError(format!("no timeline has begun: {error}; run the command again"))
         };
@@ -67,7 +87,7 @@ impl StoppedMember {
         if let Some(owner) = archive_owner {
             owner.return_to(&*objects).await.map_err(not_begun)?;
         }
-        let repaired = repair.keep(keep).await.map_err(failed)?;
+        let repaired = self.repair.install().await?;
 
         if unfinished_move.is_some() {
             moves::release(&*objects).await.map_err(|error| {
@@ -113,7 +133,8 @@ pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
     let unfinished_move = moves::unfinished_move(&*objects).await?;
     let repair = Repair::open(store, &data_dir.checkpoints()).await;
     let repair = repair.map_err(|why| StartError(why.to_string()))?;
-    Ok(StoppedMember { repair, objects, store_id, archive_owner, unfinished_move, lock })
+    let around = Around { objects, store_id, archive_owner, unfinished_move, lock };
+    Ok(StoppedMember { repair, around })
 }
 
 /// The id by which the archive knows the store. A member that has not recorded it since its store

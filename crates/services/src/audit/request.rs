@@ -41,9 +41,8 @@ const fn kind(method: M) -> RequestKind {
         M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => RequestKind::Admin,
         M::Compact | M::Alarm | M::Defragment | M::Hash | M::HashKv => RequestKind::Admin,
         M::Move | M::ImportPosition | M::ImportStep => RequestKind::Admin,
-        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose | M::Rollback => {
-            RequestKind::Admin
-        }
+        M::Snapshot | M::MoveLeader | M::Downgrade | M::Diagnose => RequestKind::Admin,
+        M::Rollback | M::RollbackKeys => RequestKind::Admin,
         M::Status | M::MemberList | M::HealthCheck | M::HealthList | M::HealthWatch => {
             RequestKind::Status
         }

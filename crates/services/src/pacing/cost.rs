@@ -49,6 +49,7 @@ pub(super) fn of_request(method: Method, message: &[u8]) -> f64 {
         | Method::UserChangePassword
         | Method::Snapshot
         | Method::Rollback
+        | Method::RollbackKeys
         | Method::Diagnose => HEAVY_REQUEST,
         _ => REQUEST,
     };

@@ -91,6 +91,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
+    /// The latest clock of any entry that the state contains.
+    #[must_use]
+    pub const fn clock(&self) -> Timestamp {
+        self.clock
+    }
+
     /// The slot of the newest entry that the state contains.
     #[must_use]
     pub fn slot(&self) -> Slot {

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use backup::owner::Owner;
-use backup::{Heritage, Restored, Selection, Store, Target, TimelineId};
+use backup::{Restored, Selection, Store, Target, TimelineId};
 use engine::Clock;
-use engine::timeline::RolledBack;
 use journal::FailureSignal;
 use object_journal::{BucketJournal, service};
-use offline::repair::{Keep, MemberSide, Repair};
 use offline::restore::{Destination, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
+use recovery::repair::{Keep, MemberSide, Repair};
+use recovery::targets::{Cluster, Journal, Member};
+use recovery::{Content, Difference, Present, Revisions, Source, install, plan};
 use state::{Revision, State};
 use tokio::time::timeout;
 
@@ -24,6 +25,15 @@ use super::machine::Machine;
 use super::member::{CLUSTER, Spec};
 use super::network::{Endpoint, Line};
 use crate::world::capture;
+
+/// A rollback whose entry is committed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RolledBack {
+    /// The last revision before it.
+    pub(super) last: Revision,
+    /// The first revision of the new timeline.
+    pub(super) first: Revision,
+}
 
 /// The process of one command. Dropping it kills that process.
 pub(super) struct Terminal {
@@ -67,17 +77,17 @@ impl Terminal {
         context.say(format_args!("repair on {}: {keep:?}, member at {whole:?}", spec.label()));
         if keep == Keep::Member && repair.comparison().is_repaired {
             // The refusal says to just start the member.
-            if repair.keep(keep).await.is_ok() {
+            if repair.plan(keep).is_ok() {
                 capture::fail(format!("a second repair on {} undoes the first", spec.label()));
             }
             return Ok(());
         }
 
-        let repaired = repair.keep(keep).await.map_err(text)?;
-        context.say(format_args!("repaired at revision {}", repaired.begun.revision));
-        context.ordered.fetch_max(repaired.begun.revision.0, Relaxed);
+        let repaired = repair.plan(keep).map_err(text)?.install().await.map_err(text)?;
+        context.say(format_args!("repaired at revision {}", repaired.revision));
+        context.ordered.fetch_max(repaired.revision.0, Relaxed);
 
-        let before = &repaired.begun.before;
+        let before = repaired.receipt.before.view();
         context.ledger.note_view(before, "the database before a repair");
         let kept = match whole.filter(|_| keep == Keep::Member) {
             Some(revision) => {
@@ -90,10 +100,11 @@ impl Terminal {
             }
         };
         let Some(kept) = kept else { return Ok(()) };
-        context.ledger.note_content(repaired.begun.revision, &kept, "the promise of a repair");
+        context.ledger.note_content(repaired.revision, &kept, "the promise of a repair");
 
         let before = ledger::content(before);
-        let reported = repaired.difference.total.sum();
+        let difference = |content| Difference::between(&repaired.receipt.before, content);
+        let reported = repaired.content.as_ref().map_or(0, |it| difference(it).total.sum());
         let differing = KEYS.iter().filter(|key| before.get(**key) != kept.get(**key)).count();
         if differing as u64 != reported {
             capture::fail(format!("a repair changes {differing} keys, and reports {reported}"));
@@ -115,18 +126,14 @@ impl Terminal {
         let scratch = Destination::claim(&self.context.new_folder(), &keys).map_err(text)?;
 
         let store = self.open_archive(archive);
-        let Restored { mut state, highest_revision, ends, .. } =
-            self.rebuild(&store, selection).await?;
-        let heritage = Heritage { owner: Owner::of(&store).await.map_err(text)?, ends };
-        let before = state.revision();
-        let content = ledger::content(&state.view());
-        state.start_new_journal();
-        let first = state::first_revision(clock.wall(), highest_revision).revision;
-        state.bump_revision(first.0.abs_diff(before.0)).map_err(text)?;
+        let restored = self.rebuild(&store, selection).await?;
+        let before = restored.state.revision();
+        let content = ledger::content(&restored.state.view());
 
-        let reserved = empty.reserve().await.map_err(text)?;
-        heritage.give_to(reserved.objects()).await.map_err(text)?;
-        reserved.fill(&mut state, &scratch, &mut |_, _| {}).await.map_err(text)?;
+        let source = Source::of_archive(restored, Owner::of(&store).await.map_err(text)?);
+        let plan = plan(source, Present::Nothing, Revisions::NewTimeline).map_err(text)?;
+        let target = Journal { journal: empty, scratch };
+        let first = install(plan, target, clock, &mut |_, _| {}).await.map_err(text)?.revision;
 
         self.context.say(format_args!("restored revision {before} as {first}"));
         self.context.counts().restores += 1;
@@ -143,21 +150,22 @@ impl Terminal {
     ) -> Result<(), String> {
         let store = self.open_store(spec).await?;
         let store = OpenStore::open(store, &self.context.new_folder()).await.map_err(text)?;
-        let objects = store.objects();
         let archive = self.open_archive(archive);
-        let Restored { mut state, highest_revision, ends, .. } =
-            self.rebuild(&archive, selection).await?;
-        let heritage = Heritage { owner: Owner::of(&archive).await.map_err(text)?, ends };
-        state.start_new_journal();
+        let restored = self.rebuild(&archive, selection).await?;
+        let content = ledger::content(&restored.state.view());
 
-        let content = ledger::content(&state.view());
-        let begun = store.begin_timeline(Some(state), highest_revision).await.map_err(text)?;
-        self.context.say(format_args!("replaced the store at revision {}", begun.revision));
+        let source = Source::of_archive(restored, Owner::of(&archive).await.map_err(text)?);
+        let present = Present::Stored(store.state().checkpoint());
+        let plan = plan(source, present, Revisions::NewTimeline).map_err(text)?;
+        let done =
+            install(plan, Cluster(store), &*spec.clock, &mut |_, _| {}).await.map_err(text)?;
+
+        self.context.say(format_args!("replaced the store at revision {}", done.revision));
         self.context.counts().replacements += 1;
-        self.context.ordered.fetch_max(begun.revision.0, Relaxed);
-        self.context.ledger.note_view(&begun.before, "the database before a restore");
-        self.context.ledger.note_content(begun.revision, &content, "the promise of a restore");
-        heritage.give_to(&*objects).await.map_err(text)
+        self.context.ordered.fetch_max(done.revision.0, Relaxed);
+        self.context.ledger.note_view(done.receipt.before.view(), "the database before a restore");
+        self.context.ledger.note_content(done.revision, &content, "the promise of a restore");
+        Ok(())
     }
 
     /// Runs `meridian backup abandon`.
@@ -193,10 +201,15 @@ impl Terminal {
         self.context.say(format_args!("roll back to {revision} through {}", through.label));
 
         let engine = through.engine.clone();
-        let bases = through.bases.clone();
+        let present = Present::Served(engine.inspect(State::checkpoint).await.map_err(text)?);
+        let source = Source::of(Content::Whole(earlier));
+        let plan = plan(source, present, Revisions::NewTimeline).map_err(text)?;
+
         let line = self.line.clone();
-        let work = move || engine.roll_back(&bases, &earlier, || line.is_up());
-        let done = encryption::unblock(work).await.map_err(text)?.map_err(text)?;
+        let clock = engine.clock();
+        let member = Member::new(engine, through.bases.clone(), move || line.is_up());
+        let done = install(plan, member, &*clock, &mut |_, _| {}).await.map_err(text)?;
+        let done = RolledBack { last: done.receipt.last, first: done.revision };
 
         self.context.say(format_args!("{done:?}"));
         self.context.counts().rollbacks += 1;

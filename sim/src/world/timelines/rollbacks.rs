@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use engine::timeline::RolledBack;
 use futures::future::join_all;
 use state::{Revision, State};
 use tokio::time::sleep;
 
 use super::bucket::Bucket;
-use super::commands::{Terminal, perhaps_interrupted};
+use super::commands::{RolledBack, Terminal, perhaps_interrupted};
 use super::context::Context;
 use super::machine::Site;
 use super::mishaps::stop;
@@ -58,7 +57,7 @@ async fn state_before(
     context: &Arc<Context>,
     site: &mut Site,
     archive: &Bucket,
-    RolledBack { last, first, .. }: RolledBack,
+    RolledBack { last, first }: RolledBack,
 ) -> State {
     settle(context, site).await;
     await_archive(context, site, first).await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use backup::{Point, Selection, Target, TimelineId};
 use futures::future::join_all;
-use offline::repair::Keep;
+use recovery::repair::Keep;
 use server::member::MemberError;
 use state::Revision;
 use tokio::time::{Instant, sleep};

@@ -20,8 +20,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 const HEARTBEAT: Duration = Duration::from_millis(100);
-/// 2026-01-01.
-const BEGINNING: Timestamp = Timestamp(1_767_225_600_000);
+/// 2027-01-01.
+const BEGINNING: Timestamp = Timestamp(1_798_761_600_000);
 
 /// Follows Tokio's clock, so it is virtual in tests with paused time.
 struct TestClock {

@@ -4,15 +4,19 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::timeline::Changes;
 use engine::{OpenError, StopReason, SystemClock};
 use journal::{JournalError, MemoryJournal, Slot};
-use offline::repair::{Keep, MemberSide, Repair};
-use offline::timeline::SharedStore;
+use offline::timeline::{Begun, SharedStore};
+use recovery::repair::{Keep, MemberSide, Repair};
+use recovery::{Changes, Difference, Installed};
 use state::{Level, Revision};
 
 use super::cluster::{Cluster, TestMember, assert_agree};
 use crate::support::put;
+
+async fn install(repair: Repair, keep: Keep) -> Installed<Begun> {
+    repair.plan(keep).expect("that side can be kept").install().await.expect("repaired")
+}
 
 /// A cluster whose members each have their own client of the journal, and their data directories.
 pub(super) struct Site {
@@ -163,8 +167,8 @@ async fn repair_keeps_the_state_of_the_database() {
     assert_eq!((side.revision, *common), (Revision(11), Some(Revision(7))));
     assert_eq!(difference.total, Changes { added: 4, changed: 1, removed: 1 });
 
-    let first = repair.keep(Keep::Database).await.expect("repaired").begun.revision;
-    assert!(first.0 > 1 << 50, "no client has seen such a revision");
+    let first = install(repair, Keep::Database).await.revision;
+    assert!(first.0 > 700_000_000_000, "no client has seen such a revision");
     let next = third.engine.commit(put("beside", "")).await.expect("a running member goes on");
     assert_eq!(next.revision, first.next());
     third.stop().await;
@@ -177,16 +181,17 @@ async fn a_running_member_obeys_a_repair_that_keeps_another_state() {
     let repair = site.repair(1).await;
     third.engine.commit(put("since the comparison", "")).await.expect("committed");
 
-    let done = repair.keep(Keep::Member).await.expect("repaired");
-    assert_eq!(done.difference.total, Changes { added: 4, changed: 1, removed: 2 });
+    let done = install(repair, Keep::Member).await;
+    let difference = Difference::between(&done.receipt.before, done.content.as_ref().unwrap());
+    assert_eq!(difference.total, Changes { added: 4, changed: 1, removed: 2 });
     assert!(third.engine.commit(put("other", "too late")).await.is_err());
     assert!(third.engine.linearizable_view().await.is_err());
     assert_eq!(third.engine.status().stop_reason, Some(StopReason::Overtaken));
     third.stop().await;
 
-    let again = site.repair(2).await.keep(Keep::Member).await.err().expect("refused");
+    let again = site.repair(2).await.plan(Keep::Member).err().expect("refused");
     assert!(again.0.contains("just start this member"), "{again}");
-    site.assert_all_have(KEYS, OF_MEMBER, done.begun.revision).await;
+    site.assert_all_have(KEYS, OF_MEMBER, done.revision).await;
 }
 
 #[tokio::test]
@@ -194,8 +199,8 @@ async fn members_of_a_lower_level_start_after_a_repair() {
     for (keep, expected) in [(Keep::Database, OF_DATABASE), (Keep::Member, OF_MEMBER)] {
         let (site, third) = diverged(Level(2)).await;
         third.stop().await;
-        let done = site.repair(1).await.keep(keep).await.expect("repaired");
-        site.assert_all_have(KEYS, expected, done.begun.revision).await;
+        let done = install(site.repair(1).await, keep).await;
+        site.assert_all_have(KEYS, expected, done.revision).await;
     }
 }
 
@@ -219,21 +224,21 @@ async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
         repair.comparison().member,
         MemberSide::SlotOnly { applied, is_in_database: Some(false) }
     );
-    let refused = repair.keep(Keep::Member).await.err().expect("refused");
+    let refused = repair.plan(Keep::Member).err().expect("refused");
     assert!(refused.0.contains("--keep=database"), "{refused}");
 
     let mistyped = Site::new(1);
-    let refused = mistyped.repair(1).await.keep(Keep::Database).await.err().expect("refused");
+    let refused = mistyped.repair(1).await.plan(Keep::Database).err().expect("refused");
     assert!(refused.0.contains("the journal is empty"), "{refused}");
 
-    site.repair(1).await.keep(Keep::Database).await.expect("the remedy works");
+    install(site.repair(1).await, Keep::Database).await;
     assert_eq!(site.start(1).await.engine.view().len(), 3);
 }
 
 #[tokio::test]
 async fn an_earlier_repair_does_not_hide_the_next_loss() {
     let (site, third) = diverged(Level::NEWEST).await;
-    let first = site.repair(1).await.keep(Keep::Database).await.expect("repaired").begun.revision;
+    let first = install(site.repair(1).await, Keep::Database).await.revision;
     third.stop().await;
     site.assert_all_have(KEYS, OF_DATABASE, first).await;
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::replication::Hello;
-use engine::timeline::{Bases, RollbackError, RolledBack};
+use engine::timeline::{Bases, RollbackError};
 use engine::{Database, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
@@ -16,6 +16,12 @@ use tokio::sync::mpsc;
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
 use crate::support::{TestJournal, put, run_timers};
+
+#[derive(Debug)]
+struct RolledBack {
+    last: Revision,
+    first: Revision,
+}
 
 async fn roll_back_to_one_key(
     site: &Site,
@@ -30,8 +36,9 @@ async fn roll_back_to_one_key(
     let objects = Arc::new(site.cluster.objects.clone());
     let bases = Bases::new(&site.dir().join("unused"), Some(objects), &Default::default());
     let engine = through.engine.clone();
-    let rolling = move || engine.roll_back(&bases, &earlier, || is_wanted);
-    tokio::task::spawn_blocking(rolling).await.unwrap()
+    let first = state::first_revision(engine.clock().wall(), engine.view().revision()).revision;
+    let rolling = move || engine.roll_back(&bases, &earlier, first, || is_wanted);
+    tokio::task::spawn_blocking(rolling).await.unwrap().map(|last| RolledBack { last, first })
 }
 
 async fn has_object(site: &Site, prefix: &str) -> bool {
@@ -241,7 +248,7 @@ async fn a_refused_rollback_leaves_the_base_of_another_alone() {
     std::fs::write(&other, "").unwrap();
 
     let bases = Bases::new(&site.dir().join("single"), None, &Default::default());
-    let rolling = move || only.engine.roll_back(&bases, &State::new(), || false);
+    let rolling = move || only.engine.roll_back(&bases, &State::new(), Revision(9), || false);
     assert!(tokio::task::spawn_blocking(rolling).await.unwrap().is_err());
     assert!(other.exists());
 }

@@ -8,12 +8,12 @@ use std::time::Duration;
 use admin::document::{self, Files, Written};
 use admin::model::{Action, Plan};
 use admin::{ApiError, Request};
+use basics::without_controls;
 use clap::ValueHint;
 use serde_json::json;
 use text::Cause;
 
 use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
-use crate::commands::layout::without_controls;
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::changes;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 use crate::commands::selection::SelectionFlags;
@@ -33,34 +34,48 @@ pub(super) struct BranchFlags {
 
     #[command(flatten)]
     selection: SelectionFlags,
+
+    /// Only show what the copy would have
+    #[arg(long)]
+    dry_run: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct BranchTask {
     source: Name,
     body: BranchRequest,
+    is_dry_run: bool,
 }
 
 impl BranchFlags {
     pub(super) fn resolve(self) -> Result<BranchTask, UsageError> {
         let at = self.selection.resolve()?.into();
-        Ok(BranchTask { source: self.name, body: BranchRequest { name: self.new.to_string(), at } })
+        let body = BranchRequest { name: self.new.to_string(), at };
+        Ok(BranchTask { source: self.name, body, is_dry_run: self.dry_run })
     }
 }
 
 impl Task for BranchTask {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
+        let query = if self.is_dry_run { "?dry_run=true" } else { "" };
         let request =
-            Request::post(format!("/v1/accounts/{}/branch", self.source)).json(&self.body);
+            Request::post(format!("/v1/accounts/{}/branch{query}", self.source)).json(&self.body);
         let answer: Branch = job::run(admin, &self.body.name, request, console.err)?;
 
-        let Branch { name, source, at, warnings } = &answer;
+        let Branch { name, source, at, changes, warnings } = &answer;
         warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
-        let text = format!(
-            "created {name} from revision {} of {source}, as of {}\n\
-             to connect: meridian account credentials {name} --out {name}",
-            at.revision, at.time
-        );
+        let origin = format!("revision {} of {source}, as of {}", at.revision, at.time);
+        let text = match changes {
+            Some(changes) => format!(
+                "From {origin}, {name} would get:\n{}\nnothing was changed",
+                changes::table(changes)
+            ),
+            None => format!(
+                "created {name} from {origin}\n\
+                 to connect: meridian account credentials {name} --out {name}{}",
+                admin.flags()
+            ),
+        };
         console.result(&text, &json!(answer));
         Ok(())
     }

@@ -82,7 +82,8 @@ impl Task for Create {
         let name = &self.name;
         let text = format!(
             "Created the account {name}. To get a client certificate for it:\n\n  \
-             meridian account credentials {name} --out {name}"
+             meridian account credentials {name} --out {name}{}",
+            admin.flags()
         );
         console.result(&text, &json!(plan));
         Ok(())

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use account::{AccountId, Name};
 use admin::Request;
 use admin::model::{AccountView, Credentials, CredentialsRequest};
+use basics::without_controls;
 use clap::ValueHint;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
 use crate::commands::admin_client::{AdminClient, Task};
-use crate::commands::layout::without_controls;
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\
@@ -82,7 +82,7 @@ impl Task for Issue {
             admin.call(Request::post(format!("{path}/credentials")).json(&request))?;
         write(&folder, &issued).map_err(cannot_write)?;
 
-        self.report(&folder, &issued, console);
+        self.report(admin, &folder, &issued, console);
         Ok(())
     }
 }
@@ -111,7 +111,13 @@ impl Issue {
         ))
     }
 
-    fn report(&self, folder: &Path, issued: &Credentials, console: &mut Console<'_>) {
+    fn report(
+        &self,
+        admin: &AdminClient,
+        folder: &Path,
+        issued: &Credentials,
+        console: &mut Console<'_>,
+    ) {
         let path = |file| folder.join(file).display().to_string();
         let ca = issued.ca.as_ref().map(|_| path(CA));
         let values = [
@@ -145,8 +151,9 @@ impl Issue {
         if self.rotate {
             text += &format!(
                 "\nOlder certificates still work. Once every client has a new one, run:\n  \
-                 meridian account revoke {} --old\n",
-                self.name
+                 meridian account revoke {} --old{}\n",
+                self.name,
+                admin.flags()
             );
         }
 

@@ -61,7 +61,8 @@ impl Task for Delete {
         };
         let text = format!(
             "Deleted the account {name}. It is erased at {erase_at}. To bring it back before \
-             that:\n\n  meridian account undelete {name}"
+             that:\n\n  meridian account undelete {name}{}",
+            admin.flags()
         );
         console.result(&text, &json!(view));
         Ok(())
@@ -92,8 +93,9 @@ fn wait_until_erased(
     }
     Err(format!(
         "the account {name} is not erased after {} minutes; the hosts go on with it, and \
-         'meridian account show {name}' says what holds it up",
-        ERASE_TIMEOUT.as_secs() / 60
+         'meridian account show {name}{}' says what holds it up",
+        ERASE_TIMEOUT.as_secs() / 60,
+        admin.flags()
     ))
 }
 

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use admin::history::model::{Job, Progress, Step, TIMEOUT};
 use admin::{Code, Request};
+use observe::progress::Lines;
 use serde::de::DeserializeOwned;
 
 use crate::commands::admin_client::{AdminClient, ClientError};
-use crate::commands::progress::Lines;
+use crate::commands::progress;
 
 /// The pause between two questions for the progress. Work that takes less shows none.
 const POLL: Duration = Duration::from_secs(1);
@@ -21,7 +22,7 @@ pub(super) fn run<T: DeserializeOwned + Send>(
     request: Request,
     err: &mut dyn Write,
 ) -> Result<T, String> {
-    let mut lines = Lines::open("account", err, &[])?;
+    let mut lines = progress::open("account", err, &[])?;
     let (sender, answered) = mpsc::channel();
 
     std::thread::scope(|scope| {
@@ -44,17 +45,17 @@ pub(super) fn run<T: DeserializeOwned + Send>(
             };
         }
         let answer = answer.ok_or("the request has ended without an answer")?;
-        answer.map_err(|error| with_remedy(&error, account))
+        answer.map_err(|error| with_remedy(&error, account, admin.flags()))
     })
 }
 
 /// A host that stops in the middle of the work cannot say what it has left behind.
-fn with_remedy(error: &ClientError, account: &str) -> String {
+fn with_remedy(error: &ClientError, account: &str, flags: &str) -> String {
     match error {
         ClientError::Refused(refusal) if refusal.code != Code::Unavailable => error.to_string(),
         _ => format!(
-            "{error}\nIf `meridian account list` shows {account} as filling, its branch or restore \
-             is unfinished: run that command again."
+            "{error}\nIf `meridian account list{flags}` shows {account} as filling, its branch or \
+             restore is unfinished: run that command again."
         ),
     }
 }
@@ -110,8 +111,8 @@ mod tests {
         let refused =
             |code| ClientError::Refused(ApiError { code, message: "no".into(), account: None });
         for error in [ClientError::Unanswered("closed".into()), refused(Code::Unavailable)] {
-            assert!(with_remedy(&error, "copy").contains("shows copy as filling"), "{error}");
+            assert!(with_remedy(&error, "copy", "").contains("shows copy as filling"), "{error}");
         }
-        assert_eq!(with_remedy(&refused(Code::Conflict), "copy"), "no");
+        assert_eq!(with_remedy(&refused(Code::Conflict), "copy", ""), "no");
     }
 }

@@ -5,13 +5,14 @@ use account::Name;
 use admin::Request;
 use admin::history::model::{Outcome, Place, Restore, RestoreRequest};
 use admin::model::{AccountList, AccountState, AccountView};
+use basics::counted;
 use serde_json::json;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::changes;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
-use crate::commands::plural::counted;
 use crate::commands::selection::SelectionFlags;
 
 const EXAMPLES: &str = "\
@@ -42,6 +43,10 @@ pub(super) struct RestoreFlags {
 
     #[command(flatten)]
     selection: SelectionFlags,
+
+    /// Only show what would change
+    #[arg(long)]
+    dry_run: bool,
 }
 
 #[derive(Debug)]
@@ -49,13 +54,14 @@ pub(super) struct RestoreTask {
     /// `None` for all accounts.
     name: Option<Name>,
     body: RestoreRequest,
+    is_dry_run: bool,
 }
 
 impl RestoreFlags {
     pub(super) fn resolve(self) -> Result<RestoreTask, UsageError> {
         let at = self.selection.resolve()?.into();
         let body = RestoreRequest { at, discard_journal: self.discard_journal };
-        Ok(RestoreTask { name: self.name, body })
+        Ok(RestoreTask { name: self.name, body, is_dry_run: self.dry_run })
     }
 }
 
@@ -99,9 +105,13 @@ impl RestoreTask {
         admin: &AdminClient,
         console: &mut Console<'_>,
     ) -> Result<Restore, String> {
-        let request = Request::post(format!("/v1/accounts/{name}/restore")).json(&self.body);
+        let query = if self.is_dry_run { "?dry_run=true" } else { "" };
+        let request = Request::post(format!("/v1/accounts/{name}/restore{query}")).json(&self.body);
         let answer: Restore = job::run(admin, name, request, console.err)?;
         console.say(&describe(name, answer.outcome));
+        if let Some(changes) = &answer.changes {
+            console.say(&changes::table(changes));
+        }
         answer.warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
         Ok(answer)
     }
@@ -116,16 +126,21 @@ fn describe(name: &str, outcome: Outcome) -> String {
         Outcome::Serves => format!("{name} serves, so it was left as it is"),
         Outcome::Unused => format!("{name} has never been used, so it was left as it is"),
         Outcome::Whole => format!("{name} has lost nothing, so it was left as it is"),
-        Outcome::Restored { from, kept_revision, revision } => {
-            let place = match from {
-                Place::Journal => "its journal",
-                Place::Host => "its host",
-                Place::Archive => "the archive",
-            };
-            format!(
-                "restored {name} to revision {kept_revision} from {place}; it goes on at revision \
-                 {revision}"
-            )
+        Outcome::Planned { from, kept_revision } => {
+            format!("{name} would be restored to revision {kept_revision} from {}", place(from))
         }
+        Outcome::Restored { from, kept_revision, revision } => format!(
+            "restored {name} to revision {kept_revision} from {}; it goes on at revision \
+             {revision}",
+            place(from)
+        ),
+    }
+}
+
+const fn place(place: Place) -> &'static str {
+    match place {
+        Place::Journal => "its journal",
+        Place::Host => "its host",
+        Place::Archive => "the archive",
     }
 }

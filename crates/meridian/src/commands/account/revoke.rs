@@ -53,7 +53,8 @@ impl Task for Revoke {
             Issued::Old => format!("Revoked the certificates of {name} from before the rotation."),
             Issued::All => format!(
                 "Revoked all certificates that were issued for {name}. To get a new one:\n\n  \
-                 meridian account credentials {name} --out {name}"
+                 meridian account credentials {name} --out {name}{}",
+                admin.flags()
             ),
         };
         if view.document.clients != Clients::default() {

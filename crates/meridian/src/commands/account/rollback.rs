@@ -3,24 +3,23 @@
 
 use account::Name;
 use admin::Request;
-use admin::history::model::{Counts, Rollback, RollbackRequest};
-use backup::timestamp;
+use admin::history::model::Rollback;
 use serde_json::json;
-use wire::timeline as pb;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 use crate::commands::rollback::choice::{self, Choice, ChoiceFlags, Consent};
-use crate::commands::rollback::describe;
+use crate::commands::rollback::report::Report;
 
 const EXAMPLES: &str = "\
 Examples:
   meridian account rollback shop --to 2026-03-01T14:30:00Z --dry-run
+  meridian account rollback shop --to \"10m ago\" --namespace web
   meridian account rollback shop --revision 81234 --yes";
 
-/// Take an account back to an earlier state
+/// Take an account or some of its keys back in time
 ///
 /// The state comes from the hosts' --archive, and the other accounts go on serving. The command
 /// first shows which keys would change, and asks. Keys and leases go back; users and roles stay.
@@ -50,62 +49,51 @@ impl RollbackFlags {
 
 impl Task for RollbackTask {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let name = &self.name;
-        let body = RollbackRequest { to: self.choice.selection.into() };
-        let send = |query: &str, console: &mut Console<'_>| {
-            let request = Request::post(format!("/v1/accounts/{name}/rollback{query}")).json(&body);
-            job::run::<Rollback>(admin, name.as_str(), request, console.err)
+        let Self { name, choice } = self;
+        let report = Report {
+            subject: name.as_str(),
+            command: format!("meridian account rollback {name}"),
+            connection: admin.flags().to_owned(),
+            scope: choice.scope.as_ref(),
+        };
+        let send = |query: &str, preview: Option<&Rollback>, console: &mut Console<'_>| {
+            let request = Request::post(format!("/v1/accounts/{name}/rollback{query}"));
+            job::run::<Rollback>(
+                admin,
+                name.as_str(),
+                request.json(&choice.request(preview)),
+                console.err,
+            )
         };
 
-        let mut shown = Vec::new();
-        if self.choice.consent != Consent::Given {
-            let preview = send("?dry_run=true", console)?;
-            console.say(&describe(&as_preview(&preview)));
-            if self.choice.consent == Consent::PreviewOnly {
-                console.result("nothing was changed", &json!(preview));
-                return Ok(());
+        // The answer comes only at the end, and a part of the keys needs its preview to be finished
+        // after an interruption.
+        let mut preview = None;
+        if choice.consent != Consent::Given || choice.scope.is_some() {
+            let shown = send("?dry_run=true", None, console)?;
+            console.say(&report.preview(&shown));
+            match choice.consent {
+                Consent::PreviewOnly => {
+                    console.result(&report.unchanged(&shown), &json!(shown));
+                    return Ok(());
+                }
+                Consent::ToBeAsked => {
+                    choice::ask(|| console.say(&report.question()))
+                        .map_err(|why| why.to_string())?;
+                }
+                Consent::Given => {}
             }
-            let question = format!(
-                "Roll {name} back? Its clients are interrupted while it is loaded again. Type yes:"
-            );
-            choice::ask(|| console.say(&question)).map_err(|why| why.to_string())?;
-            shown = preview.warnings;
+            drop(writeln!(console.err, "{}", report.beginning(&shown)));
+            preview = Some(shown);
         }
 
-        let answer = send("", console)?;
-        let done = answer.done.ok_or("the host has answered without a result")?;
-        if self.choice.consent == Consent::Given {
-            console.say(&describe(&as_preview(&answer)));
-        } else {
-            let new = answer.warnings.iter().filter(|warning| !shown.contains(warning));
-            new.for_each(|warning| console.say(&format!("warning: {warning}")));
+        let answer = send("", preview.as_ref(), console)?;
+        answer.done.ok_or("the host has answered without a result")?;
+        if preview.is_none() {
+            console.say(&report.preview(&answer));
         }
-        let text = format!(
-            "rolled back: {name} goes on at revision {}, and everything before it is compacted\n\
-             to undo it: meridian account rollback {name} --revision {}",
-            done.revision, done.undo_revision
-        );
-        console.result(&text, &json!(answer));
+        let shown = &preview.as_ref().unwrap_or(&answer).warnings;
+        console.result(&report.result(&answer, shown), &json!(answer));
         Ok(())
-    }
-}
-
-/// The answer in the form that `meridian rollback` prints.
-fn as_preview(answer: &Rollback) -> pb::Preview {
-    let changes = |prefix: &str, Counts { added, changed, removed }| pb::Changes {
-        prefix: prefix.to_owned().into(),
-        added,
-        changed,
-        removed,
-    };
-    let by_prefix = answer.changes.prefixes.iter().map(|it| changes(&it.prefix, it.counts));
-    pb::Preview {
-        revision: answer.to.revision,
-        time_ms: timestamp::parse(&answer.to.time).unwrap_or_default().0,
-        timeline: answer.to.timeline,
-        present_revision: answer.from_revision,
-        total: Some(changes("", answer.changes.total)),
-        by_prefix: by_prefix.collect(),
-        warnings: answer.warnings.clone(),
     }
 }

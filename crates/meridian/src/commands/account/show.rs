@@ -5,7 +5,7 @@ use admin::model::{
     AccountState, AccountView, RegionView, ResidentReport, ResidentState, StoreReport,
 };
 use admin::{Request, document};
-use basics::human_size;
+use basics::{counted, human_size};
 use diagnosis::latency;
 use serde_json::json;
 
@@ -13,7 +13,6 @@ use super::list::region_state;
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
-use crate::commands::plural::counted;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,17 +37,19 @@ impl Task for Show {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let view: AccountView = admin.call(Request::get(format!("/v1/accounts/{}", self.name)))?;
         warn(console, &view.warnings);
-        console.result(&text(&view), &json!(view));
+        console.result(&text(&view, admin.flags()), &json!(view));
         Ok(())
     }
 }
 
-fn text(account: &AccountView) -> String {
+/// `flags` lead the commands in the text to the same service.
+fn text(account: &AccountView, flags: &str) -> String {
     let mut sheet = Sheet::new(Medium::of_stdout());
     let title = Cell::new(&format!("{}: ", account.name), HEADING);
-    sheet.entry(&title, &state(account), Wrap::OnTerminal);
+    sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
 
-    for section in [usage(account), identity(account), document::summary(&account.document)] {
+    for section in [usage(account), identity(account, flags), document::summary(&account.document)]
+    {
         sheet.gap();
         for (label, value) in section {
             let label = Cell::new(&format!("  {label}"), PLAIN).padded(LABEL_WIDTH);
@@ -58,7 +59,7 @@ fn text(account: &AccountView) -> String {
     sheet.finish()
 }
 
-fn state(account: &AccountView) -> String {
+fn state(account: &AccountView, flags: &str) -> String {
     let name = &account.name;
     let meaning = match account.state {
         AccountState::Serving | AccountState::Loading => return account.state.as_str().into(),
@@ -72,8 +73,8 @@ fn state(account: &AccountView) -> String {
             "Its size, keys and revision are not known until a client makes a host load it.".into()
         }
         AccountState::Failed => format!(
-            "If its journal is lost or damaged, run `meridian account restore {name}`. Otherwise \
-             the next client makes its host try again."
+            "If its journal is lost or damaged, run `meridian account restore {name}{flags}`. \
+             Otherwise the next client makes its host try again."
         ),
         AccountState::Unplaced => {
             "No host of its regions runs. Start one, or change the regions.".into()
@@ -81,7 +82,7 @@ fn state(account: &AccountView) -> String {
         AccountState::Unknown => "Its host has not said whether it has it loaded.".into(),
         AccountState::Filling => "It serves once it is filled from the archive.".into(),
         AccountState::Deleted => format!(
-            "Until {}, `meridian account undelete {name}` brings it back.",
+            "Until {}, `meridian account undelete {name}{flags}` brings it back.",
             account.erase_at.as_deref().unwrap_or("it is erased")
         ),
         AccountState::Erasing => "Its data is being removed.".into(),
@@ -174,7 +175,7 @@ fn throttling(account: &AccountView) -> String {
     )
 }
 
-fn identity(account: &AccountView) -> Vec<(&'static str, String)> {
+fn identity(account: &AccountView, flags: &str) -> Vec<(&'static str, String)> {
     let encryption = if account.is_encrypted { "with its own key" } else { "none" };
     let mut lines = vec![
         ("endpoints", account.endpoints.join(",")),
@@ -183,7 +184,7 @@ fn identity(account: &AccountView) -> Vec<(&'static str, String)> {
         ("encryption", encryption.into()),
     ];
     if account.is_rotating {
-        let command = format!("meridian account revoke {} --old", account.name);
+        let command = format!("meridian account revoke {} --old{flags}", account.name);
         lines.push(("credentials", format!("in a rotation, which `{command}` ends")));
     }
     lines

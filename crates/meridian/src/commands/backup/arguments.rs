@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use backup::{Selection, TimelineId};
 use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
+use engine::values::Scratch;
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
+use crate::commands::memory::MemoryFlags;
 use crate::commands::progress::ProgressFlags;
 use crate::commands::selection::{SelectionFlags, timeline};
 
@@ -46,6 +48,9 @@ pub(crate) struct BackupFlags {
     /// The keys of an encrypted archive
     #[arg(long, global = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     encryption_config: Option<OsString>,
+
+    #[command(flatten)]
+    memory: MemoryFlags,
 
     #[command(flatten)]
     progress: ProgressFlags,
@@ -120,12 +125,13 @@ pub(crate) struct Arguments {
     pub(super) url: ArchiveUrl,
     pub(super) dashboard: Vec<Listen>,
     pub(super) encryption_config: Option<PathBuf>,
+    pub(super) scratch: Scratch,
 }
 
 impl Subcommand for BackupFlags {
     type Job = Arguments;
 
-    fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
+    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
         let (action, url) = match self.action {
             ActionFlags::List { url } => (Action::List, url),
             ActionFlags::Verify { url } => (Action::Verify, url),
@@ -137,6 +143,7 @@ impl Subcommand for BackupFlags {
         Ok(Arguments {
             action,
             url: ArchiveUrl::parse(&url).map_err(String::from)?,
+            scratch: self.memory.resolve(None, sources),
             dashboard: self.progress.resolve()?,
             encryption_config: self.encryption_config.map(PathBuf::from),
         })

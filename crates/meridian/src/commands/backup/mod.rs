@@ -8,6 +8,7 @@ use std::path::Path;
 
 use backup::{Restored, Selection, Store, TimelineId, timestamp};
 use engine::{Clock, SystemClock};
+use observe::progress::Lines;
 use serde_json::{Value, json};
 use server::archive;
 use server::keys;
@@ -18,8 +19,8 @@ use self::arguments::{Action, Arguments};
 use self::snapshot::SnapshotFile;
 use super::contract::Job;
 use super::output::Console;
-use super::progress::Lines;
 use super::selection;
+use crate::commands::progress;
 
 /// The result of a command, in both formats.
 struct Outcome {
@@ -44,6 +45,7 @@ impl From<backup::Error> for BackupError {
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
+        self.scratch.clone().choose();
         let url = &self.url;
         match self.carry_out(console) {
             Ok(Outcome { text, json }) => {
@@ -68,7 +70,7 @@ impl Arguments {
             .map_err(|error| BackupError::Local(error.to_string()))?;
         let store = Store::new(archive::find(&self.url)?, encryption);
         let mut lines =
-            Lines::open("backup", console.err, &self.dashboard).map_err(BackupError::Local)?;
+            progress::open("backup", console.err, &self.dashboard).map_err(BackupError::Local)?;
 
         match &self.action {
             Action::List => list(&runtime, &store),

@@ -8,6 +8,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use observe::jobs::Estimate;
+use observe::progress::summary;
 use offline::check::Report;
 use offline::restore::StoreError;
 use server::keys;
@@ -15,7 +16,6 @@ use server::keys;
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::directory::{Directory, DirectoryFlags};
 use super::output::Console;
-use super::progress::summary;
 
 /// Exit code: no damage. Torn tails and unknown files do not count.
 const INTACT: u8 = 0;
@@ -65,13 +65,14 @@ impl Subcommand for CheckFlags {
         DirectoryFlags::respell(words)
     }
 
-    fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
-        Ok(Arguments { directory: self.directory.resolve()? })
+    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
+        Ok(Arguments { directory: self.directory.resolve(sources)? })
     }
 }
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
+        self.directory.scratch.clone().choose();
         match check(&self.directory, console.err) {
             Ok(found) => {
                 let path = &self.directory.path;

@@ -3,11 +3,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use basics::human_size;
+use basics::{counted, human_size};
 use offline::check::{Finding, Reached, Report, Severity};
 use serde_json::{Value, json};
-
-use crate::commands::plural::counted;
 
 /// The report.
 pub(super) fn text(dir: &Path, report: &Report) -> String {

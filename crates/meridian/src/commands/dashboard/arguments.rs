@@ -3,10 +3,12 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use remote::Remote;
+
 use super::browser::Browser;
 use crate::commands::admin_client::{AdminClient, AdminFlags};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
-use crate::commands::remote::{Remote, RemoteFlags};
+use crate::commands::remote_flags::RemoteFlags;
 
 const EXAMPLES: &str = "\
 Examples:

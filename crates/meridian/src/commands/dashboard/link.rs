@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use config::Url;
 use prost::Message;
+use remote::{Channel, Client, Failure, Remote};
 use state::Refusal;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -18,7 +19,6 @@ use wire::dashboard::{CallRequest, CallResponse, PageRequest};
 use wire::grpc::{Code, Status};
 
 use super::page::Page;
-use crate::commands::remote::{Channel, Client, Failure, Remote};
 
 const PAGE: &str = "meridian.dashboard.v1.Dashboard/Page";
 const CALL: &str = "meridian.dashboard.v1.Dashboard/Call";

@@ -8,7 +8,7 @@ use config::{Config, FlagError, Flags};
 use crate::commands::admin_client::{AdminClient, AdminFlags};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::examination::Scope;
-use crate::commands::remote::RemoteFlags;
+use crate::commands::remote_flags::RemoteFlags;
 
 /// Exit code: wrong usage, or nothing could be examined. The codes are those of Nagios plugins.
 pub(super) const UNKNOWN: u8 = 3;

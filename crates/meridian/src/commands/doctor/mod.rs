@@ -8,6 +8,7 @@ use admin::Request;
 use admin::report::Diagnosis;
 use config::Config;
 use diagnosis::{Check, Findings, Verdict};
+use remote::block_on;
 use serde_json::{Value, json};
 use wire::doctor::Severity::Critical;
 
@@ -18,7 +19,6 @@ use super::contract::Job;
 use super::examination::{Examination, Report, write_findings};
 use super::layout::{self, Cell, Medium, Sheet, Wrap};
 use super::output::Console;
-use super::remote::block_on;
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {

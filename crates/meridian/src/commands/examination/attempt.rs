@@ -2,12 +2,12 @@
 
 use config::Url;
 use diagnosis::now_ms;
+use remote::{Client, Failure, Port};
 use tokio::time::timeout;
 use wire::doctor::{DiagnoseRequest, Diagnosis, Summary};
 
 use super::Scope;
 use super::pages::Pages;
-use crate::commands::remote::{Client, Failure, Port};
 
 /// The answers of one endpoint.
 pub(in crate::commands) struct Attempt {

@@ -16,12 +16,12 @@ use std::path::Path;
 use config::Url;
 use diagnosis::Findings;
 use futures::future::join_all;
+use remote::{Client, Remote};
 
 pub(super) use self::attempt::Attempt;
 #[cfg(test)]
 pub(super) use self::pages::Pages;
 pub(super) use self::report::{NOT_EXAMINED, Report, write_findings};
-use super::remote::{Client, Remote};
 
 /// The members to examine.
 #[derive(Debug)]

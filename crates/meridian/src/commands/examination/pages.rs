@@ -3,11 +3,11 @@
 
 use config::Url;
 use diagnosis::Findings;
+use remote::{Dialer, Failure, Page, Port};
 use wire::doctor::Severity::{Critical, Warning};
 use wire::doctor::{Backup, Detail, Finding, Journal, Severity, Summary};
 
 use super::series::Series;
-use crate::commands::remote::{Dialer, Failure, Page, Port};
 
 const ASK_DOCTOR: &str = "Run `meridian doctor` with a client URL and, if authentication is \
                           enabled, a user with the root role.";

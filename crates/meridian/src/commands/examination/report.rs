@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use basics::without_error_numbers;
 use diagnosis::Verdict;
 use wire::doctor::{Finding, Severity};
 
-use crate::commands::layout::{self, Cell, Sheet, Wrap, without_error_numbers};
+use crate::commands::layout::{self, Cell, Sheet, Wrap};
 
 /// The check of a finding that says what was left out, and not what is wrong.
 pub(in crate::commands) const NOT_EXAMINED: &str = "not-examined";

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnosis::Findings;
+use remote::{Failure, Port, Refusal};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Diagnosis, Finding, Member};
 use wire::grpc::Code;
@@ -10,7 +11,6 @@ use wire::grpc::Code;
 use super::attempt::Attempt;
 use super::pages::Product;
 use super::report::{NOT_EXAMINED, Report};
-use crate::commands::remote::{Failure, Port, Refusal};
 
 /// etcd warns from the same difference.
 const MAX_SKEW_MS: i64 = 1000;

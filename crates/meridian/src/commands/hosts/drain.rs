@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 use account::Presence;
 use admin::Request;
 use admin::model::{HostList, HostView};
+use basics::{counted, without_controls};
 use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, time_limit};
 use crate::commands::contract::UsageError;
-use crate::commands::layout::without_controls;
 use crate::commands::output::Console;
-use crate::commands::plural::counted;
 
 const DRAIN_EXAMPLES: &str = "\
 Examples:

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use clap::ValueHint;
 use config::Listen;
+use importer::{CutOver, Settings};
+use remote::Remote;
 use security::ClientTls;
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::progress::ProgressFlags;
-use crate::commands::remote::{Remote, RemoteFlags, duration, endpoint};
+use crate::commands::remote_flags::{RemoteFlags, duration, endpoint};
 
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// A running kube-apiserver renews its leases every ten seconds.
@@ -101,24 +103,8 @@ pub(crate) struct ImportFlags {
 /// What `meridian import` is asked to do.
 #[derive(Debug)]
 pub(crate) struct Arguments {
-    pub(super) from: Remote,
-    pub(super) to: Remote,
-    pub(super) prefix: Option<String>,
-    /// `None` to follow only.
-    pub(super) cut_over: Option<CutOver>,
-    /// A run that only follows may undo the cut-over of another run.
-    pub(super) undoes_cut_over: bool,
+    pub(super) settings: Settings,
     pub(super) dashboard: Vec<Listen>,
-}
-
-/// The settings of a cut-over.
-#[derive(Debug)]
-pub(super) struct CutOver {
-    pub(super) stop_command: Option<String>,
-    pub(super) trusts_stop_command: bool,
-    pub(super) trusts_fence: bool,
-    pub(super) stop_timeout: Duration,
-    pub(super) quiet_for: Duration,
 }
 
 impl Subcommand for ImportFlags {
@@ -154,7 +140,8 @@ impl Subcommand for ImportFlags {
         });
         let dashboard = self.progress.resolve()?;
         let undoes_cut_over = self.undo_cut_over;
-        Ok(Arguments { from, to, prefix: self.prefix, cut_over, undoes_cut_over, dashboard })
+        let settings = Settings { from, to, prefix: self.prefix, cut_over, undoes_cut_over };
+        Ok(Arguments { settings, dashboard })
     }
 }
 

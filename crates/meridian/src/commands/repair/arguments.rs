@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
 use config::{Config, FlagError, Flags};
-use offline::repair::Keep;
+use recovery::repair::Keep;
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 
@@ -34,10 +34,15 @@ pub(crate) struct RepairFlags {
     #[arg(long, value_name = "SIDE")]
     keep: Option<Side>,
 
+    /// With --keep: only show what would change
+    #[arg(long)]
+    dry_run: bool,
+
     /// The flags that the member is started with
     ///
-    /// Of these, --data-dir, --journal, --archive, --encryption-config and --initial-cluster-token
-    /// count. As for the server, they may also come from variables or from --config-file.
+    /// Of these, --data-dir, --journal, --archive, --encryption-config, --memory-limit and
+    /// --initial-cluster-token count. As for the server, they may also come from variables or from
+    /// --config-file.
     #[arg(value_name = "SERVER_FLAGS")]
     server_flags: Vec<OsString>,
 }
@@ -55,6 +60,7 @@ enum Side {
 pub(crate) struct Arguments {
     /// The side whose state is kept; `None` only compares.
     pub(super) keep: Option<Keep>,
+    pub(super) is_dry_run: bool,
     /// The member's configuration.
     pub(super) config: Config,
 }
@@ -75,7 +81,7 @@ impl Subcommand for RepairFlags {
             if is_own {
                 own.push(word);
                 own.extend(if has_value { None } else { words.next() });
-            } else if word == "-h" || word == "--help" || word == "-wjson" {
+            } else if word == "-h" || word == "--help" || word == "-wjson" || name == b"--dry-run" {
                 own.push(word);
             } else {
                 let value = if Flags::takes_next_word(&word) { words.next() } else { None };
@@ -99,6 +105,6 @@ impl Subcommand for RepairFlags {
             Side::Database => Keep::Database,
             Side::Member => Keep::Member,
         });
-        Ok(Arguments { keep, config })
+        Ok(Arguments { keep, is_dry_run: self.dry_run, config })
     }
 }

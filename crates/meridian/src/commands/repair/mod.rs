@@ -4,7 +4,8 @@
 mod arguments;
 mod report;
 
-use offline::repair::{Keep, Repaired};
+use recovery::repair::Keep;
+use recovery::{Difference, WRONG_CLOCK};
 use serde_json::{Value, json};
 use server::start::{self, StartError};
 use tokio::runtime::Runtime;
@@ -13,10 +14,12 @@ use self::arguments::Arguments;
 pub(crate) use self::arguments::RepairFlags;
 use super::changes;
 use super::contract::Job;
+use super::memory;
 use super::output::Console;
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
+        memory::of_server(&self.config).choose();
         match Runtime::new().map(|runtime| runtime.block_on(repair(self, console))) {
             Ok(Ok(json)) => {
                 console.result("", &json);
@@ -46,28 +49,42 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Valu
     json["repaired"] = Value::Null;
     let Some(keep) = arguments.keep else { return Ok(json) };
 
-    let Repaired { begun, difference } = repair.keep(keep).await?;
-    if keep == Keep::Member {
-        let last = begun.before.revision();
+    let repair = repair.plan(keep)?;
+    let mut warnings = repair.planned().warnings().to_vec();
+    warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
+    if arguments.is_dry_run {
+        let difference = repair.planned().difference();
         let table = changes::table(&difference);
+        console
+            .say(&format!("The database's state would change so:\n{table}\nnothing was changed"));
+        json["planned"] = json!({ "changes": difference, "warnings": warnings });
+        return Ok(json);
+    }
+
+    // Running members may have written since the comparison.
+    let installed = repair.install().await?;
+    let begun = installed.receipt;
+    if let Some(content) = &installed.content {
+        let last = begun.before.view().revision();
+        let table = changes::table(&Difference::between(&begun.before, content));
         console
             .say(&format!("The database's keys, as of revision {last}, have changed so:\n{table}"));
     }
-    let warning = begun.is_clock_wrong.then_some(changes::WRONG_CLOCK);
-    if let Some(warning) = warning {
-        console.say(&format!("warning: {warning}"));
+    if installed.is_clock_wrong {
+        console.say(&format!("warning: {WRONG_CLOCK}"));
+        warnings.push(WRONG_CLOCK.to_owned());
     }
     console.say(&format!(
         "repaired: all members begin at slot {} with revision {}, and everything before it \
          compacted",
-        begun.slot, begun.revision
+        begun.slot, installed.revision
     ));
 
     json["repaired"] = json!({
         "kept": if keep == Keep::Member { "member" } else { "database" },
         "slot": begun.slot.0,
-        "revision": begun.revision.0,
-        "warnings": warning.as_slice(),
+        "revision": installed.revision.0,
+        "warnings": warnings,
     });
     Ok(json)
 }

@@ -1,11 +1,11 @@
 //! Describes what the database has and what the member has, and what each choice would lose.
 
-use offline::repair::{Comparison, MemberSide, Side};
+use basics::counted;
+use recovery::repair::{Comparison, MemberSide, Side};
 use serde_json::{Value, json};
 use state::Revision;
 
 use crate::commands::changes;
-use crate::commands::plural::counted;
 
 pub(super) fn describe(comparison: &Comparison) -> String {
     let Comparison { database, member, is_repaired, differ_in_access } = comparison;
@@ -114,7 +114,7 @@ pub(super) fn json(comparison: &Comparison) -> Value {
             json["member"] = side_json(*side);
             json["member_slot"] = side.slot.0.into();
             json["common_revision"] = common.map(|revision| revision.0).into();
-            json["changes"] = changes::json(difference);
+            json["changes"] = json!(difference);
         }
         MemberSide::SlotOnly { applied, .. } => json["member_slot"] = applied.0.into(),
         MemberSide::Empty => {}

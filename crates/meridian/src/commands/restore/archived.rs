@@ -3,44 +3,51 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Heritage, Restored, Store};
+use backup::{Error, Store};
+use basics::counted;
 use config::{ArchiveUrl, Identity};
 use encryption::Encryption;
 use journal::Objects;
+use observe::progress::Lines;
 use offline::restore::Destination;
+use recovery::Source;
 use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
 use super::contents::{Contents, SourceArchive};
 use super::options::ArchiveSource;
-use crate::commands::plural::counted;
-use crate::commands::progress::Lines;
 use crate::commands::selection;
 
 pub(super) fn open(url: &ArchiveUrl, encryption: &Encryption) -> Result<Store, Error> {
     Ok(Store::new(archive::find(url)?, encryption.clone()))
 }
 
-/// Rebuilds the state. The downloads stay in `destination` until the restore has finished.
+/// Rebuilds the state. The downloads stay in `destination` until the restore has finished. A dry
+/// run has none.
 pub(super) fn load(
     runtime: &Runtime,
-    store: Store,
+    mut store: Store,
     source: &ArchiveSource,
-    destination: &Destination,
+    destination: Option<&Destination>,
     lines: &mut Lines<'_>,
 ) -> Result<Contents, Error> {
-    let downloads = destination.downloads()?;
-    let kept = runtime.block_on(downloads.list())?.len();
+    let mut kept = 0;
+    if let Some(destination) = destination {
+        let downloads = destination.downloads()?;
+        kept = runtime.block_on(downloads.list())?.len();
+        store = store.with_cache(Arc::new(downloads));
+    }
     if kept > 0 {
         lines.say(&format!("resuming with {} downloaded before", counted(kept, "object")));
     }
-    let store = store.with_cache(Arc::new(downloads));
+
     let rebuilt = selection::rebuild(runtime, &store, source.selection, lines);
     if kept == 0 && matches!(rebuilt, Err(Error::Refused(_))) {
         // The same command would be refused again. The refusal matters more than a failed cleanup.
-        drop(destination.remove_downloads());
+        drop(destination.map(Destination::remove_downloads));
     }
-    let Restored { mut state, highest_revision, origin, ends, .. } = rebuilt?;
+    let restored = rebuilt?;
+    let origin = restored.origin;
     let owner = match runtime.block_on(Owner::of(&store)) {
         Err(Error::Damaged(error)) => {
             lines.warn(&format!("{error}; delete it before a server uses this archive"));
@@ -48,15 +55,12 @@ pub(super) fn load(
         }
         owner => owner?,
     };
-    state.start_new_journal();
 
     let place = match &source.url {
         ArchiveUrl::Folder(folder) => FolderPlace::of(folder),
         ArchiveUrl::Bucket(_) => None,
     };
     let archive = SourceArchive {
-        heritage: Heritage { owner, ends },
-        highest_revision,
         url: place
             .as_ref()
             .map_or(source.text.clone(), |it| format!("file://{}", it.mounted.display())),
@@ -64,5 +68,5 @@ pub(super) fn load(
         retention: origin.map(|origin| origin.retention),
     };
     let identity = origin.map(|it| Identity { member_id: it.member_id, cluster_id: it.cluster_id });
-    Ok(Contents { state, identity, archive: Some(archive) })
+    Ok(Contents { source: Source::of_archive(restored, owner), identity, archive: Some(archive) })
 }

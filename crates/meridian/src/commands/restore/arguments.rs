@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use backup::Selection;
 use clap::ValueHint;
 use config::{ArchiveUrl, Config, Flags, restored_identity};
+use recovery::Revisions;
 
-use super::options::{ArchiveSource, Jump, Options, Source};
+use super::options::{ArchiveSource, Options, Source};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
+use crate::commands::memory::MemoryFlags;
 use crate::commands::progress::ProgressFlags;
 use crate::commands::selection::SelectionFlags;
 
@@ -60,6 +62,7 @@ pub(crate) struct RestoreFlags {
     /// Replace the cluster in that journal
     ///
     /// Replaces the keys and users of the cluster that has the token. Its members may run.
+    /// Authentication that is on stays on.
     #[arg(long)]
     replace: bool,
 
@@ -69,6 +72,10 @@ pub(crate) struct RestoreFlags {
 
     #[command(flatten)]
     selection: SelectionFlags,
+
+    /// Only show what the store would get
+    #[arg(long)]
+    dry_run: bool,
 
     /// Go on above all revisions that clients know
     ///
@@ -103,6 +110,9 @@ pub(crate) struct RestoreFlags {
     initial_memory_map_size: Option<u64>,
 
     #[command(flatten)]
+    memory: MemoryFlags,
+
+    #[command(flatten)]
     progress: ProgressFlags,
 
     /// The member's name
@@ -135,10 +145,10 @@ impl Subcommand for RestoreFlags {
 
     type Job = Options;
 
-    fn resolve(self, _: &Sources<'_>) -> Result<Options, UsageError> {
+    fn resolve(self, sources: &Sources<'_>) -> Result<Options, UsageError> {
         let source = self.source()?;
         let journal = self.journal()?;
-        let jump = self.jump(&source)?;
+        let revisions = self.revisions(&source)?;
         self.check_replace(journal.as_ref())?;
 
         // The members of a shared journal get their identities when they start.
@@ -149,13 +159,16 @@ impl Subcommand for RestoreFlags {
 
         let name = self.name.as_deref().unwrap_or("default");
         let data_dir = self.data_dir.filter(|dir| !dir.is_empty());
+        let data_dir = PathBuf::from(data_dir.unwrap_or_else(|| format!("{name}.etcd").into()));
         Ok(Options {
-            data_dir: data_dir.unwrap_or_else(|| format!("{name}.etcd").into()).into(),
+            scratch: self.memory.resolve(Some(&data_dir), sources),
+            data_dir,
             wal_dir: self.wal_dir.filter(|dir| !dir.is_empty()).map(PathBuf::from),
             encryption_config: self.encryption_config.map(PathBuf::from),
             dashboard: self.progress.resolve()?,
             skip_hash_check: self.skip_hash_check,
-            jump,
+            revisions,
+            is_dry_run: self.dry_run,
             replace: self.replace,
             identity: (!given.is_empty()).then_some(identity),
             default_identity,
@@ -195,11 +208,11 @@ impl RestoreFlags {
         }
     }
 
-    fn jump(&self, source: &Source) -> Result<Jump, String> {
+    fn revisions(&self, source: &Source) -> Result<Revisions, String> {
         if self.new_timeline {
             return match self.bump_revision {
                 Some(_) => Err("give only one of --new-timeline and --bump-revision".into()),
-                None => Ok(Jump::NewTimeline),
+                None => Ok(Revisions::NewTimeline),
             };
         }
         if self.bump_revision.is_some_and(|by| by > 0) != self.mark_compacted {
@@ -209,9 +222,10 @@ impl RestoreFlags {
         }
 
         Ok(match (self.bump_revision, source) {
-            (None, Source::Archive(_)) => Jump::NewTimeline,
-            (None | Some(0), _) => Jump::None,
-            (Some(by), _) => Jump::By(by),
+            (None, _) if self.replace => Revisions::NewTimeline,
+            (None, Source::Archive(_)) => Revisions::NewTimeline,
+            (None | Some(0), _) => Revisions::Kept,
+            (Some(by), _) => Revisions::RaisedBy(by),
         })
     }
 

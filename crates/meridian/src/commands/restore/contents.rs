@@ -1,13 +1,13 @@
 //! What a restore takes from its source.
 
-use backup::{Heritage, Retention};
+use backup::Retention;
+use basics::shell_word;
 use config::Identity;
-use server::archive::shell_word;
-use state::{Revision, State};
+use recovery::Source;
 
 /// Everything that a restore takes from its source.
 pub(super) struct Contents {
-    pub(super) state: State,
+    pub(super) source: Source,
     /// The member that a source directory or archive belonged to.
     pub(super) identity: Option<Identity>,
     pub(super) archive: Option<SourceArchive>,
@@ -15,10 +15,6 @@ pub(super) struct Contents {
 
 /// The archive that a state is from, and that the new cluster continues.
 pub(super) struct SourceArchive {
-    /// What lets it do so.
-    pub(super) heritage: Heritage,
-    /// The highest revision in any of its timelines.
-    pub(super) highest_revision: Revision,
     /// The value for `--archive`.
     pub(super) url: String,
     /// In a folder, the token that selects the backups.

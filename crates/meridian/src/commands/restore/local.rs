@@ -6,18 +6,20 @@ use std::path::Path;
 
 use config::Identity;
 use encryption::Encryption;
+use engine::{Clock, SystemClock};
 use journal::file::{RealDisk, refuse_mixed};
+use observe::progress::Lines;
 use offline::data_dir::DataDir;
 use offline::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
 };
+use recovery::Revisions;
 use server::etcd_log;
 use tokio::runtime::Runtime;
 
 use super::CHECKPOINT;
 use super::checksum::Checksum;
-use super::options::{Jump, Options};
-use crate::commands::progress::Lines;
+use super::options::Options;
 
 /// An uncompressed source on the local file system.
 pub(super) struct LocalSource<'a> {
@@ -35,7 +37,8 @@ impl LocalSource<'_> {
     ) -> Result<Option<(Transcribed, Destination)>, StoreError> {
         let Self { path, options, encryption } = *self;
         if path.is_dir()
-            || options.jump != Jump::None
+            || options.is_dry_run
+            || options.revisions != Revisions::Kept
             || options.journal.is_some()
             || is_checkpoint(path)?
         {
@@ -45,7 +48,9 @@ impl LocalSource<'_> {
         let done: Result<_, StoreError> = lines.phase("restoring the snapshot", |step| {
             let database = Database::open(path)?;
             let destination = Destination::claim(&options.data_dir, encryption)?;
-            Ok(database.transcribe(&destination, step)?.zip(Some(destination)))
+            Ok(database
+                .transcribe(&destination, SystemClock::new().wall(), step)?
+                .zip(Some(destination)))
         });
         // A checksum mismatch explains a damaged page, so it is reported first.
         checksum.end().and(done)

@@ -5,19 +5,20 @@ mod archived;
 mod arguments;
 mod checksum;
 mod contents;
-mod jump;
 mod local;
 mod options;
 mod outcome;
 mod output;
 mod packed;
-mod replace;
+mod risk;
 
 use std::io;
 use std::path::Path;
 
 use encryption::Encryption;
+use observe::progress::Lines;
 use offline::restore::{Destination, Loaded, StoreError};
+use recovery::Content;
 use serde_json::Value;
 use server::keys;
 use tokio::runtime::Runtime;
@@ -30,13 +31,14 @@ use self::outcome::Outcome;
 use self::output::Output;
 use super::contract::Job;
 use super::output::Console;
-use super::progress::Lines;
+use crate::commands::progress;
 
 /// The first bytes of a checkpoint file.
 const CHECKPOINT: &[u8] = b"MRDNCKP";
 
 impl Job for Options {
     fn run(&self, console: &mut Console<'_>) -> u8 {
+        self.scratch.clone().choose();
         match restore_reporting(self, console.err) {
             Ok(json) => {
                 console.result("", &json);
@@ -52,7 +54,7 @@ impl Job for Options {
 
 /// Restores, reports the progress to `err`, and returns the JSON document.
 fn restore_reporting(options: &Options, err: &mut dyn io::Write) -> Result<Value, StoreError> {
-    let mut lines = Lines::open("restore", err, &options.dashboard).map_err(StoreError)?;
+    let mut lines = progress::open("restore", err, &options.dashboard).map_err(StoreError)?;
     let mut json = restore(options, &mut lines)?.json();
     json["warnings"] = lines.warnings().into();
     Ok(json)
@@ -70,10 +72,9 @@ fn restore(options: &Options, lines: &mut Lines<'_>) -> Result<Outcome, StoreErr
         Source::Archive(source) => {
             let failed = |error| StoreError(format!("{}: {error}", source.url));
             let store = archived::open(&source.url, encryption).map_err(failed)?;
-            let destination = Destination::claim(&options.data_dir, encryption)?;
-            let contents =
-                archived::load(runtime, store, source, &destination, lines).map_err(failed)?;
-            output.write(contents, destination, lines)
+            let destination = claim(options, encryption)?;
+            let loaded = archived::load(runtime, store, source, destination.as_ref(), lines);
+            output.write(loaded.map_err(failed)?, destination, lines)
         }
         Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {
             Some(unpacked) => restore_local(&unpacked.path(), encryption, output, lines)
@@ -96,11 +97,17 @@ fn restore_local(
     let source = LocalSource { path, options, encryption };
     if let Some((transcribed, destination)) = source.transcribe(lines)? {
         transcribed.notes.iter().for_each(|note| lines.say(note));
-        jump::warn_of_kept(transcribed.rest.revision(), lines);
-        return output.finish_directory(&transcribed, None, None, destination, lines);
+        let source = recovery::Source::of(Content::Written(transcribed));
+        let contents = Contents { source, identity: None, archive: None };
+        return output.write(contents, Some(destination), lines);
     }
     let (Loaded { state, notes }, identity) = source.load(output.runtime, lines)?;
     notes.iter().for_each(|note| lines.say(note));
-    let contents = Contents { state, identity, archive: None };
-    output.write(contents, Destination::claim(&options.data_dir, encryption)?, lines)
+    let source = recovery::Source::of(Content::Whole(state));
+    output.write(Contents { source, identity, archive: None }, claim(options, encryption)?, lines)
+}
+
+/// The directory that the restore writes to; `None` for a dry run.
+fn claim(options: &Options, encryption: &Encryption) -> Result<Option<Destination>, StoreError> {
+    (!options.is_dry_run).then(|| Destination::claim(&options.data_dir, encryption)).transpose()
 }

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use backup::Selection;
 use config::{ArchiveUrl, Config, Identity, Listen};
+use engine::values::Scratch;
+use recovery::Revisions;
 
 /// The store that a restore reads.
 #[derive(Debug)]
@@ -26,17 +28,6 @@ pub(super) struct ArchiveSource {
     pub(super) selection: Selection,
 }
 
-/// What becomes of the restored revision. All history before a higher one is compacted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Jump {
-    /// It stays: the default for a file or directory, as in etcd.
-    None,
-    /// It is raised by so much: `--bump-revision`.
-    By(u64),
-    /// It becomes the first of a new timeline: the default for an archive, and `--new-timeline`.
-    NewTimeline,
-}
-
 /// What `meridian restore` is asked to do.
 #[derive(Debug)]
 pub(crate) struct Options {
@@ -57,7 +48,11 @@ pub(crate) struct Options {
     /// Do without the checksum of a snapshot.
     pub(super) skip_hash_check: bool,
     /// What becomes of the revision.
-    pub(super) jump: Jump,
+    pub(super) revisions: Revisions,
+    /// Only show what would be done.
+    pub(super) is_dry_run: bool,
+    /// Where values go that do not fit into memory.
+    pub(super) scratch: Scratch,
     /// The new member's identity, if one of its flags was given.
     pub(super) identity: Option<Identity>,
     /// The identity if neither the flags nor the source give one.

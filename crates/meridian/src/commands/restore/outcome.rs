@@ -1,6 +1,7 @@
 //! The result of a restore, as its JSON document tells it.
 
 use config::Identity;
+use recovery::Difference;
 use serde_json::{Value, json};
 use state::{Digest, Revision};
 
@@ -11,7 +12,9 @@ pub(super) enum Outcome {
     /// In a new cluster of a shared journal.
     Journal { revision: Revision, digest: Digest },
     /// In the cluster that a shared journal already had, whose keys have changed by `changes`.
-    Replaced { revision: Revision, changes: Value },
+    Replaced { revision: Revision, changes: Difference },
+    /// Nowhere, after a dry run. It has this `revision`.
+    Planned { revision: Revision, changes: Difference },
 }
 
 impl Outcome {
@@ -30,6 +33,9 @@ impl Outcome {
             }
             Self::Replaced { revision, changes } => {
                 json!({ "restored": "replacement", "revision": revision.0, "changes": changes })
+            }
+            Self::Planned { revision, changes } => {
+                json!({ "restored": null, "revision": revision.0, "changes": changes })
             }
         }
     }

@@ -1,23 +1,27 @@
-//! Writes a restored state to a data directory or a shared journal.
+//! Installs a restored state in a data directory or a shared journal, and says how to go on.
 
-use config::Identity;
+use basics::{counted, shell_word};
+use config::{Config, Identity};
 use encryption::Encryption;
-use journal::Objects;
-use offline::data_dir::Role;
-use offline::restore::{Destination, EmptyJournal, Saved, StoreError, Transcribed};
+use engine::SystemClock;
+use observe::progress::Lines;
+use offline::restore::{Destination, EmptyJournal, StoreError};
 use offline::timeline::OpenStore;
-use server::archive::shell_word;
+use recovery::targets::{Cluster, Directory, Journal};
+use recovery::{Difference, Installed, Plan, Present, Target, WRONG_CLOCK};
 use server::start;
-use state::{Digest, State};
+use state::{Checkpoint, Digest, Slot};
 use tokio::runtime::Runtime;
 
 use super::contents::{Contents, SourceArchive};
 use super::options::Options;
 use super::outcome::Outcome;
-use super::{jump, replace};
-use crate::commands::plural::counted;
-use crate::commands::progress::Lines;
+use super::risk;
+use crate::commands::changes;
 
+/// A plain server on a catalogue would give the service's private keys to any client.
+const READY_FOR_HOSTS: &str = "ready: this is the catalogue of a service. Start its hosts with \
+                               their usual flags, and then run `meridian account restore --all`";
 /// The token of a server that is given none.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
 
@@ -43,8 +47,7 @@ impl<'a> Output<'a> {
         let journal = match &options.journal {
             None => None,
             Some(config) if options.replace => {
-                let scratch = options.data_dir.with_extension("present");
-                let store = runtime.block_on(replace::open(config, encryption, &scratch))?;
+                let store = runtime.block_on(open_cluster(options, config, encryption))?;
                 Some(TargetJournal::InUse(Box::new(store)))
             }
             Some(config) => {
@@ -55,113 +58,203 @@ impl<'a> Output<'a> {
         Ok(Self { options, runtime, journal })
     }
 
-    /// Raises the revision and writes the state. With a shared journal, `destination` only holds
-    /// temporary files.
+    /// Plans the restore, and carries it out unless there is no `destination`, as in a dry run.
+    /// With a shared journal, that only holds temporary files.
     pub(super) fn write(
         mut self,
-        mut contents: Contents,
-        destination: Destination,
+        Contents { source, identity, archive }: Contents,
+        destination: Option<Destination>,
         lines: &mut Lines<'_>,
     ) -> Result<Outcome, StoreError> {
-        let archived = contents.archive.as_ref().map(|archive| archive.highest_revision);
-        let journal = self.journal.take();
-        if let Some(TargetJournal::InUse(store)) = journal {
-            let outcome = replace::carry_out(self.runtime, *store, contents, lines)?;
-            destination.remove_downloads()?;
-            return Ok(outcome);
-        }
-        jump::carry_out(self.options.jump, &mut contents.state, archived, lines)?;
+        let present = match &self.journal {
+            Some(TargetJournal::InUse(store)) => Present::Stored(store.state().checkpoint()),
+            _ => Present::Nothing,
+        };
+        let archived = archive.as_ref().map(|_| source.highest);
+        let plan = recovery::plan(source, present, self.options.revisions)?;
+        let risks = risk::warnings(self.options.revisions, plan.revision(), archived);
+        risks.iter().chain(plan.warnings()).for_each(|warning| lines.warn(warning));
 
-        if let Some(TargetJournal::Empty(journal)) = journal {
-            return self.write_journal(journal, contents, &destination, lines);
+        let Some(destination) = destination else {
+            let changes = plan.difference();
+            let revision = plan.revision();
+            let table = changes::table(&changes);
+            lines.say(&format!(
+                "With the state of revision {revision}, the store would get:\n{table}"
+            ));
+            lines.say("nothing was changed");
+            return Ok(Outcome::Planned { revision, changes });
+        };
+
+        let origin = Origin { identity, archive };
+        match self.journal.take() {
+            None => self.write_directory(plan, destination, &origin, lines),
+            Some(TargetJournal::Empty(journal)) => {
+                self.write_journal(plan, Journal { journal, scratch: destination }, &origin, lines)
+            }
+            Some(TargetJournal::InUse(store)) => {
+                let outcome = self.replace(plan, Cluster(*store), lines)?;
+                destination.remove_downloads().map(|()| outcome)
+            }
         }
-        let Contents { state, identity, archive } = contents;
-        let expected = state.sizes().in_use;
-        let Saved { bytes, digest } = lines.phase("writing", |step| {
-            destination.write(&state, &mut |bytes| step(bytes, expected.max(bytes)))
-        })?;
-        if let Some(archive) = &archive {
-            self.hand_down(
-                archive,
-                &destination.data_dir().create_archive_objects().map_err(unusable)?,
-            )?;
-        }
-        let written = Transcribed { rest: state, digest, bytes, notes: Vec::new() };
-        self.finish_directory(&written, identity, archive.as_ref(), destination, lines)
     }
 
-    /// Completes a data directory that has its checkpoint. `found` is the identity in the source.
-    pub(super) fn finish_directory(
+    fn write_directory(
         &self,
-        written: &Transcribed,
-        found: Option<Identity>,
-        archive: Option<&SourceArchive>,
+        plan: Plan,
         destination: Destination,
+        origin: &Origin,
         lines: &mut Lines<'_>,
     ) -> Result<Outcome, StoreError> {
         let options = self.options;
-        let dir = self.options.data_dir.display();
-        let identity = options.identity.or(found).unwrap_or(options.default_identity);
-        destination.data_dir().set_role(&Role::File(identity))?;
+        let identity = options.identity.or(origin.identity).unwrap_or(options.default_identity);
+        let (installed, content) =
+            self.install(plan, Directory { destination, identity }, "writing", lines)?;
+        let saved = installed.receipt;
         lines.say(&format!(
             "{}, as member {:016x} of cluster {:016x}; {} bytes",
-            summary(&written.rest, written.digest),
+            summary(&content, saved.digest),
             identity.member_id,
             identity.cluster_id,
-            written.bytes
+            saved.bytes
         ));
-        destination.finish()?;
 
-        let mut command = format!("meridian --data-dir {}", shell_word(&dir.to_string()));
+        let mut start =
+            format!("meridian --data-dir {}", shell_word(&options.data_dir.to_string_lossy()));
         if let Some(file) = &options.encryption_config {
-            command += &format!(" --encryption-config {}", shell_word(&file.to_string_lossy()));
+            start += &format!(" --encryption-config {}", shell_word(&file.to_string_lossy()));
         }
-        if let Some(archive) = archive {
-            note_cluster_id(found, identity.cluster_id, "--name and the --initial-* flags", lines);
-            lines.say("for a trial beside a cluster that still runs, start without the archive");
-            command += &format!(" {}", archive.flags());
+        if let Some(archive) = &origin.archive {
+            start += &format!(" {}", archive.flags());
             if let Some(token) = archive.token.as_ref().filter(|token| *token != DEFAULT_TOKEN) {
-                command += &format!(" --initial-cluster-token {}", shell_word(token));
+                start += &format!(" --initial-cluster-token {}", shell_word(token));
             }
         }
-        lines.say(&format!("ready: {command}"));
 
-        let revision = written.rest.revision();
-        Ok(Outcome::Directory { revision, digest: written.digest, identity, start: command })
+        if is_catalogue(&content) {
+            lines.say(READY_FOR_HOSTS);
+        } else {
+            if origin.archive.is_some() {
+                note_cluster_id(
+                    origin.identity,
+                    identity.cluster_id,
+                    "--name and the --initial-* flags",
+                    lines,
+                );
+                lines.say("for a trial beside a cluster that still runs, use `meridian drill`");
+            }
+            lines.say(&format!("ready: {start}"));
+        }
+        Ok(Outcome::Directory {
+            revision: installed.revision,
+            digest: saved.digest,
+            identity,
+            start,
+        })
     }
 
     fn write_journal(
         &self,
-        journal: EmptyJournal,
-        contents: Contents,
-        scratch: &Destination,
+        plan: Plan,
+        journal: Journal,
+        origin: &Origin,
         lines: &mut Lines<'_>,
     ) -> Result<Outcome, StoreError> {
-        let Contents { mut state, identity, archive } = contents;
-        let reserved = self.runtime.block_on(journal.reserve())?;
-        if let Some(archive) = &archive {
-            self.hand_down(archive, reserved.objects())?;
-        }
-        let digest = lines.phase("writing to the journal", |step| {
-            self.runtime.block_on(reserved.fill(&mut state, scratch, step))
-        })?;
-        scratch.remove_downloads()?;
-        lines.say(&summary(&state, digest));
+        let (installed, content) = self.install(plan, journal, "writing to the journal", lines)?;
+        lines.say(&summary(&content, installed.receipt));
 
         let mut ready =
             "ready: start the members with this --journal and token, and empty data directories"
                 .to_owned();
-        if let (Some(archive), Some(config)) = (&archive, &self.options.journal) {
-            note_cluster_id(identity, config.identity.cluster_id, "the token", lines);
+        if let (Some(archive), Some(config)) = (&origin.archive, &self.options.journal) {
+            note_cluster_id(origin.identity, config.identity.cluster_id, "the token", lines);
             ready += &format!(", and with {}", archive.flags());
         }
-        lines.say(&ready);
-        Ok(Outcome::Journal { revision: state.revision(), digest })
+        lines.say(if is_catalogue(&content) { READY_FOR_HOSTS } else { &ready });
+        Ok(Outcome::Journal { revision: installed.revision, digest: installed.receipt })
     }
 
-    fn hand_down(&self, archive: &SourceArchive, local: &dyn Objects) -> Result<(), StoreError> {
-        self.runtime.block_on(archive.heritage.give_to(local)).map_err(unusable)
+    fn replace(
+        &self,
+        plan: Plan,
+        cluster: Cluster,
+        lines: &mut Lines<'_>,
+    ) -> Result<Outcome, StoreError> {
+        lines.say("storing the state beside the journal");
+        let (installed, content) = self.install(plan, cluster, "storing the state", lines)?;
+
+        // Running members may have written since the plan was made.
+        let before = installed.receipt.before;
+        let changes = Difference::between(&before, &content);
+        let table = changes::table(&changes);
+        let last = before.view().revision();
+        lines.say(&format!("The cluster's keys, as of revision {last}, have changed so:\n{table}"));
+        lines.say(&format!(
+            "ready: the cluster goes on at revision {}; running members follow by themselves, and \
+             stopped ones when they start",
+            installed.revision
+        ));
+        Ok(Outcome::Replaced { revision: installed.revision, changes })
     }
+
+    /// Installs the plan, and returns the content apart.
+    fn install<T: Target<Error = StoreError>>(
+        &self,
+        plan: Plan,
+        target: T,
+        phase: &'static str,
+        lines: &mut Lines<'_>,
+    ) -> Result<(Installed<T::Receipt>, Checkpoint), StoreError> {
+        let before = plan.revision();
+        let mut installed = lines.phase(phase, |step| {
+            self.runtime.block_on(recovery::install(plan, target, &SystemClock::new(), step))
+        })?;
+
+        let after = installed.revision;
+        if after > before {
+            lines.say(&format!(
+                "revision {before} became {after}, and everything before it compacted"
+            ));
+        }
+        if installed.is_clock_wrong {
+            lines.warn(WRONG_CLOCK);
+        }
+        let content = installed.content.take().expect("a restore has a content");
+        Ok((installed, content))
+    }
+}
+
+/// What the source tells of its store.
+struct Origin {
+    identity: Option<Identity>,
+    archive: Option<SourceArchive>,
+}
+
+/// Reads the cluster whose state is to be replaced.
+async fn open_cluster(
+    options: &Options,
+    config: &Config,
+    keys: &Encryption,
+) -> Result<OpenStore, StoreError> {
+    let store = start::shared_store(config, keys).await.map_err(unusable)?;
+    let store = OpenStore::open(store, &options.data_dir.with_extension("present")).await?;
+    if store.state().slot() == Slot(0) {
+        return Err(StoreError(format!(
+            "the journal has no cluster with the token {:?}: check --journal and \
+             --initial-cluster-token, or leave out --replace to create one",
+            config.initial_cluster_token
+        )));
+    }
+    Ok(store)
+}
+
+fn is_catalogue(content: &Checkpoint) -> bool {
+    let Some(record) = content.view().get(account::Contents::SERVICE.as_bytes()) else {
+        return false;
+    };
+    let mut contents = account::Contents::default();
+    contents.set(account::Contents::SERVICE, record.read_value().ok().as_deref());
+    contents.service.is_some()
 }
 
 fn unusable(error: impl std::error::Error) -> StoreError {
@@ -188,17 +281,19 @@ fn note_cluster_id(
     }
 }
 
-fn summary(state: &State, digest: Digest) -> String {
-    let compacted = match state.compact_revision().0 {
+fn summary(content: &Checkpoint, digest: Digest) -> String {
+    let view = content.view();
+    let compacted = match view.compact_revision().0 {
         never if never < 0 => "never compacted".to_owned(),
         at => format!("compacted at {at}"),
     };
-    let auth = state.auth();
+    let none = state::Auth::default();
+    let auth = content.auth().unwrap_or(&none);
     format!(
         "restored revision {} ({compacted}), {}, {}, {}, {} (auth {}), HashKV {}",
-        state.revision(),
-        counted(state.leases().count(), "lease"),
-        counted(state.alarms().count(), "alarm"),
+        view.revision(),
+        counted(content.leases().len(), "lease"),
+        counted(content.alarms().len(), "alarm"),
         counted(auth.users().count(), "user"),
         counted(auth.roles().count(), "role"),
         if auth.is_enabled() { "on" } else { "off" },

@@ -8,13 +8,13 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use flate2::bufread::MultiGzDecoder;
+use observe::progress::Lines;
 use offline::restore::StoreError;
 use ruzstd::decoding::StreamingDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use zip::ZipArchive;
 
 use super::CHECKPOINT;
-use crate::commands::progress::Lines;
 
 /// The most that is unpacked of one file.
 const MAX_BYTES: u64 = 64 << 30;

@@ -1,21 +1,25 @@
 //! The command line of `meridian rollback`.
 
-use backup::Selection;
+use remote::Remote;
 
-use super::choice::{Choice, ChoiceFlags, Consent};
+use super::choice::{Choice, ChoiceFlags};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
-use crate::commands::remote::{Remote, RemoteFlags};
+use crate::commands::remote_flags::RemoteFlags;
 
 const EXAMPLES: &str = "\
 Examples:
   meridian rollback --to 2026-03-01T14:30:00Z --dry-run
+  meridian rollback --to \"10m ago\" --namespace shop
   meridian rollback --revision 81234 --yes";
 
-/// Take a running store back to an earlier state
+/// Take a running store or some of its keys back in time
 ///
 /// The state comes from the members' --archive. The command first shows which keys would change,
 /// and asks. Keys and leases go back; users, roles and members stay. The revision jumps forward and
 /// everything before is compacted, so that clients list again. A second rollback undoes the first.
+///
+/// Kubernetes' controllers and the holders of locks must forget what they have seen, so the
+/// rollback first takes their Leases and locks, and waits until they must have noticed.
 ///
 /// The first endpoint that answers does the work. With authentication enabled it needs the root
 /// role. --command-timeout limits the time for a member to begin, and to serve again afterwards.
@@ -36,15 +40,14 @@ pub(crate) struct RollbackFlags {
 #[derive(Debug)]
 pub(crate) struct Arguments {
     pub(super) remote: Remote,
-    pub(super) selection: Selection,
-    pub(super) consent: Consent,
+    pub(super) choice: Choice,
 }
 
 impl Subcommand for RollbackFlags {
     type Job = Arguments;
 
     fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
-        let Choice { selection, consent } = self.choice.resolve()?;
-        Ok(Arguments { remote: self.remote.resolve(&[], sources)?, selection, consent })
+        let choice = self.choice.resolve()?;
+        Ok(Arguments { remote: self.remote.resolve(&[], sources)?, choice })
     }
 }

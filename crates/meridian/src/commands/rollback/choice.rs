@@ -3,7 +3,10 @@
 
 use std::io::{self, IsTerminal};
 
+use admin::history::model::{Rollback, RollbackRequest};
 use backup::{Selection, Target};
+use recovery::partial::Scope;
+use state::Revision;
 
 use super::error::RollbackError;
 use crate::commands::contract::UsageError;
@@ -13,8 +16,8 @@ use crate::commands::selection;
 #[derive(clap::Args)]
 pub(in crate::commands) struct ChoiceFlags {
     // What decides over the data has no variable, which may have been set for another purpose.
-    /// Go back to the state at this time
-    #[arg(long, value_name = "TIME")]
+    /// Go back to this time, or to an age such as "5m ago"
+    #[arg(long, alias = "at", value_name = "TIME")]
     to: Option<String>,
 
     /// Go back to the state at this revision
@@ -24,6 +27,24 @@ pub(in crate::commands) struct ChoiceFlags {
     /// The timeline, if several have that state
     #[arg(long, value_name = "N")]
     timeline: Option<String>,
+
+    /// Take only the keys with this prefix back
+    ///
+    /// These are ordinary writes: no revision jumps, and no watch ends. With --namespace, give the
+    /// --etcd-prefix of the API servers here if several clusters share the store.
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Vec<String>,
+
+    /// Take only this namespace of Kubernetes back, with its objects
+    #[arg(long, value_name = "NAME")]
+    namespace: Vec<String>,
+
+    /// Leave the keys alone that have changed after this revision
+    ///
+    /// A preview of a prefix or a namespace prints the command with this flag. The same command
+    /// finishes a rollback that was interrupted.
+    #[arg(long, value_name = "N", value_parser = selection::revision, hide_short_help = true)]
+    unchanged_since: Option<Revision>,
 
     /// Do not ask; required without a terminal
     #[arg(long)]
@@ -35,9 +56,12 @@ pub(in crate::commands) struct ChoiceFlags {
 }
 
 /// What those flags say.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(in crate::commands) struct Choice {
     pub(in crate::commands) selection: Selection,
+    /// `None` for the whole store.
+    pub(in crate::commands) scope: Option<Scope>,
+    unchanged_since: Option<Revision>,
     pub(in crate::commands) consent: Consent,
 }
 
@@ -61,12 +85,38 @@ impl ChoiceFlags {
         let timeline = read("timeline", self.timeline, selection::timeline)?;
         let selection = Selection { target, timeline };
 
+        // A second one would otherwise replace the first, and leave those keys out unseen.
+        if self.prefix.len() > 1 || self.namespace.len() > 1 {
+            return Err(
+                "give one --prefix or --namespace, and run the command again for another".into()
+            );
+        }
+        let scope = Scope::new(self.prefix.into_iter().next(), self.namespace.into_iter().next())?;
+        if self.unchanged_since.is_some() && scope.is_none() {
+            return Err("--unchanged-since needs --prefix or --namespace".into());
+        }
+
         let consent = match (self.dry_run, self.yes) {
             (true, _) => Consent::PreviewOnly,
             (false, true) => Consent::Given,
             (false, false) => Consent::ToBeAsked,
         };
-        Ok(Choice { selection, consent })
+        Ok(Choice { selection, scope, unchanged_since: self.unchanged_since, consent })
+    }
+}
+
+impl Choice {
+    /// The request for this choice. After a `preview`, some keys go back only as that has seen
+    /// them.
+    pub(in crate::commands) fn request(&self, preview: Option<&Rollback>) -> RollbackRequest {
+        let scope = self.scope.as_ref();
+        let previewed = scope.and(preview).map(|preview| preview.from_revision);
+        RollbackRequest {
+            to: self.selection.into(),
+            prefix: scope.and_then(Scope::prefix).map(str::to_owned),
+            namespace: scope.and_then(Scope::namespace).map(str::to_owned),
+            unchanged_since: previewed.or(self.unchanged_since.map(|revision| revision.0)),
+        }
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use recovery::partial::Scope;
+use remote::Failure;
 use wire::grpc::Code;
-
-use crate::commands::remote::Failure;
 
 #[derive(Debug)]
 pub(in crate::commands) enum RollbackError {
@@ -33,13 +33,21 @@ impl RollbackError {
 
     /// The failure of the call that carries the rollback out. A member's own errors say whether the
     /// store has changed. Nothing is known after a broken connection.
-    pub(super) fn of_rollback(failure: Failure) -> Self {
+    pub(super) fn of_rollback(failure: Failure, scope: Option<&Scope>) -> Self {
+        let remedy = match scope {
+            None => {
+                "Run the command with --dry-run: it took effect if the present revision has jumped"
+            }
+            Some(_) => "Finish it with the command above",
+        };
         match failure {
+            Failure::Status(Code::Unknown, why) if scope.is_some() => {
+                Self::Unknown(format!("{why}. {remedy}"))
+            }
             Failure::Status(Code::Unknown, why) => Self::Unknown(why),
             failure @ Failure::Status(..) => Self::of_preview(failure),
             failure => Self::Unknown(format!(
-                "it is not known whether the rollback took effect. {} Run the command with \
-                 --dry-run: it took effect if the present revision has jumped",
+                "it is not known whether the rollback took effect. {} {remedy}",
                 failure.problem()
             )),
         }

@@ -4,34 +4,33 @@
 mod arguments;
 pub(super) mod choice;
 mod error;
+pub(super) mod report;
 
 use std::io::Write;
 use std::time::Duration;
 
-use backup::{Selection, Target, timestamp};
+use admin::history::model::Rollback;
 use config::Url;
-use engine::timeline::{Changes, Difference};
+use observe::progress::Lines;
+use remote::{Channel, Client, Failure, Remote};
 use serde_json::{Value, json};
-use state::Timestamp;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout};
 use wire::etcdserverpb::{RangeRequest, RangeResponse};
+use wire::timeline as pb;
 use wire::timeline::rollback_response::Step;
-use wire::timeline::{self as pb, rollback_request};
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::RollbackFlags;
-use self::choice::Consent;
+use self::choice::{Choice, Consent};
 use self::error::RollbackError;
-use super::changes;
+use self::report::Report;
 use super::contract::Job;
 use super::output::{Console, Format};
-use super::progress::Lines;
-use super::remote::{Channel, Client, Failure, Remote};
+use super::progress;
 
-const METHOD: &str = "meridian.timeline.v1.Timeline/Rollback";
-const QUESTION: &str =
-    "Roll the store back? Clients are interrupted while the members load it. Type yes:";
+const OF_STORE: &str = "meridian.timeline.v1.Timeline/Rollback";
+const OF_KEYS: &str = "meridian.timeline.v1.Timeline/RollbackKeys";
 const RETRY: Duration = Duration::from_millis(200);
 
 impl Job for Arguments {
@@ -60,12 +59,19 @@ fn rollback(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, R
     let mut session = Session {
         runtime: &runtime,
         remote: &arguments.remote,
+        choice: &arguments.choice,
+        report: Report {
+            subject: "the store",
+            command: "meridian rollback".to_owned(),
+            connection: arguments.remote.flags(),
+            scope: arguments.choice.scope.as_ref(),
+        },
         client: Client::new(&arguments.remote).map_err(RollbackError::NotDone)?,
-        lines: Lines::open("rollback", console.err, &[]).map_err(RollbackError::NotDone)?,
+        lines: progress::open("rollback", console.err, &[]).map_err(RollbackError::NotDone)?,
         format: console.format,
         out: console.out,
     };
-    let result = session.run(arguments);
+    let result = session.run();
 
     // Do not wait for blocked threads, such as a DNS lookup.
     drop(session);
@@ -76,94 +82,85 @@ fn rollback(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, R
 struct Session<'a> {
     runtime: &'a Runtime,
     remote: &'a Remote,
+    choice: &'a Choice,
+    report: Report<'a>,
     client: Client<'a>,
     lines: Lines<'a>,
     format: Format,
     out: &'a mut dyn Write,
 }
 
-/// The responses to one call.
-struct Answer {
-    preview: pb::Preview,
-    /// The result, if the call has carried out the rollback.
-    done: Option<pb::Done>,
-}
-
 impl Session<'_> {
-    fn run(&mut self, arguments: &Arguments) -> Result<Value, RollbackError> {
-        let mut request = request(arguments.selection);
-        if arguments.consent != Consent::Given {
-            let Answer { preview, .. } = self.call(&request)?;
-            if arguments.consent == Consent::PreviewOnly {
-                self.say("nothing was changed");
-                return Ok(document(&preview));
+    fn run(&mut self) -> Result<Value, RollbackError> {
+        let Choice { selection, consent, .. } = *self.choice;
+        let mut preview = None;
+        if consent != Consent::Given {
+            let shown = self.call(&self.choice.request(None).for_member(selection, false))?;
+            if consent == Consent::PreviewOnly {
+                self.say(&self.report.unchanged(&shown));
+                return Ok(json!(shown));
             }
-            choice::ask(|| self.say(QUESTION))?;
+            choice::ask(|| self.say(&self.report.question()))?;
+            preview = Some(shown);
         }
 
-        request.carry_out = true;
-        let Answer { mut preview, done } = self.call(&request)?;
-        let Some(done) = done else {
-            let why = "the member ended the call without a result";
-            return Err(RollbackError::Unknown(why.to_owned()));
-        };
-        if done.is_clock_wrong {
-            self.say(&format!("warning: {}", changes::WRONG_CLOCK));
-            preview.warnings.push(changes::WRONG_CLOCK.to_owned());
+        let answer =
+            self.call(&self.choice.request(preview.as_ref()).for_member(selection, true))?;
+        let mut json = json!(answer);
+        if let Some(done) = answer.done.filter(|_| self.choice.scope.is_none()) {
+            let endpoints = self.report_members(done.revision);
+            json["serves"] = endpoints.iter().all(|endpoint| endpoint["serves"] == true).into();
+            json["endpoints"] = endpoints.into();
         }
-        self.say(&format!(
-            "rolled back: the store goes on at revision {}, and everything before it is compacted\n\
-             to undo it: meridian rollback --revision {}",
-            done.first_revision, done.last_revision
-        ));
-
-        let mut json = document(&preview);
-        json["rolled_back"] = true.into();
-        json["revision"] = done.first_revision.into();
-        json["undo_revision"] = done.last_revision.into();
-        json["endpoints"] = self.report_members(done.first_revision).into();
         Ok(json)
     }
 
-    /// Makes one call, and prints its preview.
-    fn call(&mut self, request: &pb::RollbackRequest) -> Result<Answer, RollbackError> {
+    /// Makes one call, and prints its preview and its result.
+    fn call(&mut self, request: &pb::RollbackKeysRequest) -> Result<Rollback, RollbackError> {
         let runtime = self.runtime;
         let limit = self.remote.command_timeout;
-        let explain =
-            if request.carry_out { RollbackError::of_rollback } else { RollbackError::of_preview };
-        let mut channel = runtime.block_on(self.first_that_answers())?;
-        let begun =
-            runtime.block_on(async { timeout(limit, channel.stream(METHOD, request)).await });
-        let late = |_| Failure::Late(limit);
-        let mut responses = begun.map_err(late).flatten().map_err(explain)?;
-        let mut next = || {
-            let response = runtime.block_on(responses.next::<pb::RollbackResponse>());
-            response.map(|response| response.and_then(|response| response.step)).map_err(explain)
+        let scope = self.choice.scope.as_ref();
+        let of_store = request.rollback.unwrap_or_default();
+        let explain = |failure| match of_store.carry_out {
+            true => RollbackError::of_rollback(failure, scope),
+            false => RollbackError::of_preview(failure),
         };
+        let ended = || explain(Failure::Transport("the member has ended the call".to_owned()));
 
-        let preview = self.lines.phase("reading the archive", |report| {
+        let mut channel = runtime.block_on(self.first_that_answers())?;
+        let call = async {
+            match scope {
+                None => channel.stream(OF_STORE, &of_store).await,
+                Some(_) => channel.stream(OF_KEYS, request).await,
+            }
+        };
+        let begun = runtime.block_on(async { timeout(limit, call).await });
+        let mut responses = begun.map_err(|_| Failure::Late(limit)).flatten().map_err(explain)?;
+        let mut after_progress = |report: &mut dyn FnMut(u64, u64)| {
             loop {
-                match next()? {
+                let response = runtime.block_on(responses.next::<pb::RollbackResponse>());
+                match response.map_err(explain)?.and_then(|response| response.step) {
                     Some(Step::Progress(progress)) => report(progress.done, progress.total),
-                    Some(Step::Preview(preview)) => return Ok(preview),
-                    _ => {
-                        let why = "the member ended the call without a preview";
-                        return Err(explain(Failure::Transport(why.to_owned())));
-                    }
+                    step => return Ok(step),
                 }
             }
-        })?;
-        self.say(&describe(&preview));
-        if !request.carry_out {
-            return Ok(Answer { preview, done: None });
+        };
+
+        let step = self.lines.phase("reading the archive", &mut after_progress)?;
+        let Some(Step::Preview(preview)) = step else { return Err(ended()) };
+        let mut answer = Rollback::from(preview);
+        self.say(&self.report.preview(&answer));
+        if !of_store.carry_out {
+            return Ok(answer);
         }
 
-        self.lines.say("storing that state where every member finds it");
-        let done = match next()? {
-            Some(Step::Done(done)) => Some(done),
-            _ => None,
-        };
-        Ok(Answer { preview, done })
+        self.lines.say(&self.report.beginning(&answer));
+        let step = self.lines.phase("writing", &mut after_progress)?;
+        let Some(Step::Done(done)) = step else { return Err(ended()) };
+        let shown = answer.warnings.clone();
+        answer.complete(done, true);
+        self.say(&self.report.result(&answer, &shown));
+        Ok(answer)
     }
 
     async fn first_that_answers(&self) -> Result<Channel, RollbackError> {
@@ -223,52 +220,4 @@ impl Session<'_> {
             Format::Json => self.lines.say(text),
         }
     }
-}
-
-fn request(selection: Selection) -> pb::RollbackRequest {
-    let target = match selection.target {
-        Target::Time(time) => Some(rollback_request::Target::TimeMs(time.0)),
-        Target::Revision(revision) => Some(rollback_request::Target::Revision(revision.0)),
-        Target::Latest => None,
-    };
-    let timeline = selection.timeline.map_or(0, |timeline| timeline.0);
-    pb::RollbackRequest { target, timeline, carry_out: false }
-}
-
-fn difference(preview: &pb::Preview) -> Difference {
-    let counts =
-        |it: &pb::Changes| Changes { added: it.added, changed: it.changed, removed: it.removed };
-    Difference {
-        total: preview.total.as_ref().map(counts).unwrap_or_default(),
-        by_prefix: preview.by_prefix.iter().map(|it| (it.prefix.to_vec(), counts(it))).collect(),
-    }
-}
-
-/// The preview as the operator reads it.
-pub(super) fn describe(preview: &pb::Preview) -> String {
-    let warnings: String = preview.warnings.iter().map(|it| format!("\nwarning: {it}")).collect();
-    format!(
-        "From revision {} back to revision {} of {}, in the archive's timeline {}:\n{}\n\
-         What clients write from now until the rollback is taken back too.{warnings}",
-        preview.present_revision,
-        preview.revision,
-        timestamp::format(Timestamp(preview.time_ms)),
-        preview.timeline,
-        changes::table(&difference(preview))
-    )
-}
-
-/// The JSON document of a rollback that has not been carried out.
-fn document(preview: &pb::Preview) -> Value {
-    json!({
-        "rolled_back": false,
-        "from_revision": preview.present_revision,
-        "to": {
-            "revision": preview.revision,
-            "time": timestamp::format(Timestamp(preview.time_ms)),
-            "timeline": preview.timeline,
-        },
-        "changes": changes::json(&difference(preview)),
-        "warnings": preview.warnings,
-    })
 }

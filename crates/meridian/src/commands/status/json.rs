@@ -3,8 +3,10 @@
 //! Every field is always there, and null where nothing is known. Ids are hexadecimal strings,
 //! because jq and JavaScript round numbers above 2^53.
 
+use backup::timestamp;
 use serde_json::{Value, json};
-use wire::doctor::{Backup, Detail, Journal, Summary};
+use state::Timestamp;
+use wire::doctor::{Backup, Detail, Journal, Summary, WentBack};
 
 use super::view::{MemberRow, View};
 use crate::commands::examination::Attempt;
@@ -23,6 +25,16 @@ pub(super) fn document(view: &View<'_>) -> Value {
         "journal": summary.and_then(|summary| summary.journal.as_ref()).map(journal),
         "backup": summary.and_then(|summary| summary.backup.as_ref()).map(backup),
         "encryption": summary.map(|summary| details(&summary.encryption)),
+        "went_back": summary.and_then(|it| it.went_back.as_ref()).map(|it| went_back(view, it)),
+    })
+}
+
+fn went_back(view: &View<'_>, went_back: &WentBack) -> Value {
+    json!({
+        "time": timestamp::format(Timestamp(went_back.time_ms.unsigned_abs())),
+        "from_revision": went_back.from_revision,
+        "partial": went_back.is_partial,
+        "undo": view.undo(went_back),
     })
 }
 

@@ -7,6 +7,8 @@ mod service;
 mod text;
 mod view;
 
+use remote::{Failure, block_on};
+
 pub(crate) use self::arguments::StatusFlags;
 use self::arguments::{Arguments, Members};
 use self::view::View;
@@ -14,7 +16,6 @@ use super::contract::Job;
 use super::examination::{Attempt, Examination};
 use super::layout::Medium;
 use super::output::Console;
-use super::remote::{Failure, block_on};
 
 const NOT_READY: u8 = 1;
 
@@ -39,7 +40,7 @@ impl Members {
     /// Prints the status, and returns true if every member that was asked is ready.
     fn show(&self, console: &mut Console<'_>) -> Result<bool, String> {
         let examination = block_on(self.examine())?;
-        let view = View::of(&examination);
+        let view = View { connection: self.scope.remote.flags(), ..View::of(&examination) };
         console.result(&text::text(&view, Medium::of_stdout()), &json::document(&view));
         Ok(examination.attempts.iter().all(Attempt::is_ready))
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use admin::Request;
 use admin::report::{AccountRow, Backend, Diagnosis, HostRow};
-use basics::human_size;
+use basics::{counted, human_size};
 use diagnosis::latency;
 use serde_json::json;
 use wire::doctor::{Finding, Severity};
@@ -14,7 +14,6 @@ use crate::commands::admin_client::AdminClient;
 use crate::commands::examination::{Report, write_findings};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
-use crate::commands::plural::counted;
 
 /// Prints the status, and returns true if the host that was asked is ready.
 pub(super) fn show(admin: &AdminClient, console: &mut Console<'_>) -> Result<bool, String> {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use diagnosis::Findings;
+use remote::{Failure, Page};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Backup, Detail, Diagnosis, Journal, Member, Progress, Standing, Summary};
 use wire::grpc::Code;
@@ -11,7 +12,6 @@ use super::view::View;
 use super::{json, text};
 use crate::commands::examination::{Attempt, Examination, Pages};
 use crate::commands::layout::Medium;
-use crate::commands::remote::{Failure, Page};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const HOUR_MS: i64 = 3_600_000;
@@ -61,6 +61,7 @@ fn detail(name: &str, text: &str) -> Detail {
 
 fn summary() -> Summary {
     Summary {
+        went_back: None,
         ready: true,
         since_ms: NOW_MS - 50 * HOUR_MS,
         leader_id: 0xa1,

@@ -3,18 +3,17 @@
 //! `testdata/` has examples of the layout.
 
 use anstyle::Style;
-use basics::human_size;
+use backup::timestamp;
+use basics::{counted, human_size, without_error_numbers};
 use diagnosis::{Verdict, period};
+use remote::Failure;
+use state::Timestamp;
 use wire::doctor::{Backup, Finding, Journal, Severity, Summary};
 
 use super::members;
 use super::view::View;
 use crate::commands::examination::{Attempt, NOT_EXAMINED, write_findings};
-use crate::commands::layout::{
-    BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap, without_error_numbers,
-};
-use crate::commands::plural::counted;
-use crate::commands::remote::Failure;
+use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 
 /// The longest label, `encryption`, and two spaces.
 const LABEL_WIDTH: usize = 12;
@@ -49,6 +48,7 @@ pub(super) fn text(view: &View<'_>, medium: Medium) -> String {
         }
         if let Some(summary) = source.summary() {
             store(summary, clock_ms(source), &mut sheet);
+            went_back(view, summary, clock_ms(source), &mut sheet);
         }
     }
     notice_names(&notices, &mut sheet);
@@ -148,6 +148,21 @@ fn store(summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
         // Scripts wait for phrases such as "may be destroyed", which a line break would hide.
         let text = without_error_numbers(&detail.text);
         sheet.entry(&label(&detail.name, HEADING), &text, Wrap::OnTerminal);
+    }
+}
+
+fn went_back(view: &View<'_>, summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
+    let Some(went_back) = &summary.went_back else { return };
+    let text = format!(
+        "{} from revision {}, {} ago, at {}",
+        if went_back.is_partial { "some keys" } else { "the store" },
+        went_back.from_revision,
+        age(went_back.time_ms, now_ms),
+        timestamp::format(Timestamp(went_back.time_ms.unsigned_abs()))
+    );
+    row("went back", &text, sheet);
+    if let Some(undo) = view.undo(went_back) {
+        sheet.command(&label("to undo", HEADING), &undo);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Chooses, from the answers of all endpoints, what the text and the JSON of a status show.
 
-use wire::doctor::{Member, Progress, Standing, Summary};
+use wire::doctor::{Member, Progress, Standing, Summary, WentBack};
 
 use crate::commands::examination::{Attempt, Examination, Report};
 
@@ -14,6 +14,8 @@ pub(super) struct View<'a> {
     pub(super) members: Vec<MemberRow<'a>>,
     /// The cluster has regions, observers or distances to show.
     pub(super) is_spread: bool,
+    /// The flags with which a printed command reaches the same members.
+    pub(super) connection: String,
 }
 
 /// One member of the cluster.
@@ -27,6 +29,12 @@ pub(super) struct MemberRow<'a> {
 }
 
 impl<'a> View<'a> {
+    /// The command that undoes the last rollback, if the member tells it.
+    pub(super) fn undo(&self, went_back: &WentBack) -> Option<String> {
+        let connection = if went_back.is_account { "" } else { &self.connection };
+        (!went_back.undo.is_empty()).then(|| format!("{}{connection}", went_back.undo))
+    }
+
     pub(super) fn of(examination: &'a Examination) -> Self {
         let Examination { attempts, report } = examination;
 
@@ -43,7 +51,7 @@ impl<'a> View<'a> {
 
         let diagnosis = source.and_then(Attempt::diagnosis);
         let is_spread = diagnosis.is_some_and(|it| diagnosis::is_spread(&it.members));
-        Self { report, attempts, source, members, is_spread }
+        Self { report, attempts, source, members, is_spread, connection: String::new() }
     }
 
     pub(super) fn summary(&self) -> Option<&'a Summary> {

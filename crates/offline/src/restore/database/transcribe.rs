@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use engine::checkpoint::{ParallelWriter, unforeseeable_hash};
 use etcd_db::{bucket, key};
-use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint};
+use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint, Timestamp};
 
 use super::{Database, note_keyless, note_missing_leases, refused};
 use crate::restore::{Destination, Progress, StoreError};
@@ -50,6 +50,7 @@ impl From<StreamError> for Stop {
 pub(super) fn transcribe(
     database: &Database,
     destination: &Destination,
+    now: Timestamp,
     progress: Progress<'_>,
 ) -> Result<Option<Transcribed>, StoreError> {
     // All but the records is small, and is imported as usual. It gives the checkpoint's first
@@ -57,7 +58,8 @@ pub(super) fn transcribe(
     let (import, mut notes) = database.load_all_but_records()?;
     let finished =
         import.finish(newest(database)?, database.meta.scheduled, database.meta.restored_epoch());
-    let (rest, _) = finished.map_err(|error| database.invalid(0, error))?;
+    let (mut rest, _) = finished.map_err(|error| database.invalid(0, error))?;
+    rest.raise_epoch(state::first_revision(now, rest.revision()).epoch());
 
     let hashes = [unforeseeable_hash(), unforeseeable_hash()];
     let mut transcript = StreamedCheckpoint::new(rest.checkpoint(), hashes);

@@ -36,6 +36,14 @@ pub(super) struct TornAt {
     pub(super) offset: u64,
 }
 
+/// Where the last whole record of a log ends, and the running checksum there.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct End {
+    pub(super) segment: usize,
+    pub(super) offset: u64,
+    pub(super) checksum: u32,
+}
+
 /// The lengths in the first eight bytes of a frame.
 #[derive(Clone, Copy)]
 struct Head {
@@ -53,6 +61,7 @@ pub(super) struct Frames<'a> {
     checksum: u32,
     /// Set if the log has ended within a record.
     pub(super) torn: Option<TornAt>,
+    pub(super) end: End,
 }
 
 /// What is wrong with a frame.
@@ -65,7 +74,15 @@ enum Fault {
 impl<'a> Frames<'a> {
     pub(super) fn new(segments: &'a [Segment]) -> Self {
         let window = Window::default();
-        Self { segments, segment: 0, offset: 0, window, checksum: 0, torn: None }
+        Self {
+            segments,
+            segment: 0,
+            offset: 0,
+            window,
+            checksum: 0,
+            torn: None,
+            end: End::default(),
+        }
     }
 
     /// The number of bytes read so far.
@@ -87,19 +104,24 @@ impl<'a> Frames<'a> {
                 Ok(Some(Head { length, padding })) => match self.check(segment, length, padding)? {
                     Ok(true) => {
                         let place = self.place(length);
-                        self.offset += HEAD + length + padding;
+                        self.advance(HEAD + length + padding);
                         let at = place.offset + HEAD;
                         let bytes = self.window.read(segment, at, length as usize)?;
                         let record = Record::decode(bytes)
                             .map_err(|_| damaged(segment, place.offset, "it is no record"))?;
                         return Ok(Some((place, record)));
                     }
-                    Ok(false) => self.offset += HEAD + length + padding,
+                    Ok(false) => self.advance(HEAD + length + padding),
                     Err(fault) => return self.stop(segment, fault),
                 },
                 Err(fault) => return self.stop(segment, fault),
             }
         }
+    }
+
+    fn advance(&mut self, bytes: u64) {
+        self.offset += bytes;
+        self.end = End { segment: self.segment, offset: self.offset, checksum: self.checksum };
     }
 
     fn place(&self, length: u64) -> Place {

@@ -8,12 +8,13 @@
 mod frames;
 mod record;
 mod segments;
+mod term;
 
 use std::path::Path;
 
-use frames::{Frames, Place, TornAt, damaged, read_at};
-use record::Record;
+use frames::{End, Frames, Place, TornAt, damaged, read_at};
 pub use record::{Entry, Owner, Proposal, VoterChange};
+use record::{HardState, Record};
 use segments::Segment;
 
 use super::StoreError;
@@ -28,6 +29,8 @@ pub struct Wal {
     entries: Vec<Place>,
     owner: Owner,
     committed: u64,
+    term: u64,
+    end: End,
     /// The indexes of the committed snapshots, oldest first.
     snapshots: Vec<u64>,
     torn: Option<TornAt>,
@@ -59,6 +62,8 @@ impl Wal {
             entries: Vec::new(),
             owner: Owner::default(),
             committed: 0,
+            term: 0,
+            end: End::default(),
             snapshots: Vec::new(),
             torn: None,
         };
@@ -73,6 +78,7 @@ impl Wal {
         }
 
         wal.torn = frames.torn;
+        wal.end = frames.end;
         wal.segments = segments;
         // etcd records a snapshot before the commit index that covers it, and ignores one without.
         wal.snapshots.retain(|index| *index <= wal.committed);
@@ -92,8 +98,10 @@ impl Wal {
                 self.owner = Owner::decode(record.data).map_err(not("it names no member"))?;
             }
             record::STATE => {
-                let committed = record::committed(record.data);
-                self.committed = committed.map_err(not("it is no state of raft"))?;
+                let state = HardState::decode(record.data);
+                let state = state.map_err(not("it is no state of raft"))?;
+                self.term = state.term;
+                self.committed = state.committed;
             }
             record::SNAPSHOT => {
                 let index = record::snapshot(record.data);

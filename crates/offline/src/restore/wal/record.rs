@@ -121,10 +121,17 @@ impl Owner {
     }
 }
 
-/// The commit index in a hard state record.
-pub(super) fn committed(state: &[u8]) -> Result<u64, Malformed> {
-    let [.., commit] = numbers(state)?;
-    Ok(commit)
+/// What Raft must not forget. The last one in a log counts.
+pub(super) struct HardState {
+    pub(super) term: u64,
+    pub(super) committed: u64,
+}
+
+impl HardState {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let [_, term, _vote, committed] = numbers(bytes)?;
+        Ok(Self { term, committed })
+    }
 }
 
 /// The index in a snapshot record.

@@ -260,3 +260,19 @@ fn files_of_two_logs_are_told_apart() {
     log.record(record::CHECKSUM, &[]);
     log.refused(0, &["0000000000000001", "begins with checksum", "00001234"]);
 }
+
+#[test]
+fn a_raised_term_follows_the_last_whole_record_and_changes_no_entry() {
+    for torn in [0, 5] {
+        let mut log = three();
+        log.entry(4, 2, b"perhaps torn");
+        log.file.truncate(log.file.len() - torn);
+        let before = log.open(0).expect("sound");
+        let entries = read(&before, u64::MAX);
+
+        before.raise_term(300_000_000).expect("written");
+        let after = Wal::open(log.folder.path(), 0, &mut |_, _| {}).expect("sound");
+        assert_eq!((after.term, after.committed()), (300_000_000, before.committed()));
+        assert_eq!((read(&after, u64::MAX), after.torn()), (entries, None));
+    }
+}

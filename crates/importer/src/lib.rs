@@ -1,0 +1,48 @@
+//! Fills a running, empty store from a running etcd or kine, follows that, and
+//! takes over from it (docs/operate/migrate.md).
+//!
+//! The importer keeps nothing of its own. Where it stands is part of the store's state
+//! (`state/src/intake.rs`), so after any failure, and after `kill -9`, it does the same: it
+//! connects, begins a new session, reads the phase, and goes on from there.
+//!
+//! ```text
+//! copying --> following --> fencing --> verified --> (the store serves)
+//!    ^           |  ^          |           |
+//!    +-- behind -+  +------ given up ------+
+//! ```
+
+mod comparison;
+mod copy;
+mod cut_over;
+mod departure;
+mod driver;
+mod feed;
+mod fence;
+mod follower;
+mod halt;
+mod importer;
+mod keys;
+mod settings;
+mod snapshot;
+mod source;
+mod target;
+
+use observe::progress::Lines;
+
+use self::driver::Driver;
+pub use self::importer::Ending;
+use self::importer::Importer;
+pub use self::settings::{CutOver, Settings};
+
+/// Runs until the store serves, or until a signal or another run ends the following. Blocks.
+///
+/// # Errors
+/// The text says what state the source is left in, and how to go on.
+pub fn import(settings: &Settings, lines: &mut Lines<'_>) -> Result<Ending, String> {
+    let driver = Driver::new().map_err(|error| format!("cannot start threads: {error}"))?;
+    let ending = Importer::new(&driver, settings).and_then(|mut it| it.run(lines));
+
+    // Do not wait for blocked threads, such as a DNS lookup.
+    driver.runtime.shutdown_background();
+    ending
+}

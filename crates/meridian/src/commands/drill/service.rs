@@ -1,0 +1,95 @@
+//! The drill of a service: its catalogue, and then each account.
+//!
+//! The catalogue stays in memory. It has the keys of the service's CAs, so hosts on a copy of it
+//! would pass for the real ones.
+
+use std::path::Path;
+
+use account::{Account, Contents, Phase};
+use backup::{Restored, Selection, Store, Target};
+use config::ArchiveUrl;
+use observe::progress::Lines;
+use offline::restore::StoreError;
+use server::archive;
+use server::hosted::StoreName;
+
+use super::store::{Drill, Recovered};
+
+/// The `--service` of hosts that are given none.
+const DEFAULT_NAME: &str = "meridian";
+
+/// The archive of a service.
+pub(super) struct Service<'a> {
+    url: &'a ArchiveUrl,
+    name: &'a str,
+    catalogue: Store,
+}
+
+impl<'a> Service<'a> {
+    /// `None` if no `name` is given, and `url` has no catalogue under the default one.
+    pub(super) fn find(
+        drill: &Drill<'_>,
+        url: &'a ArchiveUrl,
+        name: Option<&'a str>,
+    ) -> Result<Option<Self>, backup::Error> {
+        let is_named = name.is_some();
+        let name = name.unwrap_or(DEFAULT_NAME);
+        let backups = archive::of_hosted(url, &StoreName::Catalogue.token(name))?;
+        let catalogue = Store::new(backups, drill.keys.clone());
+
+        let listed = drill.runtime.block_on(catalogue.catalog());
+        match listed.and_then(|listed| listed.require_backup()) {
+            Ok(()) => Ok(Some(Self { url, name, catalogue })),
+            Err(error) if is_named => Err(error),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// The state of the catalogue, and its contents.
+    pub(super) fn read_catalogue(
+        &self,
+        drill: &Drill<'_>,
+        selection: Selection,
+        lines: &mut Lines<'_>,
+    ) -> Result<(Restored, Contents), backup::Error> {
+        if let Target::Revision(_) = selection.target {
+            let why = "each account has revisions of its own: choose the state with --at";
+            return Err(backup::Error::Refused(why.to_owned()));
+        }
+        let restored = lines.phase("reading the catalogue", |step| {
+            drill.runtime.block_on(backup::restore(&self.catalogue, selection, step))
+        })?;
+        let contents = host::read_catalogue(&restored.state.view());
+        Ok((restored, contents))
+    }
+
+    /// Recovers one account into `folder`. `None` for one that has never had any data.
+    pub(super) fn recover(
+        &self,
+        drill: &Drill<'_>,
+        account: &Account,
+        target: Target,
+        folder: Option<&Path>,
+        lines: &mut Lines<'_>,
+    ) -> Result<Option<Recovered>, StoreError> {
+        let keys = host::keys_of(account).encryption(drill.keys);
+        let keys = keys.map_err(|error| StoreError(error.to_string()))?;
+        let token = StoreName::Account(account.id.0).token(self.name);
+        let backups = archive::of_hosted(self.url, &token);
+        let backups = backups.map_err(|error| StoreError(error.to_string()))?;
+        let archive = Store::new(backups, keys).of_service(&self.catalogue);
+
+        // The catalogue may lack its last second, in which an account was first used.
+        let listed = drill.runtime.block_on(archive.catalog());
+        if !account.is_founded && listed.and_then(|listed| listed.require_backup()).is_err() {
+            return Ok(None);
+        }
+        drill.recover(&archive, Selection { target, timeline: None }, folder, lines).map(Some)
+    }
+}
+
+/// The accounts that a recovery of the service brings back.
+pub(super) fn accounts(contents: &Contents) -> impl Iterator<Item = &Account> {
+    let is_wanted = |account: &&Account| matches!(account.phase, Phase::Active | Phase::Filling);
+    contents.accounts().map(|account| &**account).filter(is_wanted)
+}

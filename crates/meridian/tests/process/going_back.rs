@@ -1,0 +1,233 @@
+//! What clients and operators see when a store goes back: a prefix, locks, Leases, the term, the
+//! commands that are printed, and a drill.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use serde_json::Value;
+use wire::etcdserverpb as pb;
+
+use super::rollback::{Site, assert_says, program, rollback};
+use super::running::Process;
+use crate::support::{Client, everything, soon};
+
+const READY: &str = "ready to serve client requests";
+const MANAGER: &str = "/registry/leases/kube-system/kube-controller-manager";
+
+/// The rest of the line that begins with `label`.
+fn printed<'a>((_, said): &'a (i32, String), label: &str) -> &'a str {
+    let mut lines = said.lines().filter_map(|line| line.strip_prefix(label));
+    lines.next().unwrap_or_else(|| panic!("no {label:?} in {said}")).trim()
+}
+
+fn json((_, said): &(i32, String)) -> Value {
+    serde_json::from_str(said.lines().next().unwrap()).unwrap()
+}
+
+async fn grant(client: &mut Client, id: i64, ttl: i64) {
+    let request = pb::LeaseGrantRequest { id, ttl };
+    let _: pb::LeaseGrantResponse =
+        client.call("/etcdserverpb.Lease/LeaseGrant", request).await.unwrap();
+}
+
+async fn has_lease(client: &mut Client, id: i64) -> bool {
+    let request = pb::LeaseTimeToLiveRequest { id, keys: false };
+    let found: pb::LeaseTimeToLiveResponse =
+        client.call("/etcdserverpb.Lease/LeaseTimeToLive", request).await.unwrap();
+    found.ttl >= 0
+}
+
+async fn put(client: &mut Client, key: &str, value: impl Into<Bytes>, lease: i64) -> i64 {
+    let request = pb::PutRequest {
+        key: key.to_owned().into(),
+        value: value.into(),
+        lease,
+        ..Default::default()
+    };
+    let response: pb::PutResponse = client.call("/etcdserverpb.KV/Put", request).await.unwrap();
+    response.header.unwrap().revision
+}
+
+async fn delete(client: &mut Client, key: &str) {
+    let request = pb::DeleteRangeRequest { key: key.to_owned().into(), ..Default::default() };
+    let _: pb::DeleteRangeResponse =
+        client.call("/etcdserverpb.KV/DeleteRange", request).await.unwrap();
+}
+
+async fn get_at(client: &mut Client, key: &str, revision: i64) -> Option<wire::mvccpb::KeyValue> {
+    let request = pb::RangeRequest { key: key.to_owned().into(), revision, ..Default::default() };
+    client.range(request).await.unwrap().kvs.pop()
+}
+
+async fn header(server: &Process) -> pb::ResponseHeader {
+    server.client().await.range(everything()).await.unwrap().header.unwrap()
+}
+
+fn archive(site: &Site) -> String {
+    format!("file://{}/archive", site.dir.path().display())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_prefix_goes_back_as_it_was_previewed_and_the_printed_command_undoes_that() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    grant(&mut client, 7, 600).await;
+    put(&mut client, "it's/1", "old", 7).await;
+    let good = site.put("it's/2", "old").await;
+    let revoke = pb::LeaseRevokeRequest { id: 7 };
+    let _: pb::LeaseRevokeResponse =
+        client.call("/etcdserverpb.Lease/LeaseRevoke", revoke).await.unwrap();
+    for key in ["it's/2", "it's/3", "other"] {
+        site.put(key, "bad").await;
+    }
+
+    let preview =
+        rollback(&site.server, &format!("--revision={good} --prefix=\"it's/\" --dry-run"));
+    assert_says(&preview, 0, &["1         1         1  (all keys)", "leases: 1 added"]);
+    let last = site.put("it's/2", "mended").await;
+
+    // A second run finds nothing left, and offers the same way back.
+    let command = format!("{} --yes", printed(&preview, "to do just this:"));
+    let done = program(&command);
+    assert_says(&done, 0, &["changed 1 key since the preview"]);
+    assert_eq!(printed(&program(&command), "to undo it:"), printed(&done, "to undo it:"));
+    let (keys, revision) = site.contents().await;
+    assert_eq!(keys, ["it's/1=old", "it's/2=mended", "other=bad"]);
+    assert_eq!(revision, last + 2);
+    assert!(has_lease(&mut client, 7).await && get_at(&mut client, "it's/3", last).await.is_some());
+
+    let status = program(&format!("status {}", site.server.address));
+    assert_eq!(printed(&status, "to undo"), printed(&done, "to undo it:"));
+    assert_says(&program(&format!("{} --yes", printed(&done, "to undo it:"))), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["it's/2=bad", "it's/3=bad", "other=bad"]);
+
+    assert_says(&rollback(&site.server, "--revision=1 --prefix= --yes"), 2, &["prefix is empty"]);
+}
+
+/// A Lease of one second that has been acquired by "a".
+const LEASE: &[u8] = b"k8s\0\x12\x09\x12\x07\x0a\x01a\x10\x01\x1a\x00";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_comes_back_owners_first_while_the_rollback_holds_the_managers_lease() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    put(&mut client, MANAGER, LEASE, 0).await;
+    let objects =
+        ["/registry/namespaces/shop", "/registry/statefulsets/shop/db", "/registry/pods/shop/db-0"];
+    let mut good = 0;
+    for key in objects {
+        good = site.put(key, "object").await;
+    }
+    for key in objects {
+        delete(&mut client, key).await;
+    }
+    site.put("/registry/pods/shop2/web", "stays").await;
+
+    let done = rollback(&site.server, &format!("--revision={good} --namespace=shop --yes"));
+    assert_says(&done, 0, &["they restart: kube-system/kube-controller-manager"]);
+
+    let is_held = |value: &[u8]| value.windows(17).any(|it| it == b"meridian-rollback");
+    let mut revisions = Vec::new();
+    for key in objects {
+        let revision = get_at(&mut client, key, 0).await.unwrap().mod_revision;
+        assert!(is_held(&get_at(&mut client, MANAGER, revision).await.unwrap().value));
+        revisions.push(revision);
+    }
+    assert!(revisions.is_sorted(), "{revisions:?}");
+    assert!(!is_held(&get_at(&mut client, MANAGER, 0).await.unwrap().value));
+    assert!(get_at(&mut client, "/registry/pods/shop2/web", 0).await.is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_holder_of_a_lock_loses_its_lease_and_the_term_does_not_fall() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    grant(&mut client, 1, 600).await;
+    grant(&mut client, 2, 600).await;
+    let good = put(&mut client, "kept/2", "", 2).await;
+    put(&mut client, "lock/1", "", 1).await;
+    let before = header(&site.server).await;
+
+    assert_says(&rollback(&site.server, &format!("--revision={good} --yes")), 0, &["locks"]);
+    site.server.says(&[READY]);
+    let mut client = site.server.client().await;
+    assert!(!has_lease(&mut client, 1).await && has_lease(&mut client, 2).await);
+    assert_eq!(site.contents().await.0, ["kept/2="]);
+    assert!(header(&site.server).await.raft_term > before.raft_term);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_shows_a_rollback_also_after_a_restart_with_the_command_that_undoes_it() {
+    let site = Site::start(&[]);
+    site.put("key", "later").await;
+    let status =
+        |site: &Site, format| program(&format!("status {} -w {format}", site.server.address));
+    assert_eq!(json(&status(&site, "json"))["went_back"], Value::Null);
+    assert_says(&rollback(&site.server, "--revision=1 --yes"), 0, &["rolled back"]);
+    site.server.says(&["archived a checkpoint"]);
+
+    let site = site.restart("TERM", |_| {});
+    soon(async { while json(&status(&site, "json"))["went_back"]["from_revision"] != 2 {} }).await;
+    let undo = format!("{} --yes", printed(&status(&site, "simple"), "to undo"));
+    assert_says(&program(&undo), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["key=later"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_an_earlier_moment_has_a_higher_term_and_its_dry_run_writes_nothing() {
+    let site = Site::start(&[]);
+    let good = site.put("key", "earlier").await;
+    let site = site.restart("TERM", |_| {}).restart("TERM", |_| {});
+    let before = header(&site.server).await;
+
+    let restore = format!("restore {} --revision={good}", archive(&site));
+    let site = site.restart("TERM", |dir| {
+        let data = dir.join("data");
+        std::fs::remove_dir_all(&data).unwrap();
+        let restore = format!("{restore} --data-dir={}", data.display());
+        let words = [
+            "1         0         0  (all keys)",
+            "authentication stays off",
+            "nothing was changed",
+        ];
+        assert_says(&program(&format!("{restore} --dry-run")), 0, &words);
+        assert!(!data.exists());
+        assert_says(&program(&restore), 0, &["ready: "]);
+    });
+
+    let after = header(&site.server).await;
+    assert_eq!(after.cluster_id, before.cluster_id);
+    assert!(after.raft_term > before.raft_term && after.revision < state::LONG_REVISIONS.0);
+}
+
+fn names(folder: &Path) -> Vec<std::ffi::OsString> {
+    let mut names =
+        Vec::from_iter(std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().file_name()));
+    names.sort();
+    names
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drill_only_reads_the_archive_and_its_result_is_another_store() {
+    let site = Site::start(&[]);
+    let revision = site.put("key", "value").await;
+    let original = header(&site.server).await;
+
+    let url = archive(&site);
+    let site = site.restart("TERM", |dir| {
+        let backups = dir.join("archive/etcd-cluster.backup");
+        let before = names(&backups);
+        let report = json(&program(&format!("drill {url} --at='0s ago' -w json")));
+        assert_eq!([&report["revision"], &report["keys"]], [revision, 1]);
+        assert!(report["seconds"].is_f64() && report["age_seconds"].is_u64(), "{report}");
+
+        let keep = format!("drill {url} --data-dir={}/copy", dir.display());
+        assert_says(&program(&keep), 0, &["recovered the store in", "to look at it: meridian"]);
+        assert_says(&program(&keep), 1, &["is not empty"]);
+        assert_eq!(names(&backups), before);
+    });
+
+    let copy = Process::start(&site.dir.path().join("copy"));
+    assert_ne!(header(&copy).await.cluster_id, original.cluster_id);
+    assert_eq!(get_at(&mut copy.client().await, "key", 0).await.unwrap().value, "value");
+}

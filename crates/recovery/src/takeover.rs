@@ -1,0 +1,317 @@
+//! Makes the leaders among a store's clients give up, before the store goes back.
+//!
+//! A leader has acted on the history that is about to be discarded, and remembers it. Kubernetes'
+//! garbage collector, for one, would delete restored objects again, because it knows their owners
+//! as gone. So the rollback becomes the leader itself, by ordinary writes: it takes each Lease of a
+//! controller and each lock, and waits for as long as their holders may take to notice. A
+//! controller ends its process then, and no other one starts while the rollback holds the Lease.
+//!
+//! It holds them as any client does, by renewals. If it is interrupted, they expire.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use basics::counted;
+use bytes::Bytes;
+use engine::timeline::RollbackError;
+use engine::{Clock, Engine, EngineError, SystemClock};
+use state::{
+    Checkpoint, Command, Compare, CompareResult, CompareTarget, KeyRange, LeaseId, Op, Put,
+    Refusal, Reply, Revision, Txn, View,
+};
+use tokio::time::{Instant, sleep};
+
+use crate::kubernetes::{self, Election};
+use crate::sessions;
+
+const RENEWAL: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(100);
+/// The longest wait for a controller. OpenShift's Leases last 137 s.
+const MAX_CONTROLLER_WAIT: Duration = Duration::from_secs(180);
+/// The longest wait for the holder of a lock: enough for the 60 s of a session in etcd's client.
+const MAX_LOCK_WAIT: Duration = Duration::from_secs(21);
+/// The time to live of the lease by which the rollback holds locks.
+const LOCK_SECONDS: i64 = 10;
+/// The holder of a Lease may renew it between a read and the write that takes it.
+const ATTEMPTS: usize = 20;
+
+/// The leaderships that a rollback takes. The default takes none.
+#[derive(Default)]
+pub(crate) struct Takeover {
+    /// The keys of the Leases of Kubernetes' controllers.
+    controllers: Vec<Bytes>,
+    locks: Vec<Lock>,
+    lock_wait: Duration,
+    /// Holds the locks, and names this rollback in the Leases.
+    id: LeaseId,
+}
+
+struct Lock {
+    key: Bytes,
+    created: Revision,
+    lease: LeaseId,
+}
+
+impl Takeover {
+    /// For a store that goes from `present` to `earlier` as a whole.
+    pub(crate) fn of_whole(
+        present: &Checkpoint,
+        earlier: &View,
+        warnings: &mut Vec<String>,
+    ) -> Self {
+        let view = present.view();
+        let roots = kubernetes::roots(view);
+        let leases = roots.iter().flat_map(|root| kubernetes::leases(view, root));
+        let mut takeover = Self::of_controllers(view, &roots, leases.collect(), warnings);
+
+        let mut slow = BTreeSet::new();
+        for kv in sessions::locks_only_in(view, earlier) {
+            let found = present.leases().binary_search_by_key(&kv.lease, |it| it.0);
+            let ttl = found.map_or(0, |index| present.leases()[index].1);
+
+            // etcd's clients renew a lease after a third of its time, and check twice a second.
+            let wait = Duration::from_secs(ttl.unsigned_abs().div_ceil(3) + 1);
+            if wait > MAX_LOCK_WAIT {
+                slow.insert(kv.lease);
+            } else {
+                takeover.lock_wait = takeover.lock_wait.max(wait);
+            }
+            let key = Bytes::copy_from_slice(kv.key);
+            takeover.locks.push(Lock { key, created: kv.create_revision, lease: kv.lease });
+        }
+
+        if !takeover.locks.is_empty() {
+            warnings.push(format!(
+                "the rollback first takes {} of locks or elections and ends their leases, and \
+                 waits {} s for the holders to notice",
+                counted(takeover.locks.len(), "key"),
+                takeover.lock_wait.as_secs()
+            ));
+        }
+        if !slow.is_empty() {
+            warnings.push(format!(
+                "it does not wait for {} of more than a minute: such a holder learns only at its \
+                 next renewal that its lock is gone, so stop it first",
+                counted(slow.len(), "lease")
+            ));
+        }
+        takeover
+    }
+
+    /// For a change of some objects below each of `roots`.
+    pub(crate) fn of_objects(view: &View, roots: &[Bytes], warnings: &mut Vec<String>) -> Self {
+        let leases = roots.iter().map(|root| kubernetes::manager_lease(root));
+        Self::of_controllers(view, roots, leases.collect(), warnings)
+    }
+
+    fn of_controllers(
+        view: &View,
+        roots: &[Bytes],
+        leases: Vec<Bytes>,
+        warnings: &mut Vec<String>,
+    ) -> Self {
+        let mut controllers = Vec::new();
+        let mut wait = Duration::ZERO;
+        let mut beyond_reach = Vec::new();
+        for key in leases {
+            let Some(value) = view.get(&key).and_then(|kv| kv.read_value().ok()) else { continue };
+            match Election::read(&value) {
+                Some(election) if election.duration() <= MAX_CONTROLLER_WAIT => {
+                    wait = wait.max(election.duration());
+                    controllers.push(key);
+                }
+                Some(_) => beyond_reach.push(key),
+                None if kubernetes::is_encrypted(&value) => beyond_reach.push(key),
+                None => {}
+            }
+        }
+
+        if !controllers.is_empty() {
+            warnings.push(format!(
+                "controllers must forget what they have seen, so the rollback first takes their \
+                 Leases for {} s, and they restart: {}",
+                wait.as_secs(),
+                kubernetes::names(controllers.iter().map(|key| &key[..]), 2)
+            ));
+        }
+        if !beyond_reach.is_empty() {
+            warnings.push(format!(
+                "these Leases are encrypted or last too long to be taken, so stop their \
+                 controllers before the rollback: {}",
+                kubernetes::names(beyond_reach.iter().map(|key| &key[..]), 2)
+            ));
+        }
+        if roots.iter().any(|root| view.get(&kubernetes::manager_lease(root)).is_none()) {
+            warnings.push(kubernetes::NO_MANAGER_LEASE.to_owned());
+        }
+        Self { controllers, id: LeaseId(rand::random_range(1..i64::MAX)), ..Self::default() }
+    }
+
+    /// True if the rollback writes this key in order to lead.
+    pub(crate) fn holds(&self, key: &[u8]) -> bool {
+        self.controllers.iter().any(|lease| lease == key)
+    }
+
+    /// Takes all leaderships, and returns once their holders must have noticed.
+    pub(crate) async fn begin(
+        &self,
+        engine: &Engine,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), RollbackError> {
+        let waited = self.take_and_wait(engine, is_wanted).await;
+        if waited.is_err() {
+            self.end(engine).await;
+        }
+        waited.map_err(RollbackError::Refused)
+    }
+
+    async fn take_and_wait(
+        &self,
+        engine: &Engine,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), String> {
+        let failed = |why| format!("its clients' Leases and locks cannot be taken: {why}");
+        self.take_locks(engine).await.map_err(|error| failed(error.to_string()))?;
+
+        let mut end = Instant::now() + self.lock_wait;
+        let mut next_renewal = Instant::now();
+        loop {
+            if Instant::now() >= next_renewal {
+                // A controller that has won a Lease back, after a stall here, gets its time again.
+                let wait = self.renew(engine).await.map_err(failed)?;
+                end = end.max(Instant::now() + wait);
+                next_renewal = Instant::now() + RENEWAL;
+            }
+            if !is_wanted() {
+                return Err("the command was interrupted".to_owned());
+            }
+            if Instant::now() >= end {
+                return Ok(());
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Keeps the leaderships while `work` runs.
+    pub(crate) async fn during<T>(&self, engine: &Engine, work: impl Future<Output = T>) -> T {
+        let renewals = async {
+            loop {
+                sleep(RENEWAL).await;
+                // The work has to end either way, and the next renewal may succeed.
+                drop(self.renew(engine).await);
+            }
+        };
+        match futures::future::select(pin!(work), pin!(renewals)).await {
+            futures::future::Either::Left((done, _)) => done,
+            futures::future::Either::Right((never, _)) => never,
+        }
+    }
+
+    /// Lets the clients lead again at once. If that fails, they do when the renewals have run out.
+    pub(crate) async fn end(&self, engine: &Engine) {
+        for key in &self.controllers {
+            let release =
+                |election: Election| election.is_held_by(&self.name()).then(|| election.released());
+            drop(rewrite(engine, key, release).await);
+        }
+        if !self.locks.is_empty() {
+            drop(engine.commit_internal(Command::LeaseRevoke { id: self.id }).await);
+        }
+    }
+
+    /// A lock's key keeps its place in the queue under the rollback's lease, so that no other
+    /// client gets the lock when that of its holder ends.
+    async fn take_locks(&self, engine: &Engine) -> Result<(), EngineError> {
+        if self.locks.is_empty() {
+            return Ok(());
+        }
+        engine.commit_internal(Command::LeaseGrant { id: self.id, ttl: LOCK_SECONDS }).await?;
+
+        let take = |lock: &Lock| {
+            let put =
+                Put { key: lock.key.clone(), lease: self.id, ignore_value: true, ..Put::default() };
+            engine.commit_internal(only_if(
+                &lock.key,
+                CompareTarget::Create(lock.created),
+                Op::Put(put),
+            ))
+        };
+        let revoke = |lock: &Lock| engine.commit_internal(Command::LeaseRevoke { id: lock.lease });
+        for locks in self.locks.chunks(256) {
+            futures::future::try_join_all(locks.iter().map(take)).await?;
+        }
+        for locks in self.locks.chunks(256) {
+            futures::future::try_join_all(locks.iter().map(revoke)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns for how long a controller from which it has just taken a Lease may go on.
+    async fn renew(&self, engine: &Engine) -> Result<Duration, String> {
+        if !self.locks.is_empty() {
+            engine.leases().keep_alive(self.id).await.map_err(|error| error.to_string())?;
+        }
+
+        let name = self.name();
+        let take = async |key| {
+            let mut wait = Duration::ZERO;
+            let take = |election: Election| {
+                let is_taken = election.is_held() && !election.is_held_by(&name);
+                wait = if is_taken { election.duration() } else { Duration::ZERO };
+                Some(election.held_by(&name, SystemClock::new().wall()))
+            };
+            rewrite(engine, key, take).await.map(|()| wait)
+        };
+        let waits = futures::future::try_join_all(self.controllers.iter().map(take)).await?;
+        Ok(waits.into_iter().max().unwrap_or_default())
+    }
+
+    fn name(&self) -> String {
+        format!("meridian-rollback_{:x}", self.id.0)
+    }
+}
+
+/// Replaces the Lease at `key` by what `change` makes of it, as an API server would.
+async fn rewrite(
+    engine: &Engine,
+    key: &Bytes,
+    mut change: impl FnMut(Election) -> Option<Bytes>,
+) -> Result<(), String> {
+    for _ in 0..ATTEMPTS {
+        let view = engine.linearizable_view().await.map_err(|error| error.to_string())?;
+        let Some(kv) = view.get(key) else { return Ok(()) };
+        let election = kv.read_value().ok().and_then(|value| Election::read(&value));
+        let Some(value) = election.and_then(&mut change) else { return Ok(()) };
+
+        let put = Put { key: key.clone(), value, ignore_lease: true, ..Put::default() };
+        if commit_if_unchanged(engine, key, kv.mod_revision, Op::Put(put)).await? {
+            return Ok(());
+        }
+    }
+    Err(format!("{} changes all the time", key.escape_ascii()))
+}
+
+/// Commits `op` if `key` was last written at `revision`, or is absent and that is 0. Returns
+/// whether it was.
+pub(crate) async fn commit_if_unchanged(
+    engine: &Engine,
+    key: &Bytes,
+    revision: Revision,
+    op: Op,
+) -> Result<bool, String> {
+    let outcome = engine.commit_internal(only_if(key, CompareTarget::Mod(revision), op)).await;
+    match outcome.map_err(|error| error.to_string())?.result {
+        Ok(Reply::Txn(reply)) => Ok(reply.succeeded),
+        Ok(_) => Err("the store has begun another timeline".to_owned()),
+        // The key would have ended with that lease.
+        Err(Refusal::LeaseNotFound) => Ok(false),
+        Err(refusal) => Err(wire::grpc::Status::from(refusal).message.into_owned()),
+    }
+}
+
+fn only_if(key: &Bytes, target: CompareTarget, op: Op) -> Command {
+    let range = KeyRange::point(key.clone());
+    let compare = vec![Compare { range, result: CompareResult::Equal, target }];
+    Command::Txn(Txn { compare, success: vec![op], failure: Vec::new() })
+}

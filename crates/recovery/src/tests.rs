@@ -1,0 +1,212 @@
+//! Plans, from states that are built here.
+
+use bytes::Bytes;
+use state::{
+    AuthChange, Command, DeleteRange, Entry, KeyRange, LeaseId, PasswordHash, Put, Revision, State,
+    Timestamp,
+};
+
+use crate::kubernetes::Election;
+use crate::partial::{Partial, Scope};
+use crate::{Changes, Content, Plan, Present, Revisions, Source, plan};
+
+const MANAGER: &str = "/registry/leases/kube-system/kube-controller-manager";
+
+fn put(key: &str, value: impl Into<Bytes>, lease: i64) -> Command {
+    let key = key.to_owned().into();
+    Command::Put(Put { key, value: value.into(), lease: LeaseId(lease), ..Put::default() })
+}
+
+fn delete(key: &str) -> Command {
+    let range = KeyRange::point(key.to_owned().into());
+    Command::DeleteRange(DeleteRange { range, prev_kv: false })
+}
+
+fn grant(id: i64) -> Command {
+    Command::LeaseGrant { id: LeaseId(id), ttl: 30 }
+}
+
+/// The state after the commands of `first`, and that after those of `then` too.
+fn history(first: &[Command], then: &[Command]) -> [State; 2] {
+    [first.to_vec(), [first, then].concat()].map(|commands| {
+        let mut state = State::new();
+        let clock = Timestamp(commands.len() as u64);
+        let entry = Entry { epoch: state.epoch(), clock, commands, origins: Vec::new() };
+        let outcomes = state.apply(state.slot().next(), &entry);
+        assert!(outcomes.iter().all(|outcome| outcome.result.is_ok()), "{outcomes:?}");
+        state
+    })
+}
+
+fn back(earlier: State, present: Present) -> Plan {
+    plan(Source::of(Content::Whole(earlier)), present, Revisions::NewTimeline).unwrap()
+}
+
+fn leases_of(plan: &Plan) -> Vec<i64> {
+    let Content::Whole(state) = &plan.source.content else { panic!("no state") };
+    state.leases().iter().map(|(id, _)| id.0).collect()
+}
+
+#[track_caller]
+fn assert_warns(warnings: &[String], words: &[&str]) {
+    let has_all = |warning: &String| words.iter().all(|word| warning.contains(word));
+    assert!(warnings.iter().any(has_all), "no {words:?} in {warnings:#?}");
+}
+
+/// A field of protobuf with bytes, text or a message.
+fn field(number: u32, content: impl AsRef<[u8]>) -> Vec<u8> {
+    let mut out = Vec::new();
+    prost::encoding::bytes::encode(number, &content.as_ref().to_vec(), &mut out);
+    out
+}
+
+fn object(uid: &str, spec: &[Vec<u8>]) -> Vec<u8> {
+    let parts = [field(1, field(5, uid)), field(2, spec.concat())].concat();
+    [b"k8s\0".to_vec(), field(1, field(2, "Kind")), field(2, parts)].concat()
+}
+
+fn lease(holder: &str, seconds: u8) -> Vec<u8> {
+    object("lease", &[field(1, holder), vec![2 << 3, seconds], field(3, "")])
+}
+
+#[test]
+fn the_leases_of_clients_whose_locks_change_are_ended() {
+    let mut first = Vec::from_iter((1..=7).map(grant));
+    first.extend([put("kept/1", "", 1), put("released/2", "", 2), put("service", "", 5)]);
+    first.extend([put("worker", "", 4), put("also", "", 3)]);
+    let then = [
+        delete("released/2"),
+        put("taken/3", "", 3),
+        put("briefly/4", "", 4),
+        delete("briefly/4"),
+        put("second-service", "", 5),
+        put("own-lock", "", 6),
+    ];
+    let [earlier, present] = history(&first, &then);
+
+    let plan = back(earlier, Present::Served(present.checkpoint()));
+    assert_eq!(leases_of(&plan), [1, 5, 7]);
+    assert_eq!(plan.difference().rest.unwrap().leases.removed, 4);
+    assert_warns(plan.warnings(), &["takes 1 key of locks", "waits 11 s"]);
+}
+
+#[test]
+fn without_the_present_state_only_idle_users_of_locks_lose_their_leases() {
+    let first = [grant(1), grant(2), grant(3), put("a/1", "", 1), put("b/2", "", 2), delete("b/2")];
+    let [earlier, _] = history(&first, &[]);
+    assert_eq!(leases_of(&back(earlier, Present::Nothing)), [1, 3]);
+}
+
+#[test]
+fn an_earlier_state_does_not_turn_authentication_off_and_a_later_one_does() {
+    let password = PasswordHash::default();
+    let enable = [
+        AuthChange::UserAdd { name: "root".into(), password, no_password: true },
+        AuthChange::UserGrantRole { user: "root".into(), role: "root".into() },
+        AuthChange::Enable,
+    ];
+    let enable = enable.map(Command::Auth);
+    let [open, closed] = history(&[], &enable);
+
+    let plan = back(open, Present::Stored(closed.checkpoint()));
+    let rest = plan.difference().rest.unwrap();
+    assert!(rest.authentication_after && !rest.changes_access());
+    assert_warns(plan.warnings(), &["authentication stays on"]);
+
+    let disable = Command::Auth(AuthChange::Disable).by(state::Identity::Server);
+    let [closed, opened] = history(&enable, &[disable]);
+    let rest = back(opened, Present::Stored(closed.checkpoint())).difference().rest.unwrap();
+    assert!(rest.authentication_before && !rest.authentication_after);
+}
+
+#[test]
+fn the_preview_names_what_kubernetes_needs() {
+    let first = [
+        put("/registry/namespaces/kube-system", "", 0),
+        put(MANAGER, lease("a", 15), 0),
+        put("/registry/leases/ops/sealed", "k8s:enc:aesgcm", 0),
+        put("/registry/leases/kube-node-lease/old", "k8s:enc:aesgcm", 0),
+        put("/registry/leases/ops/heartbeat", object("", &[field(1, "b")]), 0),
+    ];
+    let [earlier, present] = history(&first, &[put("/registry/minions/new", "", 0)]);
+    let plan = back(earlier, Present::Served(present.checkpoint()));
+    let [restart, stop, nodes] = plan.warnings() else { panic!("{:#?}", plan.warnings()) };
+    assert!(restart.ends_with("15 s, and they restart: kube-system/kube-controller-manager"));
+    assert!(stop.ends_with("before the rollback: ops/sealed"), "{stop}");
+    assert!(nodes.ends_with("kubelets: new"), "{nodes}");
+
+    let [earlier, present] = history(&first[..1], &[]);
+    let plan = back(earlier, Present::Served(present.checkpoint()));
+    assert_warns(plan.warnings(), &["without leader election"]);
+}
+
+#[test]
+fn a_lease_that_is_taken_keeps_its_other_fields() {
+    let taken = Election::read(&lease("a", 2)).unwrap().held_by("b", Timestamp(1_500));
+    let renewed = [vec![1 << 3, 1], vec![2 << 3, 0x80, 0xca, 0xb5, 0xee, 1]].concat();
+    let spec = [field(1, "b"), vec![2 << 3, 15], field(3, ""), field(4, renewed)];
+    assert_eq!(taken, object("lease", &spec));
+    assert!(!Election::read(&Election::read(&taken).unwrap().released()).unwrap().is_held());
+}
+
+fn partial(
+    [earlier, present]: &[State; 2],
+    scope: &Scope,
+    since: Option<i64>,
+) -> Result<Partial, String> {
+    Partial::plan(earlier, &present.checkpoint(), scope, since.map(Revision)).map_err(|it| it.0)
+}
+
+#[test]
+fn a_partial_rollback_leaves_out_locks_and_what_has_changed_since_the_preview() {
+    let first = [grant(1), put("a/1", "old", 0), put("a/2", "old", 0), put("a/3", "old", 0)];
+    let before_preview = [put("a/1", "bad", 0), put("a/lock/1", "", 1), put("b", "", 0)];
+    let after_preview = [put("a/2", "new", 0), delete("a/3"), put("a/4", "new", 0)];
+    let states = history(&first, &[before_preview, after_preview].concat());
+    let scope = Scope::Prefix("a/".to_owned());
+
+    let planned = partial(&states, &scope, Some(7)).unwrap();
+    assert_eq!(planned.difference.total, Changes { changed: 1, ..Changes::default() });
+    assert_warns(&planned.warnings, &["3 keys since the preview", "a/2, a/3, a/4"]);
+    assert_warns(&planned.warnings, &["locks and elections stay"]);
+
+    let all = partial(&states, &scope, None).unwrap();
+    assert_eq!(all.difference.total, Changes { added: 1, changed: 2, removed: 1 });
+    assert!(partial(&states, &scope, Some(99)).err().unwrap().contains("a new preview"));
+    let mistyped = partial(&states, &Scope::Prefix("c/".to_owned()), None);
+    assert!(mistyped.err().unwrap().contains("check the spelling"));
+}
+
+#[test]
+fn the_preview_of_a_namespace_names_what_does_not_come_back() {
+    let claim = |uid, volume| object(uid, &[field(3, volume)]);
+    let volume = |uid, policy| object("", &[field(4, field(4, uid)), field(5, policy)]);
+    let service = |ip| object("", &[field(18, ip)]);
+    let objects = [
+        ("namespaces/shop", object("", &[])),
+        ("persistentvolumeclaims/shop/retained", claim("1", "kept")),
+        ("persistentvolumeclaims/shop/gone", claim("2", "deleted")),
+        ("persistentvolumeclaims/shop/reused", claim("3", "given")),
+        ("services/specs/shop/free", service("10.0.0.1")),
+        ("services/specs/shop/taken", service("10.0.0.2")),
+        ("example.com/widgets/shop/w", b"{}".to_vec()),
+    ];
+    let key = |name| format!("/tenant/{name}");
+    let mut first = vec![put("/tenant/namespaces/kube-system", "", 0)];
+    first.extend(objects.iter().map(|(name, value)| put(&key(name), value.clone(), 0)));
+    let mut then = Vec::from_iter(objects.iter().map(|(name, _)| delete(&key(name))));
+    then.extend([
+        put("/tenant/persistentvolumes/kept", volume("1", "Retain"), 0),
+        put("/tenant/persistentvolumes/given", volume("4", "Delete"), 0),
+        put("/tenant/persistentvolumeclaims/shop/later", claim("4", "given"), 0),
+        put("/tenant/services/specs/blog/web", service("10.0.0.2"), 0),
+    ]);
+
+    let scope = Scope::Namespace { name: "shop".to_owned(), root: None };
+    let planned = partial(&history(&first, &then), &scope, None).unwrap();
+    assert_eq!(planned.difference.total, Changes { added: 7, changed: 0, removed: 1 });
+    assert_warns(&planned.warnings, &["does not come back: shop/gone, shop/reused"]);
+    assert_warns(&planned.warnings, &["with the data: shop/later"]);
+    assert_warns(&planned.warnings, &["anew afterwards: shop/taken"]);
+    assert_warns(&planned.warnings, &["applied again: widgets/shop/w"]);
+}
