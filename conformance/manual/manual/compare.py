@@ -17,9 +17,10 @@ SIZE = rf"{NUMBER}(?: [kMGT]?B|[KMG])"
 DURATION = rf"{NUMBER} ?(?:ns|µs|ms|s|minutes)"
 TIME = r"\d\d:\d\d:\d\d(?:\.\d+)?Z"
 DATE_AND_TIME = rf"\d{{4}}-\d\d-\d\dT{TIME}"
-# A new timeline begins at 1,000 times the clock's milliseconds. The last three digits count the
-# writes since then, and are compared.
-CLOCK_REVISION = r"\b[1-9]\d{12}(?=\d{3}\b)"
+# A new timeline begins at a multiple of TICKS. The remainder counts the writes since then, and is
+# compared.
+CLOCK_REVISION = r"\b[1-9]\d{11,12}\b"
+TICKS = 25
 
 
 @dataclass(frozen=True)
@@ -67,7 +68,12 @@ class Comparison:
             return "the output differs"
 
         aliases = dict(self.aliases)
-        for name, value in zip(names, match.groups(), strict=True):
+        for shown, found in zip(names, match.groups(), strict=True):
+            name, value = shown, found
+            if re.fullmatch(CLOCK_REVISION, shown):
+                if int(shown) % TICKS != int(found) % TICKS:
+                    return f"{shown} and {found} are not equally far into their timelines"
+                name, value = _start_of_timeline(shown), _start_of_timeline(found)
             if aliases.setdefault(name, value) != value:
                 return f"the page shows {name} for both {aliases[name]} and {value}"
             for other, known in aliases.items():
@@ -79,8 +85,16 @@ class Comparison:
     def with_aliases(self, real: str) -> str:
         """Gives the ids and revisions in a real line the values that they have on the page."""
         for name, value in self.aliases.items():
-            real = real.replace(value, name)
+            if re.fullmatch(CLOCK_REVISION, name):
+                for writes in range(TICKS):
+                    real = real.replace(str(int(value) + writes), str(int(name) + writes))
+            else:
+                real = real.replace(value, name)
         return real
+
+
+def _start_of_timeline(revision: str) -> str:
+    return str(int(revision) // TICKS * TICKS)
 
 
 def normalise(lines: list[str]) -> list[str]:

@@ -12,7 +12,7 @@ def matches(expected: list[str], real: list[str]) -> bool:
 class Compare(unittest.TestCase):
     def test_what_differs_between_runs_is_ignored(self) -> None:
         for expected, real in [
-            ("revision 1798278243552001", "revision 1798273153681001"),
+            ("revision 776316088801", "revision 776188842026"),
             ("took = 1.2ms", "took = 987.1µs"),
             ("20 kB/s", "1.3 MB/s"),
             ("0.2 ms", "12 ms"),
@@ -42,9 +42,9 @@ class Compare(unittest.TestCase):
             ("history 1h", "history 7d"),
             ("heartbeat 100ms", "heartbeat 200ms"),
             ("HashKV 4222905947", "HashKV 2500305609"),
-            ("revision 7", "revision 1798273153681000"),
-            ("revision 1798273153681000", "revision 7000"),
-            ("revision 1798273153681000", "revision 1798273153681001"),
+            ("revision 7", "revision 776188842025"),
+            ("revision 776188842025", "revision 7000"),
+            ("revision 776188842025", "revision 776188842026"),
             ("member 8e9e05c52164694d", "member 0"),
             ("at 2026-03-01T14:30:00Z", "at 0"),
             ("verifying: 40 % (4 kB of 10 kB, 2 kB/s)", ""),

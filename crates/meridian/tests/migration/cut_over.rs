@@ -280,15 +280,13 @@ async fn the_term_does_not_fall_and_the_last_revision_restores_with_its_leases()
 #[tokio::test(flavor = "multi_thread")]
 async fn an_importers_login_is_not_held_during_the_cut_over() {
     let source = small_source().await;
-    let target = Store::start(&[]).await;
+    let address = source.address();
+    let target = Store::start(&[&format!("--take-over-client-urls=http://{address}")]).await;
     fence(&source, &target).signal("KILL");
-
-    // The target is at one of the addresses of the source, as after it has taken that over.
-    let mut import = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
-    let same_target = format!("--to=localhost:{}", target.address().port());
-    import.args(["import", "--cut-over", "--trust-fence", "--user=root:secret", &same_target]);
-    import.args([&format!("--from={}", target.address()), "--command-timeout=1h"]);
     source.kill();
-    crate::process::running::Process::spawn(import, target.address()).ended().said(0, &[]);
+    crate::support::eventually("the take-over", || TcpStream::connect(address).is_ok()).await;
+
+    let flags = ["--cut-over", "--trust-fence", "--user=root:secret", "--command-timeout=1h"];
+    import_between(address, target.address(), &flags).ended().said(0, &[]);
     target.put("after").await.unwrap();
 }
