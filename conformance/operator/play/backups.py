@@ -101,10 +101,11 @@ def naming_timeline(
 ) -> Process:
     """Runs a command that reads the store's backup, and answers if it asks for a timeline.
 
-    `command` gets further flags. It may ask only where the operator has caused a fork.
+    `command` gets further flags. It may ask only where the operator has caused a fork. One that
+    still runs has not asked.
     """
     process = command([])
-    if process.code == 0 or not archive.may_be_forked or "--timeline" not in process.output():
+    if not process.code or not archive.may_be_forked or "--timeline" not in process.output():
         return process
 
     revision = archive.marks[store].revision
@@ -122,15 +123,18 @@ def run_on_backup(site: Site, archive: Archive, store: str, words: Sequence[str]
 
 def restore_accounts(site: Site, source: Archive) -> None:
     """The manual's last step for a service whose catalogue has been restored from `source`."""
-    # The catalogue lists all former hosts, and a restore is sent to the one that has the account.
+    await_own_hosts(site)
+    for account in site.accounts:
+        commands.require(run_on_backup(site, source, account, ["account", "restore", account]))
+
+
+def await_own_hosts(site: Site) -> None:
+    """A restored catalogue lists all former hosts, and a restore goes to the account's host."""
     own = {node.name for node in site.running}
     for _ in site.bench.patience.attempts(f"the {site.label} counts only its own hosts as up"):
         hosts = commands.document(site, ["host", "list"]).get("hosts", [])
         if {host["name"] for host in hosts if host["presence"] != "down"} == own:
             break
-
-    for account in site.accounts:
-        commands.require(run_on_backup(site, source, account, ["account", "restore", account]))
 
 
 def _timelines_with(site: Site, archive: Archive, store: str, revision: int) -> list[int]:

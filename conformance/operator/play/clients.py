@@ -9,7 +9,8 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from . import gateway
-from .failure import Invariant, ViolationError
+from .failure import Invariant, ViolationError, checking
+from .ledger import Value
 from .site import Node, Site
 from .web import UnansweredError
 
@@ -36,8 +37,12 @@ def verify(site: Site, store: str) -> None:
 
     for node in site.running:
         reading = _read(site, node, store)
+        if node.program is not site.bench.tools.program:
+            ledger.excuse(reading.header)
+
         try:
-            ledger.observe(reading.content, reading.revision)
+            ledger.check_header(reading.header)
+            ledger.observe(reading.content, reading.header.revision)
         except ViolationError as error:
             detail = f"{node.name} of the {site.label}: {error.detail}"
             raise ViolationError(error.invariant, detail) from error
@@ -51,6 +56,43 @@ def verify_all(site: Site) -> None:
         verify(site, store)
 
 
+def is_refused(site: Site, account: str) -> bool:
+    """Loads the account, and verifies it if it serves."""
+    try:
+        verify(site, account)
+    except AccountFailedError:
+        return True
+    return False
+
+
+@contextmanager
+def unchanged(site: Site, what: str) -> Iterator[None]:
+    """Every store of the running site must have the same content and revision after the block."""
+    verify_all(site)
+    revisions = {store: ledger.revision for store, ledger in site.ledgers.items()}
+    yield
+
+    with checking(Invariant.HARMLESS, f"after {what}"):
+        verify_all(site)
+    for store, ledger in site.ledgers.items():
+        if ledger.revision != revisions[store]:
+            detail = f"{what} takes {store} from revision {revisions[store]} to {ledger.revision}"
+            raise ViolationError(Invariant.HARMLESS, detail)
+
+
+def keys_at(site: Site, store: str, revision: int) -> dict[str, Value]:
+    """Reads past the ledger, at an earlier revision or with 0 at the present one."""
+    for _ in site.bench.patience.attempts(f"{store} serves revision {revision}"):
+        try:
+            return gateway.keys_at(site.endpoint(site.running[0], store), revision)
+        except UnansweredError as error:
+            if "compacted" in str(error):
+                detail = f"{store} has compacted revision {revision}"
+                raise ViolationError(Invariant.WORKS, detail) from error
+            _look_for_cause(site, store, error)
+    raise AssertionError("attempts end only by an error")
+
+
 def write(site: Site, store: str) -> None:
     """Deletes a key, adds a user and a lease, and writes new keys."""
     verify(site, store)
@@ -61,11 +103,15 @@ def write(site: Site, store: str) -> None:
     lease = number if store == next(iter(site.ledgers)) else 0
     if lease:
         send(site, store, gateway.grant(lease))
+
+        # A recovery may end a lease that has no key, or whose key is named as a lock's is.
+        send(site, store, gateway.put(f"leased-{number}", os.urandom(20), lease))
     send(site, store, gateway.add_user(f"{site.label}-{number}"))
 
-    if len(ledger.content.keys) > 3:
-        send(site, store, gateway.delete(min(ledger.content.keys)))
-    send(site, store, gateway.put(f"{site.label}/{number}", os.urandom(20), lease))
+    unleased = [key for key, value in ledger.content.keys.items() if not value.lease]
+    if len(unleased) > 3:
+        send(site, store, gateway.delete(min(unleased)))
+    send(site, store, gateway.put(f"{site.label}/{number}", os.urandom(20)))
 
     # Users and leases take no revision. After a put, one revision stands for all of the above.
     touch(site, store)

@@ -45,7 +45,10 @@ def require(process: Process) -> Process:
 
 def document(site: Site, words: Sequence[str]) -> dict[str, Any]:
     """The command's answer in JSON. If it has failed, that has the field `error`."""
-    process = run(site, [*words, "-w", "json"])
+    return document_of(run(site, [*words, "-w", "json"]))
+
+
+def document_of(process: Process) -> dict[str, Any]:
     for line in process.output().splitlines():
         if line.startswith("{"):
             answer: dict[str, Any] = json.loads(line)

@@ -10,6 +10,10 @@ class Invariant(StrEnum):
 
     ACKNOWLEDGED = "what was acknowledged is there"
     REVISIONS = "no revision has two contents"
+    TERM = "the Raft term does not fall"
+    SHORT = "a new timeline has revisions of at most 14 digits"
+    HARMLESS = "a dry run or a drill changes nothing"
+    ROLLBACK = "a rollback does what it says"
     COPY = "a copy is never the original"
     BACKEND = "the backend alone holds the store"
     ARCHIVE = "the archive alone restores"

@@ -12,6 +12,9 @@ from .failure import Invariant, ViolationError
 
 Version = int
 
+# Clients in Lua round revisions from here on.
+LONG_REVISIONS = 10**14
+
 
 @dataclass(frozen=True)
 class Value:
@@ -33,6 +36,12 @@ class Content:
     def without_key(self, key: str) -> "Content":
         return replace(self, keys={name: value for name, value in self.keys.items() if name != key})
 
+    def with_prefix_of(self, other: "Content", prefix: str) -> "Content":
+        """Takes the keys with this prefix from `other`, and keeps everything else."""
+        kept = {key: value for key, value in self.keys.items() if not key.startswith(prefix)}
+        taken = {key: value for key, value in other.keys.items() if key.startswith(prefix)}
+        return replace(self, keys=kept | taken)
+
     def difference(self, expected: "Content") -> str:
         shared = self.keys.keys() & expected.keys.keys()
         parts = {
@@ -46,6 +55,15 @@ class Content:
         return ", ".join(listed) or "has the same content"
 
 
+@dataclass(frozen=True)
+class Header:
+    """What an answer says about the store that has given it."""
+
+    cluster_id: int
+    revision: int
+    term: int
+
+
 @dataclass
 class Ledger:
     """Only acknowledged answers and the operator's own deeds change it."""
@@ -56,12 +74,18 @@ class Ledger:
     """What the backend holds. There are several if that is unknown, and none if it is lost."""
     revision: int = 0
     """The revision of the last answer."""
+    cluster_id: int = 0
+    """That of the last read."""
+    has_long_revisions: bool = False
+    """The old release has given it revisions from which no later timeline can come down."""
 
     _shown: dict[int, Mapping[str, Value]] = field(default_factory=dict)
     """The keys that clients have seen at each revision."""
     _allowed_instead: frozenset[Version] | None = None
     """Takes the place of `held` between a disaster and the operator's decision."""
     _may_repeat_revisions: bool = False
+    _terms: dict[int, int] = field(default_factory=dict)
+    """The last Raft term that clients have seen under each cluster id."""
 
     @property
     def newest(self) -> Version:
@@ -76,7 +100,9 @@ class Ledger:
 
     def for_copy(self, held: frozenset[Version]) -> "Ledger":
         """The model of a copy, which has clients and revisions of its own."""
-        return Ledger(self.name, list(self.history), held)
+        return Ledger(
+            self.name, list(self.history), held, has_long_revisions=self.has_long_revisions
+        )
 
     def acknowledge(self, content: Content, revision: int) -> None:
         self.history.append(content)
@@ -111,6 +137,27 @@ class Ledger:
         """Records that the operator would go on from these versions too."""
         if self._allowed_instead is not None:
             self._allowed_instead |= versions
+
+    def excuse(self, header: Header) -> None:
+        """Takes the old release's numbers as they are, since it has promised nothing of them."""
+        self._terms.pop(header.cluster_id, None)
+        self.has_long_revisions |= header.revision >= LONG_REVISIONS
+
+    def check_header(self, header: Header) -> None:
+        """Checks the numbers of a linearizable read. It must precede `observe`."""
+        # An old copy that serves without any decision of the operator has its old term.
+        if self._allowed_instead is not None:
+            self._terms.clear()
+
+        last = self._terms.get(header.cluster_id, 0)
+        if header.term < last:
+            detail = f"{self.name} has the term {header.term} after {last}"
+            raise ViolationError(Invariant.TERM, detail)
+        if header.revision >= LONG_REVISIONS and not self.has_long_revisions:
+            raise ViolationError(Invariant.SHORT, f"{self.name} is at revision {header.revision}")
+
+        self._terms[header.cluster_id] = header.term
+        self.cluster_id = header.cluster_id
 
     def observe(self, content: Content, revision: int) -> None:
         """Checks a linearizable read, which also ends all doubt."""

@@ -72,5 +72,5 @@ def _create_account(site: Site, name: str) -> None:
     tls.load_cert_chain(folder / "client.crt", folder / "client.key")
     identity = commands.document(site, ["account", "show", name])["id"]
 
-    site.accounts[name] = Account(identity, tls)
+    site.accounts[name] = Account(identity, tls, folder)
     site.ledgers[name] = Ledger(name)

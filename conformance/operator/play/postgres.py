@@ -96,14 +96,27 @@ class Postgres:
 
         The tables in `keeping` also keep their present rows, where the dump has none of that key.
         """
-        listing = self.sql(database, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
+        tables = self._tables(database)
         saving = [f"CREATE TABLE kept_{table} AS TABLE {table}" for table in keeping]
-        self.sql(database, *saving, *(f"DELETE FROM {table}" for table in listing.split()))
+        self.sql(database, *saving, *(f"DELETE FROM {table}" for table in tables))
 
         _run([*self._client("pg_restore", database), "--exit-on-error", "--data-only", dump])
         for table in keeping:
             merge = f"INSERT INTO {table} TABLE kept_{table} ON CONFLICT DO NOTHING"
             self.sql(database, merge, f"DROP TABLE kept_{table}")
+
+    def digests(self, database: str) -> dict[str, str]:
+        """A checksum of the rows of each table."""
+        digest = "md5(coalesce(string_agg(md5(t::text), '' ORDER BY md5(t::text)), ''))"
+        tables = self._tables(database)
+        queries = [f"SELECT {digest} FROM {table} t" for table in tables]
+        return (
+            dict(zip(tables, self.sql(database, *queries).split(), strict=True)) if tables else {}
+        )
+
+    def _tables(self, database: str) -> list[str]:
+        query = "SELECT tablename FROM pg_tables WHERE schemaname = 'public'"
+        return self.sql(database, query).split()
 
     def sql(self, database: str, *statements: str) -> str:
         options = ["--no-psqlrc", "--tuples-only", "--set=ON_ERROR_STOP=1"]

@@ -43,6 +43,8 @@ class Preference(StrEnum):
 class Account:
     id: str
     tls: ssl.SSLContext
+    credentials: Path
+    """The folder that `account credentials` has filled."""
 
 
 @dataclass(frozen=True)

@@ -5,10 +5,34 @@ from dataclasses import dataclass
 
 from ..failure import SetupError
 from ..stage import Stage
-from . import archives, audit, beside, disasters, history, mistakes, moves, routine
+from . import (
+    archives,
+    audit,
+    beside,
+    disasters,
+    drills,
+    dry_runs,
+    history,
+    mistakes,
+    moves,
+    prefixes,
+    routine,
+)
 from .action import Action
 
-MODULES = [routine, archives, disasters, mistakes, beside, moves, history, audit]
+MODULES = [
+    routine,
+    archives,
+    disasters,
+    mistakes,
+    beside,
+    moves,
+    history,
+    prefixes,
+    dry_runs,
+    drills,
+    audit,
+]
 ACTIONS: list[Action] = [action for module in MODULES for action in module.ACTIONS]
 
 

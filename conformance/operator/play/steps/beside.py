@@ -226,8 +226,7 @@ def misrestore_choices(stage: Stage) -> list[str]:
 
 def _require_failed(site: Site, account: str) -> None:
     """Loads the account, which must be refused."""
-    with suppress(clients.AccountFailedError):
-        clients.verify(site, account)
+    if not clients.is_refused(site, account):
         raise ViolationError(Invariant.COPY, f"{account} serves although it is behind its backup")
 
 
