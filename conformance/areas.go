@@ -34,6 +34,7 @@ import (
 	"conformance/regions"
 	"conformance/services"
 	"conformance/snapshot"
+	"conformance/survivors"
 )
 
 // area is a set of checks or benchmarks that runs by itself.
@@ -103,6 +104,8 @@ var areas = []area{
 		with("build-tools.sh etcd etcdutl", apiServer), with(database, "build-kine.sh"), imports.Main},
 	{"move", "3 min", "2 min", "`meridian move` takes a store through every journal under load, and no client notices; wrong targets are refused; the leader is killed",
 		with(database), with(seaweedFS), journals.Main},
+	{"survivors", "4 min", "4 min", "Patroni, Lua in nginx and holders of a lock run on through conversion, rollbacks, revert, import and restores",
+		with(etcd, database, "survivors/install.sh"), nil, survivors.Main},
 	{"chart", "10 min", "1 min", "the Helm chart's pods run as rendered; Helm installs, scales and upgrades them, and no request fails; -parts selects (as root)",
 		with("chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS,
 			"chart/build-types.sh", "controller/build.sh"), chart.Main},
