@@ -29,8 +29,8 @@ func (r *run) bootstrap() {
 	r.startServer(r.cached)
 	r.startServer(r.plain)
 	if !r.quick {
-		r.keep("kube-controller-manager", "manager")
-		r.keep("kube-scheduler", "scheduler")
+		r.keep(managerName, "manager")
+		r.keep(schedulerName, "scheduler")
 		r.eventually(time.Minute, "controllers have started", func(ctx context.Context) error {
 			_, err := r.plain.CoreV1().ServiceAccounts("default").Get(ctx, "default",
 				metav1.GetOptions{})

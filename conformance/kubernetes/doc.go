@@ -54,6 +54,21 @@ a snapshot. For a snapshot the stopped store is started on new ports, where no c
 Each move is checked like an outage: acknowledged writes survive, resourceVersions continue,
 informers and the API server's caches resume without a list, nothing is seen twice or missed.
 
+# Rollback
+
+	conformance/judge kubernetes-rollback
+
+A namespace is deleted, meridian rollback brings it back, and a second rollback undoes the first, while API servers and
+informers run. The quick run ends there. In the full run, kube-controller-manager and kube-scheduler elect their leaders
+and are restarted when they exit; the judge never stops them.
+
+  - The whole store goes back over a new endpoint and deleted owners. Both programs have ended by themselves before
+    it does. The garbage collector leaves the restored objects alone, and a Service follows the next rollout.
+  - One deleted namespace comes back by --namespace, with a Deployment, a Service, and a StatefulSet whose volumes were
+    retained. Only the controller manager ends. The UIDs are the same, the volumes are bound again, the Service has its
+    address, and rollouts work. Later writes to another namespace stay, no revision is skipped, and no watch ends. The
+    command that the rollback prints undoes it.
+
 # Not covered
 
 No kubelet and no containers: nodes are simulated. One store, no other members, no loss of power. The load is light;

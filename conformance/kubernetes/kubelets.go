@@ -3,6 +3,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -137,11 +138,18 @@ func (k *kubelet) settle(ctx context.Context, pod *corev1.Pod) error {
 			metav1.DeleteOptions{GracePeriodSeconds: &now,
 				Preconditions: &metav1.Preconditions{UID: &pod.UID}})
 	}
-	body := fmt.Appendf(nil, `{"status":{"phase":"Running","conditions":[{"type":"Ready","status":"True","lastTransitionTime":%q}]}}`,
-		time.Now().UTC().Format(time.RFC3339))
+	body := fmt.Appendf(nil,
+		`{"status":{"phase":"Running","podIP":%q,"conditions":[{"type":"Ready","status":"True","lastTransitionTime":%q}]}}`,
+		addressOf(pod), time.Now().UTC().Format(time.RFC3339))
 	_, err := pods.Patch(ctx, pod.Name, types.StrategicMergePatchType, body, metav1.PatchOptions{},
 		"status")
 	return err
+}
+
+// addressOf makes up the address without which a pod is no endpoint of a Service. Nothing connects to it.
+func addressOf(pod *corev1.Pod) string {
+	sum := crc32.ChecksumIEEE([]byte(pod.UID))
+	return fmt.Sprintf("10.244.%d.%d", byte(sum>>8), byte(sum))
 }
 
 func ready(pod *corev1.Pod) bool {

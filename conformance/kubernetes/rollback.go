@@ -18,7 +18,8 @@ import (
 )
 
 // AfterRollback is the area kubernetes-rollback: a namespace is deleted, `meridian rollback` brings it back, and a second
-// rollback undoes the first. API servers and informers run throughout.
+// rollback undoes the first. API servers and informers run throughout. The full run goes on to rollbacks of the store
+// and of one namespace whose objects the controllers work on.
 func AfterRollback(ctx context.Context) error { return conduct(ctx, rolledBack, "") }
 
 const lostNamespace = "load-0"
@@ -32,18 +33,16 @@ func (r *run) addArchive() {
 	r.store.Add("--archive=file://" + folder)
 }
 
-func (r *run) rollBackNamespace() {
+func (r *run) rollBackDeletion() {
 	r.informersAgree()
 	store, before := r.store.Process(), maps.Clone(r.ledger.keys)
-	moment := time.Now()
-	// The store's times are in milliseconds.
-	time.Sleep(2 * time.Millisecond)
+	toBefore := toNow()
 
 	r.deleteNamespace()
 	r.informersAgree()
 	after := maps.Clone(r.ledger.keys)
 
-	said := r.rollBack("--to=" + moment.UTC().Format("2006-01-02T15:04:05.000Z"))
+	said := r.rollBack(toBefore)
 	row := fmt.Sprintf(`(?m)^ +%d +\d+ +\d+ +/registry/configmaps/$`, r.objects/loadNamespaces+r.addedByControllers())
 	r.check(regexp.MustCompile(row).MatchString(said), "the preview counts the objects that come back", "")
 	r.ledger.keys = before
@@ -60,6 +59,15 @@ func (r *run) rollBackNamespace() {
 	r.awaitNamespace(false, "after the rollback was undone")
 	r.check(r.store.Process() == store && store.Failure() == "", "the store's process is the same", "")
 	r.sound(r.ledger.violations, "no revision is used twice", "")
+}
+
+// toNow is the flag that takes the store back to its present state.
+func toNow() string {
+	// The store's times are in milliseconds, so no write may share one with the moment.
+	time.Sleep(2 * time.Millisecond)
+	moment := time.Now()
+	time.Sleep(2 * time.Millisecond)
+	return "--to=" + moment.UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
 // addedByControllers counts kube-root-ca.crt, which the controller manager puts into every namespace.
@@ -104,10 +112,11 @@ func (r *run) awaitNamespace(exists bool, when string) {
 }
 
 // rollBack runs the command as an operator would on a control plane node, and returns its output.
-func (r *run) rollBack(target string) string {
+func (r *run) rollBack(flags ...string) string {
 	a := r.authority
-	said := must.Get(process.Run(r.ctx, r.binary, "rollback", target, "--yes", "--endpoints="+r.store.clients[0],
-		"--cacert="+a.Path("ca.crt"), "--cert="+a.Path("client.crt"), "--key="+a.Path("client.key")))
+	args := []string{"rollback", "--yes", "--endpoints=" + r.store.clients[0],
+		"--cacert=" + a.Path("ca.crt"), "--cert=" + a.Path("client.crt"), "--key=" + a.Path("client.key")}
+	said := must.Get(process.Run(r.ctx, r.binary, append(args, flags...)...))
 	fmt.Println(said)
 	return said
 }

@@ -82,6 +82,8 @@ func (c *changed) RoundTrip(request *http.Request) (*http.Response, error) {
 type component struct {
 	name string
 	ends incidents
+	// current is the process that was started last.
+	current atomic.Pointer[process.Process]
 	// ended is closed when the program has ended for good, after the run's context.
 	ended chan struct{}
 }
@@ -99,6 +101,7 @@ func (r *run) keep(name, user string) {
 	}
 	child := must.Get(start())
 	c := &component{name: name, ended: make(chan struct{})}
+	c.current.Store(child)
 	r.components = append(r.components, c)
 	go func() {
 		defer close(c.ended)
@@ -117,6 +120,7 @@ func (r *run) keep(name, user string) {
 				return
 			}
 			child = next
+			c.current.Store(child)
 		}
 	}()
 }
