@@ -9,7 +9,7 @@ use state::{Revision, Timestamp};
 
 use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
-use crate::note::{Note, Origin, Proof, Sighting};
+use crate::note::{Note, Origin, PartialRollback, Proof, Sighting};
 use crate::succession::Succession;
 use crate::timestamp;
 
@@ -298,6 +298,13 @@ impl Catalog {
         let skipped = jump.to.revision.0 - jump.from.revision.0;
         let milliseconds = jump.to.time.0.saturating_sub(jump.from.time.0);
         (skipped > milliseconds.cast_signed().max(1)).then_some(jump)
+    }
+
+    pub(crate) fn partial_rollbacks(&self) -> impl Iterator<Item = PartialRollback> {
+        self.notes.iter().filter_map(|note| match note {
+            Note::Partial(rollback) => Some(*rollback),
+            _ => None,
+        })
     }
 
     /// The stored size of all objects.

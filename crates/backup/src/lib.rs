@@ -26,6 +26,7 @@ mod keys;
 mod name;
 mod note;
 pub mod owner;
+mod partial;
 mod read;
 mod segment;
 mod store;
@@ -42,7 +43,8 @@ pub use error::Error;
 pub use heritage::{Ends, Heritage};
 pub use keys::KeyInventory;
 pub use name::{Link, Point, TimelineId};
-pub use note::{Origin, Proof};
+pub use note::{Origin, PartialRollback, Proof};
+pub use partial::PartialFlags;
 pub use read::{
     ArchiveCopy, Doubt, Progress, Report, Restored, Selection, Target, restore, restore_into,
     verify,

@@ -73,6 +73,18 @@ pub(crate) struct Ending {
     pub(crate) by: TimelineId,
 }
 
+/// Records that a member has begun or finished taking some keys back. The keys may be secret, so
+/// this note has a content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartialRollback {
+    /// The store's revision before the first write.
+    pub from: Revision,
+    /// False while it is under way, and after an interruption.
+    pub is_finished: bool,
+    /// When the note was written.
+    pub time: Timestamp,
+}
+
 /// The parsed name of a note.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Note {
@@ -86,6 +98,7 @@ pub(crate) enum Note {
     Abandoned(TimelineId, Slot),
     /// Asks whoever writes to the archive to add an entry. They are numbered from 1.
     Challenge(u64),
+    Partial(PartialRollback),
 }
 
 impl Note {
@@ -123,6 +136,11 @@ impl Note {
                 Self::Abandoned(TimelineId(timeline.parse().ok()?), Slot(at.parse().ok()?))
             }
             ["challenge", number] => Self::Challenge(number.parse().ok()?),
+            ["partial", from, phase, time] => Self::Partial(PartialRollback {
+                from: Revision(from.parse().ok()?),
+                is_finished: phase == "finished",
+                time: Timestamp(time.parse().ok()?),
+            }),
             _ => return None,
         };
         (note.to_string() == text).then_some(note)
@@ -147,6 +165,10 @@ impl fmt::Display for Note {
             }
             Self::Abandoned(timeline, at) => write!(f, "abandoned-{timeline}-{}", at.0),
             Self::Challenge(number) => write!(f, "challenge-{number}"),
+            Self::Partial(PartialRollback { from, is_finished, time }) => {
+                let phase = if is_finished { "finished" } else { "begun" };
+                write!(f, "partial-{}-{phase}-{}", from.0, time.0)
+            }
         }
     }
 }

@@ -189,6 +189,10 @@ impl Store {
         &*self.objects
     }
 
+    pub(crate) const fn encryption(&self) -> &Encryption {
+        &self.encryption
+    }
+
     /// The key for new objects. It counts as in use while it is held.
     pub(crate) fn write_key(&self) -> Result<Arc<WriteKey>, Error> {
         if self.encryption.is_starting() {

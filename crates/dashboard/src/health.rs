@@ -77,15 +77,17 @@ fn summary(summary: &Summary, found: &Diagnosis) -> Value {
         // The page does not know the certificates of its reader.
         let urls = found.members.iter().flat_map(|member| &member.client_urls);
         let urls = Vec::from_iter(urls.map(String::as_str)).join(",");
-        let mut undo = went_back.undo.clone();
-        if !went_back.is_account && !undo.is_empty() && !urls.is_empty() {
-            undo += &format!(" --endpoints {}", basics::shell_word(&urls));
-        }
+        let connection = match went_back.is_account || urls.is_empty() {
+            true => String::new(),
+            false => format!(" --endpoints {}", basics::shell_word(&urls)),
+        };
+        let command = |text: &str| (!text.is_empty()).then(|| format!("{text}{connection}"));
         json!({
             "time_ms": went_back.time_ms,
             "from_revision": went_back.from_revision,
             "partial": went_back.is_partial,
-            "undo": non_empty(&undo),
+            "undo": command(&went_back.undo),
+            "finish": command(&went_back.finish),
         })
     });
     json!({

@@ -100,11 +100,6 @@ impl Examiner {
         Self { account: Some(settings), rollbacks: Rollbacks::of_account(name), ..Self::default() }
     }
 
-    /// Notes that the keys which the command's `flags` name have just left the revision `from`.
-    pub fn note_partial_rollback(&self, from: state::Revision, flags: &str) {
-        self.rollbacks.note_partial(from, flags);
-    }
-
     /// Returns the findings, the members and the summary. Takes 2.5 s at most, and 0.1 s for a
     /// scrape.
     #[boxed]

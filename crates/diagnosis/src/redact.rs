@@ -50,9 +50,10 @@ pub fn redacted(mut found: Diagnosis) -> Diagnosis {
     for member in &mut found.members {
         member.client_urls.clear();
     }
-    // The command may name keys.
+    // The commands may name keys.
     if let Some(went_back) = found.summary.as_mut().and_then(|it| it.went_back.as_mut()) {
         went_back.undo.clear();
+        went_back.finish.clear();
     }
     without_storage(found)
 }

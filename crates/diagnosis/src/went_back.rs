@@ -1,18 +1,16 @@
-//! When a store last went back, and the command that undoes that.
+//! When a store last went back, and the commands that undo or finish that.
 //!
-//! The archive shows where a timeline has replaced another, for as long as the old one can be had.
-//! A rollback of some keys is made of ordinary writes, so only the member that has made it knows.
+//! The archive shows where a timeline has replaced another, and has a note of the last rollback of
+//! some keys. Either counts for as long as the state before it can be had.
 
-use backup::{Catalog, Store};
-use parking_lot::Mutex;
-use state::Revision;
+use backup::{PartialRollback, Store};
+use state::{Revision, Timestamp};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use wire::doctor::WentBack;
 
 use crate::asker::Asker;
 use crate::cached::Cached;
-use crate::clock::now_ms;
 use crate::gather::Running;
 
 /// The ways back that one member knows of.
@@ -20,8 +18,7 @@ use crate::gather::Running;
 pub(crate) struct Rollbacks {
     /// The name of the store, if it is an account.
     account: Option<String>,
-    listing: Cached<Option<Catalog>>,
-    partial: Mutex<Option<WentBack>>,
+    last: Cached<Option<WentBack>>,
 }
 
 impl Rollbacks {
@@ -29,18 +26,7 @@ impl Rollbacks {
         Self { account: Some(name.to_owned()), ..Self::default() }
     }
 
-    /// The keys that `flags` name have just left the revision `from`.
-    pub(crate) fn note_partial(&self, from: Revision, flags: &str) {
-        let went_back = WentBack { is_partial: true, ..self.describe(now_ms(), from, flags) };
-        *self.partial.lock() = Some(went_back);
-    }
-
     pub(crate) async fn last(&self, member: &Running<'_>, asker: Asker) -> Option<WentBack> {
-        // A timeline starts the member again, so a note is always the later of the two.
-        if let Some(partial) = self.partial.lock().clone() {
-            return Some(partial);
-        }
-
         // A listing of a bucket costs money, and one of an archive that fails takes long.
         let archiver = member.archiver.upgrade().filter(|it| it.last_error().is_none())?;
         let store = archiver.store().clone();
@@ -48,30 +34,48 @@ impl Rollbacks {
         if asker == Asker::Scrape {
             return None;
         }
-        let max_age = |_: &_| asker.max_age(1, 30);
-        let listing = self.listing.get(max_age, asker.patience(), || list(store)).await.value?;
 
-        let jump = Option::as_ref(&listing)?.last_jump(member.engine.view().revision())?;
-        Some(self.describe(jump.to.time.0.cast_signed(), jump.from.revision, ""))
-    }
-
-    fn describe(&self, time_ms: i64, from: Revision, flags: &str) -> WentBack {
-        let command = match &self.account {
-            Some(name) => format!("account rollback {name}"),
-            None => "rollback".to_owned(),
+        let account = self.account.clone();
+        let revision = member.engine.view().revision();
+        // A folder is read on the thread that polls, and its volume may hang.
+        let fetch = || async move {
+            let runtime = Handle::current();
+            let read = move || runtime.block_on(read(&store, revision, account.as_deref()));
+            spawn_blocking(read).await.ok()?
         };
-        WentBack {
-            time_ms,
-            from_revision: from.0,
-            is_partial: false,
-            undo: format!("meridian {command} --revision {from}{flags}"),
-            is_account: self.account.is_some(),
-        }
+        let max_age = |_: &_| asker.max_age(0, 30);
+        Option::clone(&*self.last.get(max_age, asker.patience(), fetch).await.value?)
     }
 }
 
-/// A folder is read on the thread that polls, and its volume may hang.
-async fn list(store: Store) -> Option<Catalog> {
-    let runtime = Handle::current();
-    spawn_blocking(move || runtime.block_on(store.catalog()).ok()).await.ok()?
+/// The last way back of a store that has `revision` now.
+async fn read(store: &Store, revision: Revision, account: Option<&str>) -> Option<WentBack> {
+    let command = match account {
+        Some(name) => format!("meridian account rollback {name}"),
+        None => "meridian rollback".to_owned(),
+    };
+    let at = |time: Timestamp, from: Revision| WentBack {
+        time_ms: time.0.cast_signed(),
+        from_revision: from.0,
+        is_account: account.is_some(),
+        ..WentBack::default()
+    };
+
+    let catalog = store.catalog().await.ok()?;
+    let jump = catalog.last_jump(revision);
+    let is_later = |it: &PartialRollback| jump.is_none_or(|jump| it.from >= jump.to.revision);
+    let Some(partial) = PartialRollback::last(&catalog, revision).filter(is_later) else {
+        let jump = jump?;
+        let undo = format!("{command} --revision {}", jump.from.revision);
+        return Some(WentBack { undo, ..at(jump.to.time, jump.from.revision) });
+    };
+
+    let mut went_back = WentBack { is_partial: true, ..at(partial.time, partial.from) };
+    if let Some(flags) = partial.flags(store).await {
+        went_back.undo = format!("{command} --revision {}{}", partial.from, flags.keys);
+        if !partial.is_finished {
+            went_back.finish = format!("{command}{}", flags.finish);
+        }
+    }
+    Some(went_back)
 }

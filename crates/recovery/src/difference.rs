@@ -222,7 +222,7 @@ pub(crate) fn keys(view: &View) -> impl Iterator<Item = KvRef<'_>> {
 }
 
 /// A damaged value counts as different.
-fn is_same(old: &KvRef<'_>, new: &KvRef<'_>) -> bool {
+pub(crate) fn is_same(old: &KvRef<'_>, new: &KvRef<'_>) -> bool {
     old.lease == new.lease
         && old.value.len() == new.value.len()
         && matches!((old.read_value(), new.read_value()), (Ok(old), Ok(new)) if old == new)

@@ -80,7 +80,7 @@ pub async fn install<T: Target>(
     plan.forget_present();
     let present = target.prepare(&mut plan).await?;
     let mut revision = plan.revision();
-    let Plan { source: Source { mut content, highest, heritage }, revisions, .. } = plan;
+    let Plan { source: Source { mut content, highest, heritage, .. }, revisions, .. } = plan;
 
     // The leases that the plan has ended may have taken revisions.
     if let Content::Whole(state) = &content {

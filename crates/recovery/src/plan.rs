@@ -1,5 +1,7 @@
 //! Decides what a store gets, and tells what that does to it and to its clients.
 
+use std::fmt::Display;
+
 use backup::{Heritage, Restored};
 use basics::counted;
 use offline::restore::{StoreError, Transcribed};
@@ -31,13 +33,16 @@ pub struct Source {
     pub highest: Revision,
     /// Lets the store go on in the archive that the content is from.
     pub heritage: Option<Heritage>,
+    /// For an earlier state of an archive, its newest one. That tells what clients hold and whether
+    /// they log in, which a target that is lost no longer does.
+    pub newest: Option<Checkpoint>,
 }
 
 impl Source {
     /// A content of which nothing else is known.
     #[must_use]
     pub fn of(content: Content) -> Self {
-        Self { content, highest: Revision::default(), heritage: None }
+        Self { content, highest: Revision::default(), heritage: None, newest: None }
     }
 
     /// A state of an archive, with which a store goes on there. `owner` is that archive's.
@@ -45,7 +50,23 @@ impl Source {
     pub fn of_archive(restored: Restored, owner: Option<backup::owner::Owner>) -> Self {
         let Restored { state, highest_revision, ends, .. } = restored;
         let heritage = Some(Heritage { owner, ends });
-        Self { content: Content::Whole(state), highest: highest_revision, heritage }
+        Self { content: Content::Whole(state), highest: highest_revision, heritage, newest: None }
+    }
+
+    /// Takes the result of reading the archive's newest state. Damage to that is a reason to choose
+    /// an earlier one, so an error gives only the warning that is returned.
+    pub fn set_newest(&mut self, newest: Result<Restored, impl Display>) -> Option<String> {
+        match newest {
+            Ok(newest) => self.newest = Some(newest.state.checkpoint()),
+            Err(error) => {
+                return Some(format!(
+                    "if authentication was turned on after the chosen moment, do that again before \
+                     you let clients in, and restart the holders of locks. The archive's newest \
+                     state would tell, but: {error}"
+                ));
+            }
+        }
+        None
     }
 
     /// A copy of `state` for a store of its own. It has no claim to the original's archive, and
@@ -130,14 +151,16 @@ pub fn plan(
 
     let mut warnings = Vec::new();
     let mut takeover = Takeover::default();
+    let newest = source.newest.take();
     if let (Content::Whole(state), Revisions::NewTimeline) = (&mut source.content, revisions) {
-        match &present {
-            Present::Served(_) => check_complete(state)?,
-            Present::Stored(present) => warnings.extend(keep_authentication(state, present)),
-            Present::Nothing => {}
+        let last = present.state().into_iter().chain(&newest).max_by_key(|it| it.clock());
+        match (&present, last) {
+            (Present::Served(_), _) => check_complete(state)?,
+            (_, Some(last)) => warnings.extend(keep_authentication(state, last)),
+            (_, None) => {}
         }
 
-        let ended = sessions::end(state, present.state(), revision);
+        let ended = sessions::end(state, last, revision);
         if ended > 0 {
             warnings.push(format!(
                 "{} will be ended, so that clients whose locks or elections change learn of it",
@@ -151,7 +174,7 @@ pub fn plan(
         } else if !kubernetes::roots(&view).is_empty() {
             warnings.push(kubernetes::STOP_CONTROLLERS.to_owned());
         }
-        warnings.extend(present.state().and_then(|it| kubernetes::lost_nodes(it.view(), &view)));
+        warnings.extend(last.and_then(|it| kubernetes::lost_nodes(it.view(), &view)));
     }
     Ok(Plan { source, revisions, takeover, present, revision, warnings })
 }
@@ -179,7 +202,7 @@ fn keep_authentication(state: &mut State, present: &Checkpoint) -> Option<String
 
     state.set_auth(Auth::clone(auth));
     Some(
-        "the new state is from a time without authentication, so the present users and roles \
+        "the new state is from a time without authentication, so the latest users and roles \
          stay, and authentication stays on. `etcdctl auth disable` turns it off"
             .to_owned(),
     )

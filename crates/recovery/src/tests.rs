@@ -7,7 +7,7 @@ use state::{
 };
 
 use crate::kubernetes::Election;
-use crate::partial::{Partial, Scope};
+use crate::partial::{Partial, Previewed, Scope};
 use crate::{Changes, Content, Plan, Present, Revisions, Source, plan};
 
 const MANAGER: &str = "/registry/leases/kube-system/kube-controller-manager";
@@ -154,7 +154,9 @@ fn partial(
     scope: &Scope,
     since: Option<i64>,
 ) -> Result<Partial, String> {
-    Partial::plan(earlier, &present.checkpoint(), scope, since.map(Revision)).map_err(|it| it.0)
+    let revision = since.map_or(present.revision(), Revision);
+    let previewed = Previewed { revision, view: present.checkpoint().view().clone() };
+    Partial::plan(earlier, &present.checkpoint(), scope, &previewed).map_err(|it| it.0)
 }
 
 #[test]
@@ -172,9 +174,53 @@ fn a_partial_rollback_leaves_out_locks_and_what_has_changed_since_the_preview() 
 
     let all = partial(&states, &scope, None).unwrap();
     assert_eq!(all.difference.total, Changes { added: 1, changed: 2, removed: 1 });
-    assert!(partial(&states, &scope, Some(99)).err().unwrap().contains("a new preview"));
     let mistyped = partial(&states, &Scope::Prefix("c/".to_owned()), None);
     assert!(mistyped.err().unwrap().contains("check the spelling"));
+}
+
+#[test]
+fn a_second_run_finds_where_the_first_began_and_takes_no_write_of_a_client_for_that() {
+    let first = [put("a/1", "old", 0), put("a/2", "old", 0), put("a/same", "old", 0)];
+    let before_preview = [put("a/1", "bad", 0), put("a/2", "bad", 0), put("a/3", "bad", 0)];
+    let of_clients = [put("a/same", "old", 0), delete("a/3"), put("a/4", "new", 0)];
+    let scope = Scope::Prefix("a/".to_owned());
+    let begun = |of_first_run: &[Command]| {
+        let states = history(&first, &[&before_preview, &of_clients, of_first_run].concat());
+        partial(&states, &scope, Some(7)).unwrap().begun
+    };
+
+    assert_eq!(begun(&[]), None);
+    assert_eq!(begun(&[put("a/1", "old", 0)]), Some(Revision(10)));
+    assert_eq!(begun(&[put("a/1", "old", 0), put("a/2", "old", 0)]), Some(Revision(10)));
+}
+
+#[test]
+fn a_key_that_was_written_and_deleted_since_the_preview_stays_away() {
+    let states =
+        history(&[put("a/1", "old", 0)], &[delete("a/1"), put("a/1", "new", 0), delete("a/1")]);
+    let planned = partial(&states, &Scope::Prefix("a/".to_owned()), Some(3)).unwrap();
+    assert_eq!(planned.difference.total.sum(), 0);
+    assert_warns(&planned.warnings, &["1 key since the preview", "a/1"]);
+}
+
+#[test]
+fn a_namespace_goes_back_only_once_its_deletion_has_ended_or_stalled() {
+    let [namespace, first, second] =
+        ["namespaces/shop", "pods/shop/1", "pods/shop/2"].map(|path| format!("/registry/{path}"));
+    let terminating = [&b"k8s\0"[..], &field(2, field(1, field(9, [8, 1])))].concat();
+    let objects = [&namespace, &first, &second].map(|key| put(key, object("", &[]), 0));
+    let deletion =
+        [put(&namespace, terminating, 0), delete(&first), delete(&second), delete(&namespace)];
+    let scope = Scope::Namespace { name: "shop".to_owned(), root: None };
+    let after = |steps: usize, previewed| {
+        partial(&history(&objects, &deletion[..steps]), &scope, previewed)
+    };
+
+    assert_warns(&after(2, None).unwrap().warnings, &["is being deleted"]);
+    for (steps, previewed) in [(3, 6), (4, 6), (2, 4)] {
+        assert!(after(steps, Some(previewed)).err().unwrap().contains("wait until it is gone"));
+    }
+    assert_eq!(after(4, None).unwrap().difference.total.added, 3);
 }
 
 #[test]

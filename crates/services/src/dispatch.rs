@@ -171,7 +171,7 @@ impl Services {
         &self,
         request: wire::timeline::RollbackKeysRequest,
     ) -> Result<RollbackSteps, Status> {
-        rollback::begin(self, self.rollbacks.as_ref(), &self.examiner, request).await
+        rollback::begin(self, self.rollbacks.as_ref(), request).await
     }
 
     /// Enables the Dashboard service. `source` may hold a clone of `self`, but none of the result:

@@ -6,17 +6,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use backup::{Archiver, Doubt, Restored, Selection, Store, Target, TimelineId};
+use backup::{
+    Archiver, Doubt, PartialFlags, PartialRollback, Restored, Selection, Store, Target, TimelineId,
+};
 use bytes::Bytes;
-use diagnosis::Examiner;
 use engine::timeline::{Bases, RollbackError};
 use engine::{Clock, Engine, SystemClock};
 use futures::stream;
 use grpc::{Code, Messages, Status, frame};
-use recovery::partial::{Partial, Scope};
+use recovery::partial::{Partial, Previewed, Scope};
 use recovery::targets::Member;
 use recovery::{Content, Present, Revisions, Source};
-use state::{Checkpoint, Revision, State, Timestamp};
+use state::{Checkpoint, Revision, State, Timestamp, View};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wire::timeline::rollback_response::Step;
@@ -28,6 +29,8 @@ use super::{Method, ServerState};
 /// looks.
 const ARCHIVE_WAIT: Duration = Duration::from_secs(15);
 const ARCHIVE_POLL: Duration = Duration::from_millis(300);
+/// How long a rollback waits for the archive to take a note of it.
+const NOTE_WAIT: Duration = Duration::from_secs(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// Progress reports take one place at most. The others are for the preview and the result, which
 /// must never wait for a client that does not read.
@@ -74,7 +77,6 @@ pub(super) fn encode(mut steps: RollbackSteps) -> Messages {
 pub(super) async fn begin(
     server: &ServerState,
     rollbacks: Option<&Rollbacks>,
-    examiner: &Arc<Examiner>,
     request: pb::RollbackKeysRequest,
 ) -> Result<RollbackSteps, Status> {
     let task = Task::of(request)?;
@@ -103,7 +105,6 @@ pub(super) async fn begin(
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
         store: archiver.store().clone().sparing_memory(),
-        examiner: Arc::clone(examiner),
         archived,
         runtime: Handle::current(),
         steps,
@@ -180,7 +181,6 @@ struct Job {
     engine: Engine,
     bases: Bases,
     store: Store,
-    examiner: Arc<Examiner>,
     /// The store's revision when the call arrived, which the archive has.
     archived: Revision,
     runtime: Handle,
@@ -200,21 +200,25 @@ impl Job {
         drop(self.steps.try_send(last));
     }
 
-    /// The earlier state and the present one.
-    fn read(&self, selection: Selection) -> Result<(Restored, Checkpoint), Status> {
+    /// A state of the archive, unless the client leaves first.
+    fn rebuild(&self, selection: Selection) -> Result<Restored, String> {
         let values = self.engine.rollback_scratch(&self.bases);
         let mut progress = self.progress();
-        let read = async {
-            let restored = backup::restore_into(&self.store, selection, &values, &mut progress);
-            let restored = restored.await.map_err(refused)?;
-            self.engine.linearizable_view().await.map_err(refused)?;
-            Ok((restored, self.engine.inspect(State::checkpoint).await.map_err(refused)?))
-        };
-        let (mut restored, present) = self.runtime.block_on(async {
+        let restored = backup::restore_into(&self.store, selection, &values, &mut progress);
+        self.runtime.block_on(async {
             tokio::select! {
-                read = read => read,
-                () = self.steps.closed() => Err(refused("the client has left")),
+                restored = restored => restored.map_err(|error| error.to_string()),
+                () = self.steps.closed() => Err("the client has left".to_owned()),
             }
+        })
+    }
+
+    /// The earlier state and the present one.
+    fn read(&self, selection: Selection) -> Result<(Restored, Checkpoint), Status> {
+        let mut restored = self.rebuild(selection).map_err(refused)?;
+        let present = self.runtime.block_on(async {
+            self.engine.linearizable_view().await.map_err(refused)?;
+            self.engine.inspect(State::checkpoint).await.map_err(refused)
         })?;
 
         // A time after the last entry of the present timeline only means that nothing was written
@@ -277,40 +281,87 @@ impl Job {
         restored: Restored,
         present: Checkpoint,
     ) -> Result<Step, Status> {
-        let partial = Partial::plan(&restored.state, &present, scope, task.unchanged_since);
-        let partial = partial.map_err(refused)?;
-        let mut preview = preview(&restored, partial.previewed);
+        let previewed = self.previewed(task.unchanged_since, present.view())?;
+        let partial =
+            Partial::plan(&restored.state, &present, scope, &previewed).map_err(refused)?;
+        partial.check_quota(&self.engine).map_err(status_of)?;
+        let mut preview = preview(&restored, previewed.revision);
         partial.difference.add_to(&mut preview);
         preview.warnings.extend_from_slice(&partial.warnings);
         if !task.carry_out {
             return Ok(Step::Preview(preview));
         }
 
-        // This is logged first, because it is needed most if the member does not get to the end.
-        let last = partial.previewed;
-        tracing::warn!(
-            to_revision = preview.revision,
-            last_revision = %last,
-            "rolling some keys back; a rollback of the same keys to the last revision undoes that"
-        );
+        let to_revision = preview.revision;
+        let flags = PartialFlags {
+            keys: scope.flags(),
+            finish: scope.flags_as_previewed(
+                to_revision,
+                preview.timeline,
+                preview.present_revision,
+            ),
+        };
         drop(self.steps.try_send(Ok(Step::Preview(preview))));
-        drop((restored, present));
+        drop((restored, present, previewed));
 
-        let changes_keys = partial.difference.total.sum() > 0;
+        // This comes first, because it is needed most if the member does not get to the end.
+        let begins = async |last: Revision| {
+            tracing::warn!(
+                to_revision,
+                last_revision = %last,
+                "rolling some keys back; a rollback of the same keys to the last revision undoes \
+                 that"
+            );
+            self.note(last, false, &flags).await;
+        };
         let is_wanted = || !self.steps.is_closed();
-        let written =
-            timers()?.block_on(partial.write(&self.engine, &is_wanted, &mut self.progress()));
-        if changes_keys && !matches!(written, Err(RollbackError::Refused(_))) {
-            self.examiner.note_partial_rollback(last, &scope.flags());
-        }
+        let progress = &mut self.progress();
+        let timers = timers()?;
+        let written = timers.block_on(partial.write(&self.engine, &is_wanted, begins, progress));
 
         let written = written.map_err(status_of)?;
+        if written.has_written {
+            timers.block_on(self.note(written.before, true, &flags));
+        }
         Ok(Step::Done(pb::Done {
-            last_revision: last.0,
+            last_revision: written.before.0,
             first_revision: written.revision.0,
             is_clock_wrong: false,
             warnings: written.warnings,
         }))
+    }
+
+    /// The state after which changes are left alone. An API server compacts every five minutes, so
+    /// a run that finishes an interrupted one may find it only in the archive.
+    fn previewed(&self, revision: Option<Revision>, present: &View) -> Result<Previewed, Status> {
+        let revision = revision.unwrap_or(present.revision());
+        if present.resolve(revision).is_ok() {
+            return Ok(Previewed { revision, view: present.clone() });
+        }
+
+        let selection = Selection { target: Target::Revision(revision), timeline: None };
+        let restored = self.rebuild(selection).map_err(|why| {
+            refused(format!(
+                "neither the store nor its archive tells what has changed since revision \
+                 {revision}: {why}. Make a new preview, without --unchanged-since"
+            ))
+        })?;
+        Ok(Previewed { revision, view: restored.state.checkpoint().view().clone() })
+    }
+
+    /// Tells every member's status of a partial rollback, which goes on without that if it must.
+    async fn note(&self, from: Revision, is_finished: bool, flags: &PartialFlags) {
+        let note = PartialRollback { from, is_finished, time: self.engine.clock().wall() };
+        let (store, flags, runtime) = (self.store.clone(), flags.clone(), self.runtime.clone());
+        let write =
+            self.runtime.spawn_blocking(move || runtime.block_on(note.write(&store, &flags)));
+
+        let error = match tokio::time::timeout(NOTE_WAIT, write).await {
+            Ok(Ok(Ok(()))) => return,
+            Ok(Ok(Err(error))) => error.to_string(),
+            _ => "it does not answer".to_owned(),
+        };
+        tracing::warn!(%error, "cannot note the rollback in the archive, for status");
     }
 
     fn progress(&self) -> impl FnMut(u64, u64) {

@@ -76,10 +76,16 @@ function figures(now, health) {
 /** Says when the store last went back, and how to undo that. @param {Health} health */
 function wentBackCard({ summary }) {
   if (!summary.went_back) return null;
-  const { time_ms: at, from_revision: from, partial, undo } = summary.went_back;
+  const { time_ms: at, from_revision: from, partial, undo, finish } = summary.went_back;
   const text = `${partial ? "Some keys" : "The store"} went back at ${moment(at)}, from revision ${from}.`;
-  if (!undo) return card("Went back", note(text));
-  return card("Went back", note(`${text} To undo it:`), h("pre", "", visible(undo)));
+  /** @type {(words: string, command: string | null) => Node[]} */
+  const offer = (words, command) => (command ? [note(words), h("pre", "", visible(command))] : []);
+  return card(
+    "Went back",
+    note(text),
+    ...offer("Not all keys are written. If that was interrupted, finish it with:", finish),
+    ...offer("To undo it:", undo),
+  );
 }
 
 /** @param {Context} context */

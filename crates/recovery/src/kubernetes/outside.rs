@@ -55,9 +55,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn namespaces_being_deleted(&self) -> Vec<&'a [u8]> {
-        let is_deleted =
-            |pair: &Pair<'_>| Some(object(pair.new?)?.metadata()?.deletion_timestamp.is_some());
-        self.select(b"namespaces/", is_deleted)
+        self.select(b"namespaces/", |pair| pair.new.map(is_terminating))
     }
 
     /// A volume that has only been released is bound again, because its claim has the same UID.
@@ -128,6 +126,11 @@ impl<'a> Cluster<'a> {
         let index = self.changes.binary_search_by_key(&key, |pair| pair.key).ok()?;
         Some(&self.changes[index])
     }
+}
+
+/// True if the deletion of an object has begun.
+pub(crate) fn is_terminating(kv: KvRef<'_>) -> bool {
+    object(kv).and_then(|it| it.metadata()).is_some_and(|it| it.deletion_timestamp.is_some())
 }
 
 fn object(kv: KvRef<'_>) -> Option<Object> {

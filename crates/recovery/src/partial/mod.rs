@@ -6,8 +6,9 @@
 //! left.
 
 mod scope;
+mod since;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use backup::Progress;
 use basics::counted;
@@ -18,7 +19,10 @@ use futures::future::try_join_all;
 use offline::restore::StoreError;
 use state::{Checkpoint, Command, DeleteRange, KeyRange, LeaseId, Op, Put, Revision, State, View};
 
+use self::scope::Located;
 pub use self::scope::Scope;
+pub use self::since::Previewed;
+use self::since::{Namespace, Since};
 use crate::difference::{Changes, Difference, Pair, Rest, differing};
 use crate::plan::check_complete;
 use crate::takeover::{Takeover, commit_if_unchanged};
@@ -28,16 +32,23 @@ use crate::{kubernetes, sessions};
 const BATCH_KEYS: usize = 256;
 const BATCH_BYTES: u64 = 1 << 20;
 
+const TERMINATING: &str = "the namespace is being deleted, and the rollback is refused while that \
+                           goes on: wait until it is gone. If the deletion has stalled, go ahead";
+
 /// The writes that take a [`Scope`] back. Making one changes no store.
 pub struct Partial {
     earlier: View,
+    located: Located,
+    /// The store's revision that the plan has seen.
+    planned: Revision,
+    namespace: Option<Namespace>,
     /// In the order in which they are made.
     writes: Vec<Write>,
     /// The leases that returning keys need and the store no longer has, with their time to live.
     leases: BTreeMap<LeaseId, i64>,
     takeover: Takeover,
-    /// The revision of the preview, to which the scope can be taken in order to undo this.
-    pub previewed: Revision,
+    /// The revision before the first write of an earlier run that this one finishes.
+    pub(crate) begun: Option<Revision>,
     /// What the writes do.
     pub difference: Difference,
     /// What clients will notice, and what stays as it is.
@@ -56,6 +67,10 @@ struct Write {
 /// A finished partial rollback.
 #[derive(Debug)]
 pub struct Written {
+    /// The store's revision before the first write. Taking the scope there undoes the rollback.
+    pub before: Revision,
+    /// False if no key differed, also for an earlier run.
+    pub has_written: bool,
     /// The store's revision after it.
     pub revision: Revision,
     /// Names the keys that were left, because clients had changed them meanwhile.
@@ -63,31 +78,28 @@ pub struct Written {
 }
 
 impl Partial {
-    /// Compares `earlier` with `present`. Keys that have changed after `previewed` are left alone.
-    /// Blocks.
+    /// Compares `earlier` with `present`. Keys that have changed since they were `previewed` are
+    /// left alone. Blocks.
     ///
     /// # Errors
-    /// If the scope has no key, or the store cannot tell what has changed after `previewed`.
+    /// If the scope has no key, or is a namespace that is being deleted.
     pub fn plan(
         earlier: &State,
         present: &Checkpoint,
         scope: &Scope,
-        previewed: Option<Revision>,
+        previewed: &Previewed,
     ) -> Result<Self, StoreError> {
         check_complete(earlier)?;
         let old = present.view();
         let new = earlier.view();
         let located = scope.locate([old, &new])?;
-        let previewed = check_previewed(old, previewed)?;
+        let since = Since::new(previewed, old, &located);
 
         let is_lock = |pair: &Pair<'_>| pair.old.iter().chain(&pair.new).any(sessions::is_lock);
-        let is_unchanged = |pair: &Pair<'_>| match pair.old {
-            Some(kv) => kv.mod_revision <= previewed,
-            None => matches!(old.get_at(pair.key, previewed), Ok(None)),
-        };
         let (locks, changes): (Vec<_>, Vec<_>) =
             differing(old, &new, |key| located.contains(key)).partition(is_lock);
-        let (mut changes, later): (Vec<_>, Vec<_>) = changes.into_iter().partition(is_unchanged);
+        let (mut changes, later): (Vec<_>, Vec<_>) =
+            changes.into_iter().partition(|pair| since.is_unchanged(pair));
 
         let mut warnings = Vec::from_iter(left_alone(later.iter().map(|pair| pair.key)));
         if !locks.is_empty() {
@@ -121,11 +133,54 @@ impl Partial {
         // interruption finds no orphan. The deletions come last.
         let mut writes = Vec::from_iter(changes.iter().map(Write::of));
         writes.sort_by_key(|write| (write.created.is_none(), write.created));
-        Ok(Self { earlier: new.clone(), writes, leases, takeover, previewed, difference, warnings })
+
+        let has_puts = writes.iter().any(|write| write.created.is_some());
+        let begun = since.begun(&new, has_puts);
+
+        let namespace = Namespace::of(previewed, &located).filter(|_| begun.is_none());
+        if let Some(namespace) = &namespace {
+            if !since.is_empty() || !later.is_empty() {
+                namespace.check_not_being_deleted(old).map_err(StoreError)?;
+            }
+            warnings.extend(namespace.was_terminating.then(|| TERMINATING.to_owned()));
+        }
+
+        Ok(Self {
+            earlier: new.clone(),
+            located,
+            planned: old.revision(),
+            namespace,
+            writes,
+            leases,
+            takeover,
+            begun,
+            difference,
+            warnings,
+        })
+    }
+
+    /// Checks that the store has room for the writes.
+    ///
+    /// # Errors
+    /// If it has not.
+    pub fn check_quota(&self, engine: &Engine) -> Result<(), RollbackError> {
+        let status = engine.status();
+        if status.quota.is_some_and(|limit| status.in_use_bytes + self.bytes() > limit) {
+            return Err(RollbackError::Refused(format!(
+                "the keys need {}, which the quota does not leave: raise it, or compact",
+                basics::human_size(self.bytes())
+            )));
+        }
+        Ok(())
+    }
+
+    fn bytes(&self) -> u64 {
+        self.writes.iter().map(|write| write.bytes).sum()
     }
 
     /// Makes the writes. `is_wanted` counts only until the first: half of a namespace is worse than
-    /// all of it, so the rest follows even if the operator has left.
+    /// all of it, so the rest follows even if the operator has left. `begins` is told
+    /// [`Written::before`] ahead of the first write, if there is one.
     ///
     /// # Errors
     /// If the store refuses a write or does not answer. Some of the others may have been made.
@@ -133,33 +188,49 @@ impl Partial {
         self,
         engine: &Engine,
         is_wanted: &dyn Fn() -> bool,
+        begins: impl AsyncFnOnce(Revision),
         progress: Progress<'_>,
     ) -> Result<Written, RollbackError> {
-        let bytes = self.writes.iter().map(|write| write.bytes).sum();
-        let quota = engine.status();
-        if quota.quota.is_some_and(|limit| quota.in_use_bytes + bytes > limit) {
-            return Err(RollbackError::Refused(format!(
-                "the keys need {}, which the quota does not leave: raise it, or compact",
-                basics::human_size(bytes)
-            )));
-        }
-
         self.takeover.begin(engine, is_wanted).await?;
-        let written = self.takeover.during(engine, self.write_all(engine, bytes, progress)).await;
+        let view = engine.view();
+        let before = self.begun.unwrap_or(view.revision());
+        let checked = self.check_namespace(&view).map_err(RollbackError::Refused);
+        drop(view);
+
+        let work = async {
+            checked?;
+            if !self.writes.is_empty() {
+                begins(before).await;
+            }
+            self.write_all(engine, progress).await.map_err(RollbackError::Unfinished)
+        };
+        let left = self.takeover.during(engine, work).await;
         self.takeover.end(engine).await;
 
-        let left = written.map_err(RollbackError::Unfinished)?;
-        let warnings = Vec::from_iter(left_alone(left.into_iter()));
-        Ok(Written { revision: engine.view().revision(), warnings })
+        let warnings = Vec::from_iter(left_alone(left?.into_iter()));
+        let has_written = self.begun.is_some() || !self.writes.is_empty();
+        Ok(Written { before, has_written, revision: engine.view().revision(), warnings })
+    }
+
+    /// The controller manager has gone on deleting until it lost its Lease.
+    fn check_namespace(&self, present: &View) -> Result<(), String> {
+        let mut events = present.events(self.planned.next()).into_iter().flatten();
+        match &self.namespace {
+            Some(namespace) if events.any(|event| self.located.contains(event.key)) => {
+                namespace.check_not_being_deleted(present)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the keys that have changed since the plan.
     async fn write_all(
         &self,
         engine: &Engine,
-        total: u64,
         progress: Progress<'_>,
     ) -> Result<Vec<&[u8]>, String> {
+        let total = self.bytes();
+        let mut deletions = Deletions { keys: BTreeSet::new(), seen: self.planned };
         let mut left = Vec::new();
         let mut done = 0;
         let mut rest = &self.writes[..];
@@ -179,7 +250,13 @@ impl Partial {
                 return Err("the store is full".to_owned());
             }
             self.grant_leases(engine, batch).await?;
-            let made = try_join_all(batch.iter().map(|write| self.make(engine, write))).await?;
+            deletions.follow(&engine.view(), &self.located);
+            let make = async |write: &Write| {
+                Ok::<_, String>(
+                    !deletions.keys.contains(&write.key) && self.make(engine, write).await?,
+                )
+            };
+            let made = try_join_all(batch.iter().map(make)).await?;
             left.extend(batch.iter().zip(made).filter(|(_, made)| !made).map(|it| &it.0.key[..]));
 
             done += bytes;
@@ -213,6 +290,22 @@ impl Partial {
     }
 }
 
+/// The keys that were deleted since the plan. One that a client has also created since then is
+/// absent again, so no condition of a transaction shows its change.
+struct Deletions {
+    keys: BTreeSet<Bytes>,
+    seen: Revision,
+}
+
+impl Deletions {
+    fn follow(&mut self, view: &View, located: &Located) {
+        let events = view.events(self.seen.next()).into_iter().flatten();
+        let deleted = events.filter(|event| event.tombstone && located.contains(event.key));
+        self.keys.extend(deleted.map(|event| Bytes::copy_from_slice(event.key)));
+        self.seen = view.revision();
+    }
+}
+
 impl Write {
     fn of(pair: &Pair<'_>) -> Self {
         Self {
@@ -224,23 +317,12 @@ impl Write {
     }
 }
 
-/// Only the history tells whether a key that is absent has been deleted after the preview.
-fn check_previewed(present: &View, previewed: Option<Revision>) -> Result<Revision, StoreError> {
-    let Some(previewed) = previewed else { return Ok(present.revision()) };
-    present.resolve(previewed).map_err(|_| {
-        StoreError(format!(
-            "the store's history does not have revision {previewed}, so it cannot tell what has \
-             changed since: make a new preview, without --unchanged-since"
-        ))
-    })
-}
-
 fn left_alone<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Option<String> {
     let count = keys.len();
     (count > 0).then(|| {
         format!(
-            "left out, because clients have changed {} since the preview; a new rollback takes \
-             them back too: {}",
+            "left out, because clients have changed {} since the preview, or a lease has ended; a \
+             new rollback takes them back too: {}",
             counted(count, "key"),
             kubernetes::names(keys, usize::MAX)
         )

@@ -55,6 +55,13 @@ impl Scope {
         }
     }
 
+    /// The flags that take this scope back to the revision `to` of `timeline`, as the preview at
+    /// the revision `from` has shown it.
+    #[must_use]
+    pub fn flags_as_previewed(&self, to: i64, timeline: u32, from: i64) -> String {
+        format!(" --revision {to} --timeline {timeline}{} --unchanged-since {from}", self.flags())
+    }
+
     /// The value of `--namespace`.
     #[must_use]
     pub fn namespace(&self) -> Option<&str> {
@@ -105,6 +112,12 @@ pub(super) enum Located {
 }
 
 impl Located {
+    /// The key of the namespace's own object.
+    pub(super) fn namespace_key(&self) -> Option<Vec<u8>> {
+        let Self::Namespace { root, name } = self else { return None };
+        Some([root, &b"/namespaces/"[..], name].concat())
+    }
+
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         match self {
             Self::Prefix(prefix) => key.starts_with(prefix),

@@ -40,8 +40,11 @@ impl Report<'_> {
     pub(in crate::commands) fn unchanged(&self, preview: &Rollback) -> String {
         match self.scope {
             None => "nothing was changed".to_owned(),
-            Some(_) => {
-                format!("to do just this: {}\nnothing was changed", self.as_previewed(preview))
+            Some(scope) => {
+                format!(
+                    "to do just this: {}\nnothing was changed",
+                    self.as_previewed(scope, preview)
+                )
             }
         }
     }
@@ -60,8 +63,11 @@ impl Report<'_> {
     pub(in crate::commands) fn beginning(&self, preview: &Rollback) -> String {
         match self.scope {
             None => "storing that state where every member finds it".to_owned(),
-            Some(_) => {
-                format!("if this is interrupted, finish it with: {}", self.as_previewed(preview))
+            Some(scope) => {
+                format!(
+                    "if this is interrupted, finish it with: {}",
+                    self.as_previewed(scope, preview)
+                )
             }
         }
     }
@@ -76,6 +82,7 @@ impl Report<'_> {
             None => format!(
                 "{subject} goes on at revision {revision}, and everything before it is compacted"
             ),
+            Some(_) if answer.changes.total.sum() == 0 => "no key was left to write".to_owned(),
             Some(_) => format!("the keys are written, and {subject} is at revision {revision}"),
         };
 
@@ -89,15 +96,10 @@ impl Report<'_> {
     }
 
     /// The command that makes the changes of `preview`, and no others.
-    fn as_previewed(&self, preview: &Rollback) -> String {
-        let Self { command, connection, scope, .. } = self;
-        format!(
-            "{command} --revision {} --timeline {}{} --unchanged-since {}{connection}",
-            preview.to.revision,
-            preview.to.timeline,
-            scope.map(Scope::flags).unwrap_or_default(),
-            preview.from_revision
-        )
+    fn as_previewed(&self, scope: &Scope, preview: &Rollback) -> String {
+        let Rollback { to, from_revision, .. } = preview;
+        let flags = scope.flags_as_previewed(to.revision, to.timeline, *from_revision);
+        format!("{}{flags}{}", self.command, self.connection)
     }
 }
 

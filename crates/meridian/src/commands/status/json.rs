@@ -34,7 +34,8 @@ fn went_back(view: &View<'_>, went_back: &WentBack) -> Value {
         "time": timestamp::format(Timestamp(went_back.time_ms.unsigned_abs())),
         "from_revision": went_back.from_revision,
         "partial": went_back.is_partial,
-        "undo": view.undo(went_back),
+        "undo": view.command(went_back, &went_back.undo),
+        "finish": view.command(went_back, &went_back.finish),
     })
 }
 

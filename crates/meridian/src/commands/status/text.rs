@@ -161,7 +161,11 @@ fn went_back(view: &View<'_>, summary: &Summary, now_ms: i64, sheet: &mut Sheet)
         timestamp::format(Timestamp(went_back.time_ms.unsigned_abs()))
     );
     row("went back", &text, sheet);
-    if let Some(undo) = view.undo(went_back) {
+    if let Some(finish) = view.command(went_back, &went_back.finish) {
+        row("", "not all are written: that is under way, or was interrupted", sheet);
+        sheet.command(&label("to finish", HEADING), &finish);
+    }
+    if let Some(undo) = view.command(went_back, &went_back.undo) {
         sheet.command(&label("to undo", HEADING), &undo);
     }
 }

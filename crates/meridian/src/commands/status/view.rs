@@ -29,10 +29,10 @@ pub(super) struct MemberRow<'a> {
 }
 
 impl<'a> View<'a> {
-    /// The command that undoes the last rollback, if the member tells it.
-    pub(super) fn undo(&self, went_back: &WentBack) -> Option<String> {
+    /// One of the commands of `went_back`, if the member tells it.
+    pub(super) fn command(&self, went_back: &WentBack, command: &str) -> Option<String> {
         let connection = if went_back.is_account { "" } else { &self.connection };
-        (!went_back.undo.is_empty()).then(|| format!("{}{connection}", went_back.undo))
+        (!command.is_empty()).then(|| format!("{command}{connection}"))
     }
 
     pub(super) fn of(examination: &'a Examination) -> Self {
