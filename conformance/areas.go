@@ -114,7 +114,7 @@ var areas = []area{
 	{"kubeadm", "12 min", "30 s", "the real kubeadm creates, replaces, upgrades and resets a stacked control plane on PostgreSQL, as its manual page says (as root)",
 		with("build-tools.sh etcdctl", apiServer+" kubeadm", database), nil, kubeadm.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
-	{"kubernetes-rollback", "3 min", "1 min", "a deleted namespace is back in running API servers and informers after `meridian rollback`", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
+	{"kubernetes-rollback", "4 min", "1 min", "API servers, informers and controllers are right after `meridian rollback`, of the store or of one namespace", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
 	{"postgres-kubernetes", "5 min", "3 min", "a control plane on three members; the leader killed, PostgreSQL failed over", with(apiServer, database), with(controlPlane), kubernetes.OnPostgres},
 	{"cosmos-kubernetes", "5 min", "3 min", "a control plane on them; the leader killed, the write region moved", with(apiServer), with(controlPlane), kubernetes.OnCosmos},

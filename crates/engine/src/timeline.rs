@@ -13,7 +13,7 @@ pub use crate::checkpoint::base::Bases;
 use crate::engine::Engine;
 use crate::error::EngineError;
 use crate::level::check_command;
-use crate::values::{ValueFolder, ValueOptions};
+use crate::values::ValueFolder;
 
 /// A member holds this many copies of the earlier state for a moment: the base, its own checkpoint
 /// of it, and values that do not fit into memory.
@@ -82,11 +82,11 @@ impl Engine {
     }
 
     /// The place for the values of the earlier state while it is rebuilt. Only a second set of keys
-    /// stays in memory.
+    /// stays in memory, and the values that fill one file.
     #[must_use]
     pub fn rollback_scratch(&self, bases: &Bases) -> ValueFolder {
         let sizes = self.view().sizes();
-        bases.scratch(ValueOptions::MIN_MEMORY_LIMIT + sizes.keys + sizes.in_use / 32)
+        bases.scratch(sizes.keys + sizes.in_use / 32)
     }
 
     /// Makes the epoch one that is above all of any earlier store with this cluster id.

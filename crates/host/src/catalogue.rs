@@ -191,6 +191,16 @@ impl Catalogue {
     }
 }
 
+/// True if `view` is of a service's catalogue, which has the keys of its CAs.
+#[must_use]
+pub fn is_catalogue(view: &View) -> bool {
+    let mut contents = Contents::default();
+    if let Some(record) = view.get(Contents::SERVICE.as_bytes()) {
+        take_in(&mut contents, &record);
+    }
+    contents.service.is_some()
+}
+
 /// The contents of a catalogue that has the keys of `view`.
 #[must_use]
 pub fn read_all(view: &View) -> Contents {

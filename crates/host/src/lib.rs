@@ -32,7 +32,7 @@ mod service;
 mod steward;
 mod tenant;
 
-pub use catalogue::{Catalogue, CatalogueError, read_all as read_catalogue};
+pub use catalogue::{Catalogue, CatalogueError, is_catalogue, read_all as read_catalogue};
 pub use config::HostSettings as Settings;
 pub use context::{Counters, Parts};
 pub use host::Host;

@@ -21,6 +21,7 @@ use super::fence::Fence;
 use super::follower::Follower;
 use super::halt::Halt;
 use super::keys::Span;
+use super::preview::Preview;
 use super::settings::{CutOver, Settings};
 use super::source::{KINE, Source, SourceKind, Users};
 use super::target::{self, Target};
@@ -114,6 +115,17 @@ impl<'a> Importer<'a> {
         }
     }
 
+    /// Makes the checks of a first session, and begins none.
+    pub(super) fn preview(&self) -> Result<Preview, Halt> {
+        let store = Link::to_any(self.driver, &self.to, &self.arguments.to, 0)?;
+        let position = target::position(&store)?;
+        Preview::of(match &position.intake {
+            Some(intake) => self.connect_same_source(intake)?,
+            None if position.is_empty => self.connect_source(None)?,
+            None => return Err(not_empty(&store, &position)),
+        })
+    }
+
     /// The store and the importer are often started together. Whatever else is wrong with the
     /// store, the first attempt reports.
     fn wait_for_start(&self, lines: &mut Lines<'_>) {
@@ -154,13 +166,7 @@ impl<'a> Importer<'a> {
             return self.resume_departure(store, intake, settings, lines);
         }
 
-        let source = self.connect_source(Some(intake))?;
-        if source.name != intake.source {
-            return Err(Halt::Refused(format!(
-                "the store is being imported from {}, and --from is {}",
-                intake.source, source.name
-            )));
-        }
+        let source = self.connect_same_source(intake)?;
         self.check_may_undo(intake)?;
         let target = self.begin_session(store, &source.name, intake.session + 1)?;
         self.go_on(source, target, lines)
@@ -194,12 +200,7 @@ impl<'a> Importer<'a> {
         if !position.is_empty {
             return Err(match self.session {
                 Some(_) => Halt::Displaced,
-                None => Halt::Refused(format!(
-                    "{} serves a store at revision {}, and an import needs an empty one. If a \
-                     cut-over into it was interrupted, that had succeeded. Otherwise start a \
-                     member with a new data directory or journal, or create a new account",
-                    store.url, position.revision
-                )),
+                None => not_empty(&store, position),
             });
         }
 
@@ -212,6 +213,18 @@ impl<'a> Importer<'a> {
         let target = self.begin_session(store, &source.name, 1)?;
         lines.say(&format!("importing {}", source.name));
         self.go_on(source, target, lines)
+    }
+
+    /// Connects to the source with which `intake` has begun.
+    fn connect_same_source(&self, intake: &Intake) -> Result<Source<'a>, Halt> {
+        let source = self.connect_source(Some(intake))?;
+        if source.name != intake.source {
+            return Err(Halt::Refused(format!(
+                "the store is being imported from {}, and --from is {}",
+                intake.source, source.name
+            )));
+        }
+        Ok(source)
     }
 
     /// Connects to a member of the source. Where one has stopped, the store of `intake` may answer.
@@ -458,4 +471,13 @@ fn check_users(follower: &Follower<'_>) -> Result<(), Halt> {
     };
     let users = Users::At { is_enabled: status.enabled, revision: status.auth_revision.max(1) };
     if follower.has_users(users) { Ok(()) } else { Err(cut_over::users_changed()) }
+}
+
+fn not_empty(store: &Link<'_>, position: &PositionResponse) -> Halt {
+    Halt::Refused(format!(
+        "{} serves a store at revision {}, and an import needs an empty one. If a cut-over into it \
+         was interrupted, that had succeeded. Otherwise start a member with a new data directory \
+         or journal, or create a new account",
+        store.url, position.revision
+    ))
 }

@@ -22,6 +22,7 @@ mod follower;
 mod halt;
 mod importer;
 mod keys;
+mod preview;
 mod settings;
 mod snapshot;
 mod source;
@@ -32,6 +33,7 @@ use observe::progress::Lines;
 use self::driver::Driver;
 pub use self::importer::Ending;
 use self::importer::Importer;
+pub use self::preview::Preview;
 pub use self::settings::{CutOver, Settings};
 
 /// Runs until the store serves, or until a signal or another run ends the following. Blocks.
@@ -45,4 +47,16 @@ pub fn import(settings: &Settings, lines: &mut Lines<'_>) -> Result<Ending, Stri
     // Do not wait for blocked threads, such as a DNS lookup.
     driver.runtime.shutdown_background();
     ending
+}
+
+/// Checks both stores, and tells what [`import`] would bring. Blocks.
+///
+/// # Errors
+/// If a store does not answer, or the import would be refused at its beginning.
+pub fn preview(settings: &Settings) -> Result<Preview, String> {
+    let driver = Driver::new().map_err(|error| format!("cannot start threads: {error}"))?;
+    let preview = Importer::new(&driver, settings)
+        .and_then(|it| it.preview().map_err(|halt| halt.to_string()));
+    driver.runtime.shutdown_background();
+    preview
 }

@@ -96,7 +96,7 @@ pub fn cut_to(range: Range<u64>, mut offset: u64, pieces: Pieces) -> Pieces {
     pieces.map_ok(cut).try_filter(|piece| ready(!piece.is_empty())).boxed()
 }
 
-/// Objects in memory, for tests. A clone sees the same ones.
+/// Objects in memory. A clone sees the same ones.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryObjects(Arc<Mutex<BTreeMap<String, Vec<Bytes>>>>);
 

@@ -72,7 +72,10 @@ pub use outcome::{Alarm, KeyValue, Misfit, OpReply, Outcome, Refusal, Reply, Txn
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
 pub use state::{RevisionOverflow, State, Superseded};
-pub use timeline::{Base, FirstRevision, LONG_REVISIONS, REVISION_LIMIT, Timeline, first_revision};
+pub use timeline::{
+    Base, FirstRevision, LONG_REVISIONS, REVISION_LIMIT, Timeline, first_revision,
+    is_of_lost_long_timeline,
+};
 pub use txn::ReadOnlyTxn;
 pub use undecided::{Assumption, Undecided};
 pub use version::{ClusterVersion, Level};

@@ -77,6 +77,14 @@ impl FirstRevision {
     }
 }
 
+/// True if a client can only know `asked` from a timeline with long revisions, and the store has
+/// since begun the one of `present` from a snapshot that was older than that timeline.
+#[must_use]
+pub fn is_of_lost_long_timeline(asked: Revision, present: Revision) -> bool {
+    let earliest = Revision((SHORT.origin.0 * LONG.per_millisecond).cast_signed());
+    (earliest..LONG.end).contains(&asked) && (Revision(BLIND_GAP)..SHORT.end).contains(&present)
+}
+
 /// Chooses the first revision of a timeline that begins `now`.
 ///
 /// Earlier timelines may have left no trace: a drill, a restore without an archive, entries that a

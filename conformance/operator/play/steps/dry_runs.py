@@ -74,6 +74,9 @@ def revert(stage: Stage, _: list[str]) -> None:
     site = _stopped(stage)
     command = ["revert", str(site.nodes[0].directory), "--dry-run", *site.key_flag]
 
+    # Whoever opens the journal of a killed server first settles its last write, as a start does.
+    commands.run(site, command)
+
     with storage.untouched("a dry run of revert", [site]):
         process = commands.run(site, command)
 

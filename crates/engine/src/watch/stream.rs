@@ -84,7 +84,8 @@ impl Stream {
     /// event of the watcher.
     pub fn create(&mut self, create: Create) {
         let range = own_range(&create.range);
-        if create.start_revision < Revision(0) {
+        let start = create.start_revision;
+        if start < Revision(0) || state::is_of_lost_long_timeline(start, self.shared.revision()) {
             return self.refuse(COMPACTED);
         }
         if !range.is_point() && !range.is_open() && range.key >= range.range_end {

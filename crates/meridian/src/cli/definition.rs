@@ -82,8 +82,7 @@ Lists are separated by commas. Sizes and durations may have units, as in 8GiB,
 
 const EXAMPLES: &str = "\
 Examples:
-  meridian --data-dir data --archive file:///mnt/backup
-  meridian status --endpoints 10.0.0.1:2379 --cacert ca.crt";
+  meridian --data-dir data --archive file:///mnt/backup";
 
 const HELP_WIDTH: usize = 80;
 

@@ -7,6 +7,7 @@ mod definition;
 mod help;
 mod host;
 mod mistake;
+mod password;
 #[cfg(test)]
 mod tests;
 mod words;
@@ -57,11 +58,11 @@ impl Invocation {
     }
 }
 
-/// Calls [`from_process`] with the real arguments, environment and file system.
+/// Like [`from_process`], with the real arguments, environment, file system and terminal.
 #[must_use]
 pub fn this_process() -> Invocation {
     let read = |path: &Path| text::read(path).map_err(|error| error.cause);
-    from_process(std::env::args_os(), std::env::vars_os(), read)
+    interpret(std::env::args_os(), std::env::vars_os(), read, password::ask)
 }
 
 /// Parses `args`, which start with the program name. `read` loads the configuration file, if any.
@@ -69,6 +70,15 @@ pub fn from_process(
     args: impl IntoIterator<Item = OsString>,
     env: impl IntoIterator<Item = (OsString, OsString)>,
     read: impl Fn(&Path) -> Result<String, Cause>,
+) -> Invocation {
+    interpret(args, env, read, || None)
+}
+
+fn interpret(
+    args: impl IntoIterator<Item = OsString>,
+    env: impl IntoIterator<Item = (OsString, OsString)>,
+    read: impl Fn(&Path) -> Result<String, Cause>,
+    ask_password: fn() -> Option<String>,
 ) -> Invocation {
     let mut args = args.into_iter();
     let path = args.next().unwrap_or_default();
@@ -78,6 +88,7 @@ pub fn from_process(
         program: config::program_name(&path),
         env: &env,
         read: &read,
+        ask_password,
         definition: definition::root,
     };
 

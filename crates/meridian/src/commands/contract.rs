@@ -66,6 +66,8 @@ pub(crate) struct Sources<'a> {
     pub(crate) env: &'a [(OsString, OsString)],
     /// Loads the server's configuration file.
     pub(crate) read: &'a dyn Fn(&Path) -> Result<String, Cause>,
+    /// Asks the operator for a password, if there is a terminal.
+    pub(crate) ask_password: fn() -> Option<String>,
     /// Makes the definition of the whole program, given its name.
     pub(crate) definition: fn(&str, Purpose) -> clap::Command,
 }

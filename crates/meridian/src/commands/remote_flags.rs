@@ -131,7 +131,7 @@ impl RemoteFlags {
         if unusable_tls.is_some() {
             unusable.extend(["ETCDCTL_CERT", "ETCDCTL_KEY", "ETCDCTL_INSECURE_SKIP_TLS_VERIFY"]);
         }
-        if self.login(sources).is_err() {
+        if self.login(&Sources { ask_password: || None, ..*sources }).is_err() {
             unusable.push("ETCDCTL_USER");
         }
         if sources.switch("insecure-transport", None).is_err() {
@@ -198,9 +198,12 @@ impl RemoteFlags {
         if let Some(password) = sources.text("password", self.password.as_deref()) {
             return Ok(Some(Login::Password { name, password }));
         }
-        let (name, password) =
-            name.split_once(':').ok_or("--user needs a password: set ETCDCTL_PASSWORD")?;
-        Ok(Some(Login::Password { name: name.into(), password: password.into() }))
+        if let Some((name, password)) = name.split_once(':') {
+            return Ok(Some(Login::Password { name: name.into(), password: password.into() }));
+        }
+        let password =
+            (sources.ask_password)().ok_or("--user needs a password: set ETCDCTL_PASSWORD")?;
+        Ok(Some(Login::Password { name, password }))
     }
 }
 

@@ -474,4 +474,15 @@ async fn a_drill_of_a_service_recovers_each_account_and_names_the_one_that_it_ca
     assert_eq!(account("shop").unwrap()["keys"], 1);
     assert_eq!(account("unused").unwrap()["unused"], true);
     assert!(files_with(&dir.join("copy"), "first").is_empty() && dir.join("copy/shop").is_dir());
+
+    // The catalogue has the keys of the CAs.
+    let catalogue = format!("file://{}/backup/meridian.catalogue.backup", dir.display());
+    let mut drill = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    drill.current_dir(dir).args(["drill", &catalogue, "--encryption-config=keys.yaml"]);
+    let output = drill.arg("--data-dir=catalogue").output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("this is the catalogue"),
+        "{output:?}"
+    );
+    assert!(!dir.join("catalogue/checkpoints").exists());
 }

@@ -11,6 +11,7 @@ use wire::import::intake::Phase;
 use super::support::{
     FOLLOWING, Store, cut_over, fails, fence, import, import_between, small_source,
 };
+use crate::process::rollback::{assert_says, program};
 use crate::process::running::free_address;
 use crate::support::{Client, everything, refused, soon};
 
@@ -289,4 +290,22 @@ async fn an_importers_login_is_not_held_during_the_cut_over() {
     let flags = ["--cut-over", "--trust-fence", "--user=root:secret", "--command-timeout=1h"];
     import_between(address, target.address(), &flags).ended().said(0, &[]);
     target.put("after").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_counts_what_would_come_and_neither_fences_nor_begins() {
+    let source = small_source().await;
+    source.grant(9, 600).await;
+    let target = Store::start(&[]).await;
+    let dry_run = || {
+        let (from, to) = (source.address(), target.address());
+        program(&format!("import --from={from} --to={to} --cut-over --dry-run"))
+    };
+
+    assert_says(&dry_run(), 0, &["2 keys, 1 lease", "authentication stays off", "nothing was"]);
+    assert_eq!(target.phase().await, None);
+    source.put("c").await.unwrap();
+
+    target.put("own").await.unwrap();
+    assert_says(&dry_run(), 1, &["an import needs an empty one"]);
 }

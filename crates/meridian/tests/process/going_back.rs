@@ -2,13 +2,23 @@
 //! commands that are printed, and a drill.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
+use backup::{PartialFlags, PartialRollback, Store};
 use bytes::Bytes;
+use encryption::Encryption;
+use http_body_util::BodyExt;
+use journal::FolderObjects;
+use prost::Message;
 use serde_json::Value;
+use state::{Revision, Timestamp};
 use wire::etcdserverpb as pb;
 
+use super::memory_limit::Caller;
 use super::rollback::{Site, assert_says, program, rollback};
 use super::running::Process;
+use crate::auth::support as auth;
 use crate::support::{Client, everything, soon};
 
 const READY: &str = "ready to serve client requests";
@@ -63,6 +73,24 @@ async fn header(server: &Process) -> pb::ResponseHeader {
     server.client().await.range(everything()).await.unwrap().header.unwrap()
 }
 
+fn went_back(site: &Site) -> Value {
+    json(&program(&format!("status {} -w json", site.server.address)))["went_back"].take()
+}
+
+/// Waits until `status` offers a command.
+async fn offered(site: &Site, command: &str) -> String {
+    let told = || went_back(site)[command].as_str().map(str::to_owned);
+    soon(async {
+        loop {
+            match told() {
+                Some(command) => return command,
+                None => tokio::time::sleep(Duration::from_millis(50)).await,
+            }
+        }
+    })
+    .await
+}
+
 fn archive(site: &Site) -> String {
     format!("file://{}/archive", site.dir.path().display())
 }
@@ -96,12 +124,61 @@ async fn a_prefix_goes_back_as_it_was_previewed_and_the_printed_command_undoes_t
     assert_eq!(revision, last + 2);
     assert!(has_lease(&mut client, 7).await && get_at(&mut client, "it's/3", last).await.is_some());
 
-    let status = program(&format!("status {}", site.server.address));
-    assert_eq!(printed(&status, "to undo"), printed(&done, "to undo it:"));
-    assert_says(&program(&format!("{} --yes", printed(&done, "to undo it:"))), 0, &["rolled back"]);
-    assert_eq!(site.contents().await.0, ["it's/2=bad", "it's/3=bad", "other=bad"]);
+    let site = site.restart("KILL", |_| {});
+    let undo = offered(&site, "undo").await;
+    assert!(undo.starts_with(printed(&done, "to undo it:").split(" --endpoints").next().unwrap()));
+    assert_eq!(went_back(&site)["finish"], Value::Null);
+    assert_says(&program(&format!("{undo} --yes")), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["it's/2=mended", "it's/3=bad", "other=bad"]);
 
     assert_says(&rollback(&site.server, "--revision=1 --prefix= --yes"), 2, &["prefix is empty"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_tells_how_to_finish_an_interrupted_rollback_and_that_works_after_a_compaction() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    let mut revisions = Vec::new();
+    for value in ["old", "bad"] {
+        for key in ["a/1", "a/2", "a/3"] {
+            revisions.push(site.put(key, value).await);
+        }
+    }
+    let (good, previewed) = (revisions[2], revisions[5]);
+
+    // What a member leaves that is killed after its first write.
+    let folder = site.dir.path().join("archive/etcd-cluster.backup");
+    let store = Store::new(Arc::new(FolderObjects::at(folder)), Encryption::default());
+    let keys = " --prefix a/".to_owned();
+    let finish = format!(" --revision {good}{keys} --unchanged-since {previewed}");
+    let note =
+        PartialRollback { from: Revision(previewed), is_finished: false, time: Timestamp(1) };
+    note.write(&store, &PartialFlags { keys, finish }).await.unwrap();
+    site.put("a/1", "old").await;
+
+    delete(&mut client, "a/3").await;
+    let revision = site.put("other", "").await;
+    let compact = pb::CompactionRequest { revision, physical: true };
+    let _: pb::CompactionResponse = client.call("/etcdserverpb.KV/Compact", compact).await.unwrap();
+
+    let done = program(&format!("{} --yes", offered(&site, "finish").await));
+    assert_says(
+        &done,
+        0,
+        &["a/3", &format!("to undo it: meridian rollback --revision {previewed} ")],
+    );
+    assert_eq!(site.contents().await.0, ["a/1=old", "a/2=old", "other="]);
+    assert_eq!(went_back(&site)["finish"], Value::Null);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_preview_of_a_prefix_is_refused_if_the_quota_has_no_room() {
+    let site = Site::start(&["--quota-backend-bytes=1000000"]);
+    let large = "x".repeat(400_000);
+    let good = site.put("a", &large).await;
+    site.put("a", &large.to_uppercase()).await;
+    let preview = rollback(&site.server, &format!("--revision={good} --prefix=a --dry-run"));
+    assert_says(&preview, 1, &["the quota does not leave"]);
 }
 
 /// A Lease of one second that has been acquired by "a".
@@ -198,6 +275,55 @@ async fn a_restore_of_an_earlier_moment_has_a_higher_term_and_its_dry_run_writes
     let after = header(&site.server).await;
     assert_eq!(after.cluster_id, before.cluster_id);
     assert!(after.raft_term > before.raft_term && after.revision < state::LONG_REVISIONS.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_an_earlier_moment_knows_of_later_locks_and_of_authentication() {
+    let site = Site::start(&["--bcrypt-cost=4"]);
+    let mut client = site.server.client().await;
+    grant(&mut client, 1, 600).await;
+    let good = site.put("key", "earlier").await;
+    put(&mut client, "lock/1", "", 1).await;
+    auth::add_user(&mut client, "root", &["root"]).await;
+    auth::enable(&mut client).await;
+
+    let restore = format!("restore {} --revision={good}", archive(&site));
+    let site = site.restart("TERM", |dir| {
+        std::fs::remove_dir_all(dir.join("data")).unwrap();
+        let said = program(&format!("{restore} --data-dir={}/data", dir.display()));
+        assert_says(&said, 0, &["authentication stays on", "1 lease will be ended"]);
+    });
+
+    let mut stranger = site.server.client().await;
+    assert!(
+        stranger.range(everything()).await.unwrap_err().message().contains("user name is empty")
+    );
+    assert!(!has_lease(&mut auth::login(&stranger, "root").await, 1).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_from_a_long_revision_of_a_lost_timeline_is_told_to_list_again() {
+    let site = Site::start(&[]);
+    let is_refused = async |start_revision| {
+        let create =
+            pb::WatchCreateRequest { key: "key".into(), start_revision, ..Default::default() };
+        let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+        let mut caller = Caller::of(&site.server).await;
+        let mut body =
+            caller.call("/etcdserverpb.Watch/Watch", &pb::WatchRequest { request_union }).await;
+        let frame = body.frame().await.unwrap().unwrap().into_data().unwrap();
+        let response = pb::WatchResponse::decode(&frame[grpc::PREFIX..]).unwrap();
+        response.cancel_reason.ends_with("has been compacted")
+    };
+    let long = 1_798_592_453_772_002;
+    assert!(!is_refused(long).await);
+
+    assert_says(&rollback(&site.server, "--revision=1 --yes"), 0, &["serves the new timeline"]);
+    assert!(is_refused(long).await);
+    assert!(
+        !is_refused(header(&site.server).await.revision + 1000).await
+            && !is_refused(i64::MAX).await
+    );
 }
 
 fn names(folder: &Path) -> Vec<std::ffi::OsString> {

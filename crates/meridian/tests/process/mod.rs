@@ -27,7 +27,7 @@ mod misbehaving;
 mod moves;
 mod nesting;
 mod preflight;
-mod rollback;
+pub(crate) mod rollback;
 pub(crate) mod running;
 mod site;
 mod starting;

@@ -73,6 +73,7 @@ async fn a_half_filled_target_is_taken_after_a_move_elsewhere_and_by_no_other_st
     site.bucket.deny(None);
 
     let stranger = site.member("b").with(&[&site.journal("stranger")]).serve();
+    stranger.client().await.put("key", "value").await;
     move_to(&stranger, &site.journal("half")).said(1, &["holds a store"]);
 
     move_to(&member, &site.journal("elsewhere")).said(0, &[]);

@@ -60,7 +60,7 @@ pub(super) fn rollback(server: &Process, flags: &str) -> (i32, String) {
 }
 
 /// The same for any command line, which is split as a shell would.
-pub(super) fn program(line: &str) -> (i32, String) {
+pub(crate) fn program(line: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
     command.args(shlex::split(line.trim_start_matches("meridian ")).unwrap());
     let output = command.stdin(Stdio::null()).output().unwrap();
@@ -71,7 +71,7 @@ pub(super) fn program(line: &str) -> (i32, String) {
 }
 
 #[track_caller]
-pub(super) fn assert_says((code, said): &(i32, String), expected: i32, words: &[&str]) {
+pub(crate) fn assert_says((code, said): &(i32, String), expected: i32, words: &[&str]) {
     assert_eq!(*code, expected, "{said}");
     for word in words {
         assert!(said.contains(word), "no {word:?} in {said}");

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
@@ -12,6 +13,7 @@ use tempfile::TempDir;
 use wire::etcdserverpb as pb;
 
 use super::running::{Process, free_address, meridian};
+use crate::auth::support as auth;
 use crate::tls::support::{Ca, Leaf};
 
 const READY: &str = "ready to serve client requests";
@@ -35,17 +37,22 @@ impl Start {
 
     /// Starts the member with a terminal as its standard error.
     fn spawn(mut self) -> (Process, TempDir) {
-        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-        let screen = pty::openpt(flags).unwrap();
-        pty::grantpt(&screen).unwrap();
-        pty::unlockpt(&screen).unwrap();
-        let name = pty::ptsname(&screen, Vec::new()).unwrap();
-        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
-        let terminal = rustix::fs::open(OsStr::from_bytes(name.as_bytes()), flags, Mode::empty());
-
-        let child = self.command.stderr(terminal.unwrap()).spawn().unwrap();
-        (Process::logging_to(File::from(screen), child, self.address), self.folder)
+        let (screen, terminal) = open_terminal();
+        let child = self.command.stderr(terminal).spawn().unwrap();
+        (Process::logging_to(screen, child, self.address), self.folder)
     }
+}
+
+/// The operator's end of a pseudo-terminal, and the program's.
+fn open_terminal() -> (File, File) {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let screen = pty::openpt(flags).unwrap();
+    pty::grantpt(&screen).unwrap();
+    pty::unlockpt(&screen).unwrap();
+    let name = pty::ptsname(&screen, Vec::new()).unwrap();
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let terminal = rustix::fs::open(OsStr::from_bytes(name.as_bytes()), flags, Mode::empty());
+    (screen.into(), terminal.unwrap().into())
 }
 
 /// The lines up to the next that has `last`.
@@ -172,4 +179,32 @@ fn the_suggested_command_reaches_a_member_with_mutual_tls() {
     let mut status = Command::new(env!("CARGO_BIN_EXE_meridian"));
     let output = status.args(&words[1..]).current_dir(&folder).output().unwrap();
     assert!(output.status.success(), "{words:?}: {output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_without_a_password_is_asked_for_it_and_it_is_not_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Process::start(folder.path());
+    let mut client = member.client().await;
+    auth::add_user(&mut client, "root", &["root"]).await;
+    auth::enable(&mut client).await;
+
+    let (mut screen, terminal) = open_terminal();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    command.args(["rollback", "--revision=1", "--dry-run", "--user=root", "--command-timeout=5m"]);
+    command.arg(format!("--endpoints={}", member.address));
+    let mut child = command.stdin(terminal.try_clone().unwrap()).stderr(terminal).spawn().unwrap();
+    drop(command);
+
+    let mut question = [0; "Password: ".len()];
+    screen.read_exact(&mut question).unwrap();
+    assert_eq!(&question, b"Password: ");
+    writeln!(screen, "root").unwrap();
+    child.wait().unwrap();
+
+    // The end of a terminal is an error. Only a user who is let in learns what the member lacks.
+    let mut shown = Vec::new();
+    drop(screen.read_to_end(&mut shown));
+    let shown = String::from_utf8_lossy(&shown);
+    assert!(shown.starts_with("\r\n") && shown.contains("has no --archive"), "{shown}");
 }

@@ -78,7 +78,8 @@ fn streaming_and_loading_report_the_same_damage() {
             let loaded = database.load(&mut |_, _| {});
             match database.transcribe(&destination, state::Timestamp(0), &mut |_, _| {}) {
                 Ok(Some(made)) => {
-                    let state = loaded.expect("sound").state;
+                    let mut state = loaded.expect("sound").state;
+                    state.raise_epoch(made.rest.epoch());
                     assert_eq!(made.digest, state.digest(), "byte {at}");
                     accepted += 1;
                 }

@@ -9,7 +9,7 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use crate::support::Store;
+use crate::support::{Store, content};
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
@@ -34,7 +34,7 @@ fn zip(files: &[(&str, &[u8])]) -> Vec<u8> {
 fn each_format_is_unpacked_whatever_the_file_is_called() {
     let plain = Store::of("snapshot.db");
     plain.restore(&[]).expect("restored");
-    let want = plain.restored().digest();
+    let want = content(plain.restored());
     let bytes = fs::read(&plain.source).expect("a snapshot");
     let (first, second) = bytes.split_at(10_000);
     for (packed, format) in [
@@ -52,7 +52,7 @@ fn each_format_is_unpacked_whatever_the_file_is_called() {
         fs::write(&store.source, packed).expect("written");
         let said = store.restore(&[]).unwrap_or_else(|why| panic!("{format}: {why}"));
         assert!(said.contains("unpacking: 100 %"), "{format}: {said}");
-        assert_eq!(store.restored().digest(), want, "{format}");
+        assert_eq!(content(store.restored()), want, "{format}");
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use offline::restore::{Database, Destination, Saved};
 use state::{KeyRange, LeaseId, PermissionType};
 
-use crate::support::{Store, agrees, recorded, state_in};
+use crate::support::{Store, agrees, content, recorded, state_in};
 
 #[test]
 fn a_snapshot() {
@@ -123,7 +123,7 @@ fn a_restored_directory_is_a_valid_source() {
         let said = again.restore_from(source, &[]).expect("restored");
         assert!(said.contains("reading the checkpoint: 100 %"), "{said}");
         let state = state_in(&again.target());
-        assert_eq!(state.digest(), store.restored().digest());
+        assert_eq!(content(state), content(store.restored()));
         let kept = fs::read_to_string(again.target().join("identity")).expect("an identity");
         assert_eq!(kept == identity, *source == once, "a checkpoint says nothing of members");
     }

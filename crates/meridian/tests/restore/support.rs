@@ -71,6 +71,12 @@ impl Store {
     }
 }
 
+/// The digest without the epoch, which a restore takes from the clock.
+pub(crate) fn content(mut state: State) -> state::Digest {
+    state.raise_epoch(state::Epoch(1 << 60));
+    state.digest()
+}
+
 /// The state of a data directory.
 pub(crate) fn state_in(dir: &Path) -> State {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();

@@ -10,7 +10,7 @@ use std::fs;
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Catalog, Heritage, Restored, Selection};
+use backup::{Catalog, Heritage, Restored, Selection, Target};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
 use offline::data_dir::DataDir;
@@ -161,7 +161,7 @@ impl StoppedStore {
         }
 
         let archived = if is_chosen || may_count(&listed, known) {
-            Some(self.rebuild(selection, progress).await?)
+            Some(self.rebuild(selection, &mut *progress).await?)
         } else {
             None
         };
@@ -200,7 +200,11 @@ impl StoppedStore {
             _ => (Content::OfTarget, Vec::new()),
         };
 
-        let source = Source { content, highest: highest.unwrap_or(kept), heritage };
+        let mut source =
+            Source { highest: highest.unwrap_or(kept), heritage, ..Source::of(content) };
+        if selection.target != Target::Latest {
+            warnings.extend(source.set_newest(self.rebuild(Selection::default(), progress).await));
+        }
         let mut plan = |source, present| {
             let plan = recovery::plan(source, present, Revisions::NewTimeline)?;
             warnings.extend_from_slice(plan.warnings());

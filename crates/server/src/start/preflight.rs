@@ -4,6 +4,7 @@
 //! one that the member would log. Nothing is created, changed or locked, and nothing listens, so a
 //! member may run or start meanwhile. `docs/reference/findings.md` lists what cannot be foreseen.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use ::audit::AuditLog;
@@ -110,6 +111,23 @@ fn check_credentials(tls: Option<&Tls>) -> Result<(), StartError> {
         }
         _ => Ok(()),
     }
+}
+
+/// Whether the shared journal of `config` has entries, found without opening it, which creates it.
+/// `None` for a backend that cannot tell so.
+///
+/// # Errors
+/// If the database cannot be read.
+#[boxed]
+pub async fn has_entries(config: &Config) -> Result<Option<bool>, StartError> {
+    let JournalPlace::Postgres(address) = &config.journal else { return Ok(None) };
+    let read = async {
+        Reader::connect(address, &config.initial_cluster_token).await?.has_entries().await
+    };
+    let failed = |why: &dyn Display| StartError(format!("--journal={}: {why}", config.journal));
+    let found = timeout(DATABASE_TIMEOUT, read).await;
+    let found = found.map_err(|_| failed(&"the database does not answer; check the address"))?;
+    found.map(Some).map_err(|failure| failed(&failure))
 }
 
 /// Returns `None` if the journal cannot be read. Only PostgreSQL's can be without opening it, which

@@ -70,7 +70,7 @@ impl ArchiveRemedies {
                 let abandon = abandon(url, timelines);
                 format!(
                     "{refusal}, as after an old copy of a directory or database was put back. \
-                     {way_back}. If this store is the one that counts, as after a drill, give up \
+                     {way_back}. If this store is the one that counts, give up \
                      what it lacks with {abandon}, and start it again. {trial}"
                 )
             }

@@ -7,8 +7,9 @@ use backup::owner::Owner;
 use boxed::boxed;
 use config::{Config, JournalPlace};
 use encryption::Encryption;
+use engine::incarnation::Database;
 use engine::{JournalContents, StoreId, SystemClock};
-use journal::{Journal, Objects};
+use journal::{Journal, MemoryJournal, MemoryObjects, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Intent, Record, decide};
 use offline::timeline::{Begun, SharedStore};
@@ -101,12 +102,13 @@ impl StoppedMember<PlannedRepair> {
     }
 }
 
-/// Opens the journal and the data directory of a stopped member, and compares them.
+/// Opens the journal and the data directory of a stopped member, and compares them. Opening a
+/// journal creates it, so a dry run takes an empty one in memory for one that has no entries.
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
 #[boxed]
-pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
+pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, StartError> {
     let config = &moves::after_moves(config)?;
     if !config.journal.is_shared() {
         let why =
@@ -122,7 +124,11 @@ pub async fn repair(config: &Config) -> Result<StoppedMember, StartError> {
     let keys = keys::load(config.flags.encryption_config.as_deref())
         .map_err(|error| StartError(error.to_string()))?;
 
-    let store = open_unsealed(config, &keys).await?;
+    let store = if is_dry_run && super::has_entries(config).await? == Some(false) {
+        shared(Arc::new(MemoryJournal::default()), Arc::new(MemoryObjects::default()), None, &keys)
+    } else {
+        open_unsealed(config, &keys).await?
+    };
     let contents = JournalContents::of(&*store.journal, &*store.objects).await;
     facts.journal = Some(contents.map_err(|error| StartError(error.to_string()))?);
     decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
@@ -179,15 +185,25 @@ async fn open_unsealed(config: &Config, keys: &Encryption) -> Result<SharedStore
     let opened = backend::open(config, Context::of_command(metrics)).await?;
     check_unsealed(&*opened.journal).await?;
 
+    let objects = opened.objects.expect("a shared journal stores objects");
+    Ok(shared(opened.journal, objects, opened.database, keys))
+}
+
+fn shared(
+    journal: Arc<dyn Journal>,
+    objects: Arc<dyn Objects>,
+    database: Option<Arc<dyn Database>>,
+    keys: &Encryption,
+) -> SharedStore {
     // Members may run, and may lack the first key of this command's list. They can read the key of
     // the newest entry.
     let encryption = keys.for_other_store();
     encryption.adopt_stored_key();
-    Ok(SharedStore {
-        journal: encryption.journal(opened.journal),
-        objects: opened.objects.expect("a shared journal stores objects"),
+    SharedStore {
+        journal: encryption.journal(journal),
+        objects,
         encryption,
-        database: opened.database,
+        database,
         clock: Arc::new(SystemClock::new()),
-    })
+    }
 }

@@ -31,20 +31,22 @@ fn a_line_has_its_meaning() {
         ("backup export file:///a -", r#"file: "-""#),
         ("backup export file:///a -out.db", r#"file: "-out.db""#),
         ("restore a.db", r#"data_dir: "default.etcd", wal_dir: None"#),
-        ("restore a.db", "jump: None, identity: None"),
+        ("restore a.db", "revisions: Kept"),
+        ("restore a.db", "identity: None"),
         ("restore a.db --name m --initial-cluster m=http://localhost:2380", r#""m.etcd""#),
         ("restore -snap.db --data-dir -d", r#"source: Path("-snap.db")"#),
         ("restore -wal.db", r#"source: Path("-wal.db")"#),
         ("restore --data-dir d -- --help", r#"source: Path("--help")"#),
-        ("restore file:///a", "jump: NewTimeline"),
-        ("restore file:///a --bump-revision 0", "jump: None"),
+        ("restore file:///a", "revisions: NewTimeline"),
+        ("restore file:///a --bump-revision 0", "revisions: Kept"),
         (
             "restore a.db --data-dir=/new --wal-dir /wal --skip-hash-check --name m \
              --initial-cluster m=http://h:2380 --initial-cluster-token t \
              --initial-advertise-peer-urls http://h:2380 --bump-revision 1000 --mark-compacted \
              --initial-memory-map-size 10",
-            "skip_hash_check: true, jump: By(1000), identity: Some(",
+            "skip_hash_check: true, revisions: RaisedBy(1000),",
         ),
+        ("restore a.db --name m --initial-cluster m=http://localhost:2380", "identity: Some("),
         ("check -- -d", r#"path: "-d""#),
         ("salvage d --yes --assume false", "confirmed: true, assume: Some(false)"),
         ("salvage d --yes=false", "confirmed: false"),

@@ -33,7 +33,7 @@ pub(super) struct RestoreFlags {
     #[arg(required_unless_present = "all")]
     name: Option<Name>,
 
-    /// Restore every account that does not serve, as after the loss of the database
+    /// Restore every account that does not serve, each to its newest state
     #[arg(long, conflicts_with_all = ["name", "at", "revision", "timeline", "discard_journal"])]
     all: bool,
 
@@ -113,6 +113,9 @@ impl RestoreTask {
             console.say(&changes::table(changes));
         }
         answer.warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
+        if matches!(answer.outcome, Outcome::Planned { .. }) {
+            console.say("nothing was changed");
+        }
         Ok(answer)
     }
 }

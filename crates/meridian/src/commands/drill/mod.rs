@@ -73,7 +73,10 @@ impl Arguments {
             return self.rehearse_service(&drill, &service, lines).map_err(failed);
         }
 
-        let archive = Store::new(archive::find(&self.url).map_err(failed)?, keys.clone());
+        let found = archive::find(&self.url).map_err(|error| {
+            format!("{}\nfor all accounts of a service, add its --service", failed(error))
+        })?;
+        let archive = Store::new(found, keys.clone());
         let recovered = drill.recover(&archive, self.selection, folder, lines);
         let recovered = recovered.map_err(|error| format!("{}: {error}", self.url))?;
 
@@ -115,7 +118,7 @@ impl Arguments {
                     document(&recovered)
                 }
                 Ok(None) => {
-                    lines.push(format!("{name} has never been used"));
+                    lines.push(format!("{name} had never been used"));
                     json!({ "unused": true })
                 }
                 Err(why) => {

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use account::{Account, Contents, Phase};
-use backup::{Restored, Selection, Store, Target};
+use backup::{Catalog, Restored, Selection, Store, Target};
 use config::ArchiveUrl;
 use observe::progress::Lines;
 use offline::restore::StoreError;
@@ -63,7 +63,7 @@ impl<'a> Service<'a> {
         Ok((restored, contents))
     }
 
-    /// Recovers one account into `folder`. `None` for one that has never had any data.
+    /// Recovers one account into `folder`. `None` for one that had no data yet.
     pub(super) fn recover(
         &self,
         drill: &Drill<'_>,
@@ -80,8 +80,13 @@ impl<'a> Service<'a> {
         let archive = Store::new(backups, keys).of_service(&self.catalogue);
 
         // The catalogue may lack its last second, in which an account was first used.
+        let has_backup_of_target = |listed: Catalog| {
+            let mut starts = listed.timelines().map(|timeline| timeline.start().time);
+            listed.require_backup().is_ok()
+                && !matches!(target, Target::Time(time) if starts.all(|start| start > time))
+        };
         let listed = drill.runtime.block_on(archive.catalog());
-        if !account.is_founded && listed.and_then(|listed| listed.require_backup()).is_err() {
+        if !account.is_founded && !listed.is_ok_and(has_backup_of_target) {
             return Ok(None);
         }
         drill.recover(&archive, Selection { target, timeline: None }, folder, lines).map(Some)

@@ -1,5 +1,7 @@
 //! The drill of one store.
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,7 +15,11 @@ use offline::restore::{self, Destination, StoreError};
 use recovery::targets::Directory;
 use recovery::{Present, Revisions, Source};
 use state::{Revision, Timestamp};
+use tempfile::TempDir;
 use tokio::runtime::Runtime;
+
+/// How the name of a drill's temporary folder begins.
+const TEMPORARY: &str = ".meridian-drill-";
 
 /// What the stores of one drill share.
 pub(super) struct Drill<'a> {
@@ -51,9 +57,9 @@ impl Drill<'_> {
             Some(folder) => folder,
             None => {
                 let parent = Scratch::current().folder;
-                let made = tempfile::Builder::new().prefix("meridian-drill-").tempdir_in(&parent);
-                temporary = made.map_err(|error| StoreError::io(&parent, &error))?;
-                temporary.path()
+                temporary =
+                    temporary_folder(&parent).map_err(|error| StoreError::io(&parent, &error))?;
+                temporary.0.path()
             }
         };
         let destination = Destination::claim(folder, self.keys)?;
@@ -62,6 +68,15 @@ impl Drill<'_> {
             self.runtime.block_on(backup::restore(archive, selection, step))
         });
         let restored = restored.map_err(|error| StoreError(error.to_string()))?;
+        if host::is_catalogue(&restored.state.view()) {
+            return Err(StoreError(
+                "this is the catalogue of a service, of which a drill makes no copy, because it \
+                 has the keys of the CAs. Give the hosts' --archive, and their --service if they \
+                 have one"
+                    .to_owned(),
+            ));
+        }
+
         let clock = SystemClock::new();
         let mut recovered = Recovered {
             revision: restored.state.revision(),
@@ -99,5 +114,44 @@ impl Drill<'_> {
             )));
         }
         Ok(recovered)
+    }
+}
+
+/// A folder that is locked while its drill runs. Those that interrupted drills have left are
+/// removed.
+fn temporary_folder(parent: &Path) -> io::Result<(TempDir, File)> {
+    for entry in fs::read_dir(parent)?.flatten() {
+        let path = entry.path();
+        // An empty one may be that of a drill which is about to lock it.
+        if entry.file_name().to_string_lossy().starts_with(TEMPORARY)
+            && fs::read_dir(&path).is_ok_and(|mut files| files.next().is_some())
+            && let Ok(folder) = File::open(&path)
+            && folder.try_lock().is_ok()
+        {
+            drop(fs::remove_dir_all(&path));
+        }
+    }
+
+    let made = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(parent)?;
+    let lock = File::open(made.path())?;
+    lock.lock()?;
+    Ok((made, lock))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drill_removes_what_an_interrupted_one_has_left_and_not_that_of_a_running_one() {
+        let parent = tempfile::tempdir().unwrap();
+        let [(running, _lock), (interrupted, lock)] =
+            [(); 2].map(|()| temporary_folder(parent.path()).unwrap());
+        let files = [running.path(), interrupted.path(), parent.path()].map(|it| it.join("data"));
+        files.iter().for_each(|file| fs::write(file, "values").unwrap());
+        lock.unlock().unwrap();
+
+        temporary_folder(parent.path()).unwrap();
+        assert_eq!(files.map(|file| file.exists()), [true, false, true]);
     }
 }

@@ -79,6 +79,10 @@ pub(crate) struct ImportFlags {
     #[arg(long, conflicts_with = "cut_over", hide_short_help = true)]
     undo_cut_over: bool,
 
+    /// Only check both stores, and show what would be imported
+    #[arg(long)]
+    dry_run: bool,
+
     /// The CAs of the store [default: --cacert]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, hide_short_help = true)]
     to_cacert: Option<PathBuf>,
@@ -104,6 +108,7 @@ pub(crate) struct ImportFlags {
 #[derive(Debug)]
 pub(crate) struct Arguments {
     pub(super) settings: Settings,
+    pub(super) is_dry_run: bool,
     pub(super) dashboard: Vec<Listen>,
 }
 
@@ -141,7 +146,7 @@ impl Subcommand for ImportFlags {
         let dashboard = self.progress.resolve()?;
         let undoes_cut_over = self.undo_cut_over;
         let settings = Settings { from, to, prefix: self.prefix, cut_over, undoes_cut_over };
-        Ok(Arguments { settings, dashboard })
+        Ok(Arguments { settings, is_dry_run: self.dry_run, dashboard })
     }
 }
 

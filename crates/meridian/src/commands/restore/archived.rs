@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Store};
+use backup::{Error, Selection, Store, Target};
 use basics::counted;
 use config::{ArchiveUrl, Identity};
 use encryption::Encryption;
 use journal::Objects;
 use observe::progress::Lines;
 use offline::restore::Destination;
-use recovery::Source;
+use recovery::{Revisions, Source};
 use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
@@ -28,6 +28,7 @@ pub(super) fn load(
     runtime: &Runtime,
     mut store: Store,
     source: &ArchiveSource,
+    revisions: Revisions,
     destination: Option<&Destination>,
     lines: &mut Lines<'_>,
 ) -> Result<Contents, Error> {
@@ -68,5 +69,14 @@ pub(super) fn load(
         retention: origin.map(|origin| origin.retention),
     };
     let identity = origin.map(|it| Identity { member_id: it.member_id, cluster_id: it.cluster_id });
-    Ok(Contents { source: Source::of_archive(restored, owner), identity, archive: Some(archive) })
+
+    let is_earlier = source.selection.target != Target::Latest;
+    let mut source = Source::of_archive(restored, owner);
+    if is_earlier && revisions == Revisions::NewTimeline {
+        let newest = lines.phase("reading the newest state", |step| {
+            runtime.block_on(backup::restore(&store, Selection::default(), step))
+        });
+        source.set_newest(newest).iter().for_each(|warning| lines.warn(warning));
+    }
+    Ok(Contents { source, identity, archive: Some(archive) })
 }

@@ -67,13 +67,20 @@ fn restore(options: &Options, lines: &mut Lines<'_>) -> Result<Outcome, StoreErr
         .map_err(|error| StoreError(error.to_string()))?;
     let runtime =
         &Runtime::new().map_err(|error| StoreError(format!("cannot start threads: {error}")))?;
-    let output = Output::open(options, encryption, runtime)?;
+    let output = Output::open(options, encryption, runtime, lines)?;
     match &options.source {
         Source::Archive(source) => {
             let failed = |error| StoreError(format!("{}: {error}", source.url));
             let store = archived::open(&source.url, encryption).map_err(failed)?;
             let destination = claim(options, encryption)?;
-            let loaded = archived::load(runtime, store, source, destination.as_ref(), lines);
+            let loaded = archived::load(
+                runtime,
+                store,
+                source,
+                options.revisions,
+                destination.as_ref(),
+                lines,
+            );
             output.write(loaded.map_err(failed)?, destination, lines)
         }
         Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {

@@ -43,9 +43,15 @@ impl<'a> Output<'a> {
         options: &'a Options,
         encryption: &Encryption,
         runtime: &'a Runtime,
+        lines: &mut Lines<'_>,
     ) -> Result<Self, StoreError> {
         let journal = match &options.journal {
             None => None,
+            Some(config)
+                if options.is_dry_run && !runtime.block_on(may_open(options, config, lines))? =>
+            {
+                None
+            }
             Some(config) if options.replace => {
                 let store = runtime.block_on(open_cluster(options, config, encryption))?;
                 Some(TargetJournal::InUse(Box::new(store)))
@@ -131,7 +137,7 @@ impl<'a> Output<'a> {
             }
         }
 
-        if is_catalogue(&content) {
+        if host::is_catalogue(content.view()) {
             lines.say(READY_FOR_HOSTS);
         } else {
             if origin.archive.is_some() {
@@ -170,7 +176,7 @@ impl<'a> Output<'a> {
             note_cluster_id(origin.identity, config.identity.cluster_id, "the token", lines);
             ready += &format!(", and with {}", archive.flags());
         }
-        lines.say(if is_catalogue(&content) { READY_FOR_HOSTS } else { &ready });
+        lines.say(if host::is_catalogue(content.view()) { READY_FOR_HOSTS } else { &ready });
         Ok(Outcome::Journal { revision: installed.revision, digest: installed.receipt })
     }
 
@@ -230,6 +236,23 @@ struct Origin {
     archive: Option<SourceArchive>,
 }
 
+/// Opening a journal creates it, so a dry run opens only one that exists.
+async fn may_open(
+    options: &Options,
+    config: &Config,
+    lines: &mut Lines<'_>,
+) -> Result<bool, StoreError> {
+    match (start::has_entries(config).await.map_err(unusable)?, options.replace) {
+        (Some(true), _) | (None, true) => Ok(true),
+        (Some(false), true) => Err(no_cluster(config)),
+        (Some(false), false) => Ok(false),
+        (None, false) => {
+            lines.say("only the restore itself checks that this journal is empty");
+            Ok(false)
+        }
+    }
+}
+
 /// Reads the cluster whose state is to be replaced.
 async fn open_cluster(
     options: &Options,
@@ -239,22 +262,17 @@ async fn open_cluster(
     let store = start::shared_store(config, keys).await.map_err(unusable)?;
     let store = OpenStore::open(store, &options.data_dir.with_extension("present")).await?;
     if store.state().slot() == Slot(0) {
-        return Err(StoreError(format!(
-            "the journal has no cluster with the token {:?}: check --journal and \
-             --initial-cluster-token, or leave out --replace to create one",
-            config.initial_cluster_token
-        )));
+        return Err(no_cluster(config));
     }
     Ok(store)
 }
 
-fn is_catalogue(content: &Checkpoint) -> bool {
-    let Some(record) = content.view().get(account::Contents::SERVICE.as_bytes()) else {
-        return false;
-    };
-    let mut contents = account::Contents::default();
-    contents.set(account::Contents::SERVICE, record.read_value().ok().as_deref());
-    contents.service.is_some()
+fn no_cluster(config: &Config) -> StoreError {
+    StoreError(format!(
+        "the journal has no cluster with the token {:?}: check --journal and \
+         --initial-cluster-token, or leave out --replace to create one",
+        config.initial_cluster_token
+    ))
 }
 
 fn unusable(error: impl std::error::Error) -> StoreError {
