@@ -46,8 +46,8 @@ pub use name::{Link, Point, TimelineId};
 pub use note::{Origin, PartialRollback, Proof};
 pub use partial::PartialFlags;
 pub use read::{
-    ArchiveCopy, Doubt, Progress, Report, Restored, Selection, Target, restore, restore_into,
-    verify,
+    ArchiveCopy, Doubt, Progress, Report, Restored, Selection, Target, history_since,
+    newest_intact, restore, restore_into, verify,
 };
 pub use store::Store;
 pub use succession::Succession;

@@ -77,12 +77,12 @@ pub(crate) struct Ending {
 /// this note has a content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartialRollback {
-    /// The store's revision before the first write.
-    pub from: Revision,
-    /// False while it is under way, and after an interruption.
-    pub is_finished: bool,
     /// When the note was written.
     pub time: Timestamp,
+    /// False while it is under way, and after an interruption.
+    pub is_finished: bool,
+    /// The store's revision before the first write.
+    pub from: Revision,
 }
 
 /// The parsed name of a note.

@@ -30,20 +30,26 @@ impl PartialRollback {
         catalog.timelines().any(|it| it.start().revision <= last.from).then_some(last)
     }
 
-    /// Stores the note in place of the earlier ones.
+    /// Stores the note in place of the earlier ones. A finished one only replaces the note of its
+    /// beginning, so that a run which finds nothing to write hides no other rollback.
     ///
     /// # Errors
     /// The archive cannot be written.
     pub async fn write(self, store: &Store, flags: &PartialFlags) -> Result<(), Error> {
+        let earlier = Vec::from_iter(store.catalog().await?.partial_rollbacks());
+        if self.is_finished && !earlier.iter().any(|it| !it.is_finished && it.from == self.from) {
+            return Ok(());
+        }
+
         let name = Note::Partial(self).to_string();
         let payload = format!("{}{SEPARATOR}{}", flags.keys, flags.finish);
         let stored = envelope::wrap(&*store.write_key()?, &name, payload.as_bytes());
         put(store.objects(), &name, stored).await?;
 
         // An archive may refuse deletes.
-        let catalog = store.catalog().await?;
-        let earlier = catalog.partial_rollbacks().filter(|it| *it < self).map(Note::Partial);
-        drop(store.delete_all(earlier).await);
+        drop(
+            store.delete_all(earlier.into_iter().filter(|it| *it != self).map(Note::Partial)).await,
+        );
         Ok(())
     }
 

@@ -283,6 +283,13 @@ impl Engine {
         self.wake();
     }
 
+    /// True from [`Engine::stay_above`] until the timeline has begun.
+    #[must_use]
+    pub fn is_below_archive(&self) -> bool {
+        let archived = self.shared.continuity.lock().archived;
+        self.view().revision() < archived
+    }
+
     /// Refuses new requests. The commit loop completes the accepted ones and ends.
     pub fn stop(&self) {
         self.shared.inbox.close();

@@ -10,6 +10,7 @@ use crate::query::column;
 
 /// Slot 0 holds no entry. A trim keeps the last row.
 const ANY_ENTRY: &str = "SELECT 1 FROM meridian_journal WHERE log = $1 AND slot > 0 LIMIT 1";
+const LOG: &str = "SELECT 1 FROM meridian_log WHERE log = $1";
 const CHUNKS: &str = "SELECT c.data FROM meridian_object o JOIN meridian_chunk c ON c.log = o.log \
     AND c.upload = o.upload WHERE o.log = $1 AND o.name = $2 ORDER BY c.part";
 
@@ -34,8 +35,20 @@ impl Reader {
     /// # Errors
     /// If the table exists and cannot be read.
     pub async fn has_entries(&self) -> Result<bool, Failure> {
+        self.finds(ANY_ENTRY).await
+    }
+
+    /// True if the log has been opened before, so that opening it creates nothing.
+    ///
+    /// # Errors
+    /// If the table exists and cannot be read.
+    pub async fn exists(&self) -> Result<bool, Failure> {
+        Ok(self.finds(LOG).await? || self.has_entries().await?)
+    }
+
+    async fn finds(&self, query: &str) -> Result<bool, Failure> {
         let client = self.link.client();
-        let rows = client.query_typed(ANY_ENTRY, &[(&self.log, Type::TEXT)]).await;
+        let rows = client.query_typed(query, &[(&self.log, Type::TEXT)]).await;
         match rows.map_err(Failure::from) {
             Err(failure) if failure.kind == FailureKind::Absent => Ok(false),
             rows => Ok(!rows?.is_empty()),

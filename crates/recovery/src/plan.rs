@@ -1,7 +1,5 @@
 //! Decides what a store gets, and tells what that does to it and to its clients.
 
-use std::fmt::Display;
-
 use backup::{Heritage, Restored};
 use basics::counted;
 use offline::restore::{StoreError, Transcribed};
@@ -53,20 +51,20 @@ impl Source {
         Self { content: Content::Whole(state), highest: highest_revision, heritage, newest: None }
     }
 
-    /// Takes the result of reading the archive's newest state. Damage to that is a reason to choose
-    /// an earlier one, so an error gives only the warning that is returned.
-    pub fn set_newest(&mut self, newest: Result<Restored, impl Display>) -> Option<String> {
-        match newest {
-            Ok(newest) => self.newest = Some(newest.state.checkpoint()),
-            Err(error) => {
-                return Some(format!(
-                    "if authentication was turned on after the chosen moment, do that again before \
-                     you let clients in, and restart the holders of locks. The archive's newest \
-                     state would tell, but: {error}"
-                ));
+    /// Takes the result of [`backup::newest_intact`]. Damage is a reason to choose an earlier
+    /// state, so it gives only the warning that is returned.
+    pub fn set_newest(&mut self, newest: Result<Restored, backup::Error>) -> Option<String> {
+        let error = match newest {
+            Ok(Restored { state, mut skipped, .. }) => {
+                self.newest = Some(state.checkpoint());
+                skipped.pop().filter(|_| !state.auth().is_enabled())?
             }
-        }
-        None
+            Err(error) => error,
+        };
+        Some(format!(
+            "if authentication was on at last, turn it on before you let clients in. The archive's \
+             newest state would tell, but: {error}"
+        ))
     }
 
     /// A copy of `state` for a store of its own. It has no claim to the original's archive, and
@@ -152,14 +150,16 @@ pub fn plan(
     let mut warnings = Vec::new();
     let mut takeover = Takeover::default();
     let newest = source.newest.take();
-    if let (Content::Whole(state), Revisions::NewTimeline) = (&mut source.content, revisions) {
-        let last = present.state().into_iter().chain(&newest).max_by_key(|it| it.clock());
+    let last = present.state().into_iter().chain(&newest).max_by_key(|it| it.clock());
+    if let Content::Whole(state) = &mut source.content {
         match (&present, last) {
             (Present::Served(_), _) => check_complete(state)?,
             (_, Some(last)) => warnings.extend(keep_authentication(state, last)),
             (_, None) => {}
         }
+    }
 
+    if let (Content::Whole(state), Revisions::NewTimeline) = (&mut source.content, revisions) {
         let ended = sessions::end(state, last, revision);
         if ended > 0 {
             warnings.push(format!(

@@ -207,20 +207,24 @@ fn a_key_that_was_written_and_deleted_since_the_preview_stays_away() {
 fn a_namespace_goes_back_only_once_its_deletion_has_ended_or_stalled() {
     let [namespace, first, second] =
         ["namespaces/shop", "pods/shop/1", "pods/shop/2"].map(|path| format!("/registry/{path}"));
-    let terminating = [&b"k8s\0"[..], &field(2, field(1, field(9, [8, 1])))].concat();
     let objects = [&namespace, &first, &second].map(|key| put(key, object("", &[]), 0));
-    let deletion =
-        [put(&namespace, terminating, 0), delete(&first), delete(&second), delete(&namespace)];
     let scope = Scope::Namespace { name: "shop".to_owned(), root: None };
-    let after = |steps: usize, previewed| {
+    let after = |seconds_ago: i64, steps: usize, previewed| {
+        let mut time = Vec::new();
+        prost::encoding::int64::encode(1, &-seconds_ago, &mut time);
+        let terminating = [&b"k8s\0"[..], &field(2, field(1, field(9, time)))].concat();
+        let deletion =
+            [put(&namespace, terminating, 0), delete(&first), delete(&second), delete(&namespace)];
         partial(&history(&objects, &deletion[..steps]), &scope, previewed)
     };
 
-    assert_warns(&after(2, None).unwrap().warnings, &["is being deleted"]);
+    assert!(after(5, 2, None).err().unwrap().contains("is deleting the namespace"));
+    assert_warns(&after(600, 2, None).unwrap().warnings, &["is being deleted"]);
     for (steps, previewed) in [(3, 6), (4, 6), (2, 4)] {
-        assert!(after(steps, Some(previewed)).err().unwrap().contains("wait until it is gone"));
+        let refusal = after(600, steps, Some(previewed)).err().unwrap();
+        assert!(refusal.contains("has deleted parts"), "{refusal}");
     }
-    assert_eq!(after(4, None).unwrap().difference.total.added, 3);
+    assert_eq!(after(5, 4, None).unwrap().difference.total.added, 3);
 }
 
 #[test]

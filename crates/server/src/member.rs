@@ -37,6 +37,8 @@ use crate::serve::{self, DRAIN, Door, Doorway, Further, Listener, Lobby};
 
 /// Time allowed at shutdown to export the remaining spans.
 const SPAN_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a member that has gone back waits for its timeline before it serves.
+const TIMELINE_WAIT: Duration = Duration::from_secs(2);
 /// Time that a stopping leader waits for another member to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that the stopping leader of an account waits for a follower. One that is listed and has not
@@ -277,6 +279,7 @@ impl Member {
             }
         };
         let further = extras.further;
+        wait_for_timeline(engine).await;
         let served =
             serve::serve_after_lobby(serving, listeners, further, extras.lobby, doorway, shutdown)
                 .await;
@@ -366,6 +369,18 @@ async fn transfer_leadership(engine: &Engine, patience: Duration) {
         None if is_refused => tracing::info!("skipped leadership transfer: no follower"),
         None => tracing::warn!("leadership transfer timed out"),
     }
+}
+
+/// A store that has gone back begins a timeline at once. Until then a read would show clients a
+/// term and a revision below those that they know. The wait is short, because the leader that has
+/// to do it may need this member's peer listeners.
+async fn wait_for_timeline(engine: &Engine) {
+    let begun = async {
+        while engine.is_below_archive() && !engine.stopping() {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    drop(timeout(TIMELINE_WAIT, begun).await);
 }
 
 /// Waits a moment for the peer connections to end. A follower's last message says that it stops in

@@ -52,7 +52,7 @@ pub(crate) use self::hosting::Hosting;
 use self::journal::Context;
 pub use self::listen::bind_listener;
 pub use self::moves::{SuppliedJournal, after_moves};
-pub use self::preflight::{has_entries, preflight};
+pub use self::preflight::{journal_exists, preflight};
 pub(crate) use self::rotation::AccountKey;
 pub use self::rotation::Encrypted;
 pub use self::stopped::{StoppedMember, repair, shared_store};

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use backup::{
-    Archiver, Doubt, PartialFlags, PartialRollback, Restored, Selection, Store, Target, TimelineId,
+    Archiver, Doubt, PartialFlags, PartialRollback, Progress, Restored, Selection, Store, Target,
+    TimelineId,
 };
 use bytes::Bytes;
 use engine::timeline::{Bases, RollbackError};
-use engine::{Clock, Engine, SystemClock};
+use engine::{Clock, Engine, SystemClock, ValueFolder};
 use futures::stream;
 use grpc::{Code, Messages, Status, frame};
 use recovery::partial::{Partial, Previewed, Scope};
@@ -200,14 +201,16 @@ impl Job {
         drop(self.steps.try_send(last));
     }
 
-    /// A state of the archive, unless the client leaves first.
-    fn rebuild(&self, selection: Selection) -> Result<Restored, String> {
+    /// Reads a state of the archive, unless the client leaves first.
+    fn rebuild(
+        &self,
+        read: impl AsyncFnOnce(&ValueFolder, Progress<'_>) -> Result<Restored, backup::Error>,
+    ) -> Result<Restored, String> {
         let values = self.engine.rollback_scratch(&self.bases);
         let mut progress = self.progress();
-        let restored = backup::restore_into(&self.store, selection, &values, &mut progress);
         self.runtime.block_on(async {
             tokio::select! {
-                restored = restored => restored.map_err(|error| error.to_string()),
+                restored = read(&values, &mut progress) => restored.map_err(|it| it.to_string()),
                 () = self.steps.closed() => Err("the client has left".to_owned()),
             }
         })
@@ -215,7 +218,11 @@ impl Job {
 
     /// The earlier state and the present one.
     fn read(&self, selection: Selection) -> Result<(Restored, Checkpoint), Status> {
-        let mut restored = self.rebuild(selection).map_err(refused)?;
+        let mut restored = self
+            .rebuild(async |values, progress| {
+                backup::restore_into(&self.store, selection, values, progress).await
+            })
+            .map_err(refused)?;
         let present = self.runtime.block_on(async {
             self.engine.linearizable_view().await.map_err(refused)?;
             self.engine.inspect(State::checkpoint).await.map_err(refused)
@@ -320,9 +327,7 @@ impl Job {
         let written = timers.block_on(partial.write(&self.engine, &is_wanted, begins, progress));
 
         let written = written.map_err(status_of)?;
-        if written.has_written {
-            timers.block_on(self.note(written.before, true, &flags));
-        }
+        timers.block_on(self.note(written.before, true, &flags));
         Ok(Step::Done(pb::Done {
             last_revision: written.before.0,
             first_revision: written.revision.0,
@@ -339,8 +344,10 @@ impl Job {
             return Ok(Previewed { revision, view: present.clone() });
         }
 
-        let selection = Selection { target: Target::Revision(revision), timeline: None };
-        let restored = self.rebuild(selection).map_err(|why| {
+        let restored = self.rebuild(async |values, progress| {
+            backup::history_since(&self.store, revision, values, progress).await
+        });
+        let restored = restored.map_err(|why| {
             refused(format!(
                 "neither the store nor its archive tells what has changed since revision \
                  {revision}: {why}. Make a new preview, without --unchanged-since"

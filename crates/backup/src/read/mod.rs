@@ -20,6 +20,6 @@ pub use copy::ArchiveCopy;
 pub use doubt::Doubt;
 pub use replay::Progress;
 pub(crate) use replay::{Goal, Replay};
-pub use restore::{Restored, restore, restore_into};
+pub use restore::{Restored, history_since, newest_intact, restore, restore_into};
 pub use target::{Selection, Target};
 pub use verify::{Report, verify};

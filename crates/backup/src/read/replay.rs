@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::{OpenError, ValueFolder};
 use futures::{StreamExt, stream};
 use journal::Slot;
-use state::{CheckpointLoader, DecodeError, Entry, Level, Revision, State, Timestamp};
+use state::{CheckpointLoader, Command, DecodeError, Entry, Level, Revision, State, Timestamp};
 
 use super::moment::ClockStep;
 use crate::catalog::{Checkpoint, Step, Timeline, last_good};
@@ -30,6 +30,9 @@ pub(crate) type OnRead<'a> = &'a mut dyn FnMut(Name, u64);
 pub(crate) enum Goal {
     /// Nowhere.
     Last,
+    /// Nowhere, and it leaves out compactions, so that the state has all history since its
+    /// checkpoint.
+    History,
     /// At the first entry after the slot `after` whose clock is later than `time`.
     Time { time: Timestamp, after: Slot },
     /// At exactly this revision, and not before the end of an import that has it.
@@ -192,12 +195,19 @@ impl Replay {
         let flow =
             if count < entries.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
 
-        for Archived { link, entry } in entries.into_iter().take(count) {
+        for Archived { link, mut entry } in entries.into_iter().take(count) {
             self.at = link;
             self.time = entry.clock;
             match self.goal {
                 Goal::Revision(revision) => apply_until(&mut self.state, entry, revision),
                 Goal::Last | Goal::Time { .. } => apply(&mut self.state, &entry),
+                Goal::History => {
+                    entry
+                        .commands
+                        .retain(|command| !matches!(command.bare(), Command::Compact { .. }));
+                    entry.origins.clear();
+                    apply(&mut self.state, &entry);
+                }
             }
 
             if let Some(undecided) = self.state.undecided() {

@@ -6,7 +6,7 @@ use state::{Revision, State, Timestamp};
 
 use super::doubt::Doubt;
 use super::replay::{Goal, Progress, Replay, has_reached};
-use super::target::{Route, Selection};
+use super::target::{Route, Selection, Target};
 use crate::catalog::{Catalog, Checkpoint};
 use crate::error::Error;
 use crate::heritage::Ends;
@@ -55,6 +55,17 @@ impl Restored {
     }
 }
 
+/// How far a replay goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    /// To the selected state.
+    Selected,
+    /// The same, or up to the first segment that is damaged or missing.
+    Intact,
+    /// On to the end of its timeline, without compactions.
+    History,
+}
+
 /// Rebuilds the selected state from the newest intact checkpoint before it.
 ///
 /// # Errors
@@ -66,11 +77,52 @@ pub async fn restore(
     selection: Selection,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    let mut store = store.clone();
-    if Scratch::current().memory_limit.is_some() {
-        store = store.sparing_memory();
+    rebuild(&for_command(store), selection, Reach::Selected, &ValueFolder::temporary(), progress)
+        .await
+}
+
+/// The newest state that can be read, to compare an earlier one of `timeline` with. What it lacks
+/// is among its `skipped`. If the archive leaves the choice of a timeline open, it is that one's.
+///
+/// # Errors
+/// As [`restore`].
+#[boxed(local)]
+pub async fn newest_intact(
+    store: &Store,
+    timeline: TimelineId,
+    progress: Progress<'_>,
+) -> Result<Restored, Error> {
+    let (store, values) = (for_command(store), ValueFolder::temporary());
+    let newest = Selection::default();
+    match rebuild(&store, newest, Reach::Intact, &values, progress).await {
+        Err(Error::Refused(_) | Error::Damaged(_) | Error::Missing(_)) => {
+            let own = Selection { timeline: Some(timeline), ..newest };
+            rebuild(&store, own, Reach::Intact, &values, progress).await
+        }
+        result => result,
     }
-    restore_into(&store, selection, &ValueFolder::temporary(), progress).await
+}
+
+/// The end of the timeline that has `revision`, with all history since then.
+///
+/// # Errors
+/// As [`restore`].
+#[boxed(local)]
+pub async fn history_since(
+    store: &Store,
+    revision: Revision,
+    values: &ValueFolder,
+    progress: Progress<'_>,
+) -> Result<Restored, Error> {
+    let selection = Selection { target: Target::Revision(revision), timeline: None };
+    rebuild(store, selection, Reach::History, values, progress).await
+}
+
+fn for_command(store: &Store) -> Store {
+    match Scratch::current().memory_limit {
+        Some(_) => store.clone().sparing_memory(),
+        None => store.clone(),
+    }
 }
 
 /// As [`restore`]. Values that do not fit into memory go to `values`.
@@ -81,6 +133,16 @@ pub async fn restore(
 pub async fn restore_into(
     store: &Store,
     selection: Selection,
+    values: &ValueFolder,
+    progress: Progress<'_>,
+) -> Result<Restored, Error> {
+    rebuild(store, selection, Reach::Selected, values, progress).await
+}
+
+async fn rebuild(
+    store: &Store,
+    selection: Selection,
+    reach: Reach,
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
@@ -97,7 +159,7 @@ pub async fn restore_into(
     if routes.len() > 1 {
         let mut arriving = Vec::new();
         for route in routes {
-            match follow(store, &catalog, &route, values, &mut |_, _| {}).await {
+            match follow(store, &catalog, &route, Reach::Selected, values, &mut |_, _| {}).await {
                 Ok(None) => {}
                 // A damaged timeline may be the one that was meant, so it is not ruled out.
                 Ok(Some(_)) | Err(Error::Damaged(_) | Error::Missing(_)) => arriving.push(route),
@@ -111,7 +173,7 @@ pub async fn restore_into(
         [] => None,
         [route] => {
             selection.check_not_abandoned(&listed, route.timeline.id())?;
-            follow(store, &catalog, route, values, progress).await?
+            follow(store, &catalog, route, reach, values, progress).await?
         }
         several => return Err(selection.ambiguous(several.iter().map(|route| route.timeline))),
     };
@@ -124,11 +186,12 @@ async fn follow(
     store: &Store,
     catalog: &Catalog,
     route: &Route<'_>,
+    reach: Reach,
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Option<Restored>, Error> {
     let timeline = route.timeline;
-    let goal = route.goal();
+    let goal = if reach == Reach::History { Goal::History } else { route.goal() };
     let mut skipped = Vec::new();
 
     // An older checkpoint and more entries lead to the same state, so a damaged checkpoint only
@@ -150,7 +213,16 @@ async fn follow(
             }
             loaded => loaded?,
         };
-        replay.advance(store, timeline, route.last_needed(checkpoint.end), &mut on_read).await?;
+        let last = match reach {
+            Reach::History => timeline.end().link,
+            _ => route.last_needed(checkpoint.end),
+        };
+        match replay.advance(store, timeline, last, &mut on_read).await {
+            Err(error @ (Error::Damaged(_) | Error::Missing(_))) if reach == Reach::Intact => {
+                skipped.push(error);
+            }
+            advanced => advanced?,
+        }
         // The names do not show where an import ends.
         if matches!(goal, Goal::Revision(revision) if !has_reached(&replay.state, revision))
             && replay.state.intake().is_some()

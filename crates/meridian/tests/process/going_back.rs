@@ -140,11 +140,12 @@ async fn status_tells_how_to_finish_an_interrupted_rollback_and_that_works_after
     let mut client = site.server.client().await;
     let mut revisions = Vec::new();
     for value in ["old", "bad"] {
-        for key in ["a/1", "a/2", "a/3"] {
+        for key in ["a/1", "a/2", "a/3", "a/4"] {
             revisions.push(site.put(key, value).await);
         }
     }
-    let (good, previewed) = (revisions[2], revisions[5]);
+    delete(&mut client, "a/4").await;
+    let (good, previewed) = (revisions[3], revisions[7] + 1);
 
     // What a member leaves that is killed after its first write.
     let folder = site.dir.path().join("archive/etcd-cluster.backup");
@@ -157,6 +158,8 @@ async fn status_tells_how_to_finish_an_interrupted_rollback_and_that_works_after
     site.put("a/1", "old").await;
 
     delete(&mut client, "a/3").await;
+    site.put("a/4", "for a moment").await;
+    delete(&mut client, "a/4").await;
     let revision = site.put("other", "").await;
     let compact = pb::CompactionRequest { revision, physical: true };
     let _: pb::CompactionResponse = client.call("/etcdserverpb.KV/Compact", compact).await.unwrap();
@@ -165,7 +168,7 @@ async fn status_tells_how_to_finish_an_interrupted_rollback_and_that_works_after
     assert_says(
         &done,
         0,
-        &["a/3", &format!("to undo it: meridian rollback --revision {previewed} ")],
+        &["a/3, a/4", &format!("to undo it: meridian rollback --revision {previewed} ")],
     );
     assert_eq!(site.contents().await.0, ["a/1=old", "a/2=old", "other="]);
     assert_eq!(went_back(&site)["finish"], Value::Null);
@@ -287,10 +290,24 @@ async fn a_restore_of_an_earlier_moment_knows_of_later_locks_and_of_authenticati
     auth::add_user(&mut client, "root", &["root"]).await;
     auth::enable(&mut client).await;
 
+    // The segment of this write is the newest, and gets damaged.
+    let site = site.restart("TERM", |_| {});
+    let mut root = auth::login(&site.server.client().await, "root").await;
+    root.put("key", "last").await;
+
     let restore = format!("restore {} --revision={good}", archive(&site));
     let site = site.restart("TERM", |dir| {
         std::fs::remove_dir_all(dir.join("data")).unwrap();
-        let said = program(&format!("{restore} --data-dir={}/data", dir.display()));
+        let backups = dir.join("archive/etcd-cluster.backup");
+        let names = names(&backups);
+        let newest =
+            names.iter().rfind(|name| name.to_string_lossy().contains(".segment-")).unwrap();
+        std::fs::write(backups.join(newest), "damaged").unwrap();
+
+        let restore = format!("{restore} --data-dir={}/data", dir.display());
+        let exact = program(&format!("{restore} --bump-revision=0 --dry-run"));
+        assert_says(&exact, 0, &["authentication stays on"]);
+        let said = program(&restore);
         assert_says(&said, 0, &["authentication stays on", "1 lease will be ended"]);
     });
 

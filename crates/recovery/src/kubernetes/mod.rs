@@ -20,7 +20,7 @@ use bytes::Bytes;
 use state::{KvRef, View};
 
 pub(crate) use self::election::Election;
-pub(crate) use self::outside::{is_terminating, what_stays_outside};
+pub(crate) use self::outside::{deleted_at, what_stays_outside};
 use crate::difference::keys;
 
 /// The root of an API server without `--etcd-prefix`.

@@ -55,7 +55,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn namespaces_being_deleted(&self) -> Vec<&'a [u8]> {
-        self.select(b"namespaces/", |pair| pair.new.map(is_terminating))
+        self.select(b"namespaces/", |pair| Some(deleted_at(pair.new?).is_some()))
     }
 
     /// A volume that has only been released is bound again, because its claim has the same UID.
@@ -128,9 +128,9 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// True if the deletion of an object has begun.
-pub(crate) fn is_terminating(kv: KvRef<'_>) -> bool {
-    object(kv).and_then(|it| it.metadata()).is_some_and(|it| it.deletion_timestamp.is_some())
+/// When the deletion of an object has begun, in seconds since 1970.
+pub(crate) fn deleted_at(kv: KvRef<'_>) -> Option<i64> {
+    Some(object(kv)?.metadata()?.deletion_timestamp?.seconds)
 }
 
 fn object(kv: KvRef<'_>) -> Option<Object> {

@@ -69,8 +69,6 @@ struct Write {
 pub struct Written {
     /// The store's revision before the first write. Taking the scope there undoes the rollback.
     pub before: Revision,
-    /// False if no key differed, also for an earlier run.
-    pub has_written: bool,
     /// The store's revision after it.
     pub revision: Revision,
     /// Names the keys that were left, because clients had changed them meanwhile.
@@ -139,10 +137,11 @@ impl Partial {
 
         let namespace = Namespace::of(previewed, &located).filter(|_| begun.is_none());
         if let Some(namespace) = &namespace {
+            namespace.check_not_just_deleted(present.clock()).map_err(StoreError)?;
             if !since.is_empty() || !later.is_empty() {
                 namespace.check_not_being_deleted(old).map_err(StoreError)?;
             }
-            warnings.extend(namespace.was_terminating.then(|| TERMINATING.to_owned()));
+            warnings.extend(namespace.deleted.map(|_| TERMINATING.to_owned()));
         }
 
         Ok(Self {
@@ -208,8 +207,7 @@ impl Partial {
         self.takeover.end(engine).await;
 
         let warnings = Vec::from_iter(left_alone(left?.into_iter()));
-        let has_written = self.begun.is_some() || !self.writes.is_empty();
-        Ok(Written { before, has_written, revision: engine.view().revision(), warnings })
+        Ok(Written { before, revision: engine.view().revision(), warnings })
     }
 
     /// The controller manager has gone on deleting until it lost its Lease.

@@ -74,9 +74,9 @@ enum Work {
     /// the archive.
     None(Option<Heritage>),
     /// The store is made anew.
-    Fill(Plan),
+    Fill(Box<Plan>),
     /// A timeline begins in its shared journal.
-    Replace(Plan, Box<OpenStore>),
+    Replace(Box<Plan>, Box<OpenStore>),
 }
 
 /// What the journal still holds.
@@ -191,6 +191,7 @@ impl StoppedStore {
             listed.highest_revision().max(archived.as_ref().map(|it| it.highest_revision));
         let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
+        let timeline = archived.as_ref().map(|archived| archived.timeline);
         let (content, mut warnings) = match (origin, archived, saved) {
             (Origin::Archive, Some(archived), _) => {
                 let warnings = archived.warnings(SystemClock::new().wall());
@@ -202,13 +203,14 @@ impl StoppedStore {
 
         let mut source =
             Source { highest: highest.unwrap_or(kept), heritage, ..Source::of(content) };
-        if selection.target != Target::Latest {
-            warnings.extend(source.set_newest(self.rebuild(Selection::default(), progress).await));
+        if let Some(timeline) = timeline.filter(|_| selection.target != Target::Latest) {
+            let newest = backup::newest_intact(&self.archive()?, timeline, progress).await;
+            warnings.extend(source.set_newest(newest));
         }
         let mut plan = |source, present| {
             let plan = recovery::plan(source, present, Revisions::NewTimeline)?;
             warnings.extend_from_slice(plan.warnings());
-            Ok::<_, HistoryError>(plan)
+            Ok::<_, HistoryError>(Box::new(plan))
         };
         let work = match journal {
             Found::Shared(store) => {
@@ -371,11 +373,11 @@ impl Restoration<'_> {
                 if !store.config.journal.is_shared() {
                     store.put_folder_aside()?;
                 }
-                store.fill(plan, progress).await?
+                store.fill(*plan, progress).await?
             }
             Work::Replace(plan, open) => {
                 let clock = open.clock();
-                recovery::install(plan, Cluster(*open), &*clock, progress).await?.without_receipt()
+                recovery::install(*plan, Cluster(*open), &*clock, progress).await?.without_receipt()
             }
         };
 

@@ -113,17 +113,16 @@ fn check_credentials(tls: Option<&Tls>) -> Result<(), StartError> {
     }
 }
 
-/// Whether the shared journal of `config` has entries, found without opening it, which creates it.
+/// Whether the shared journal of `config` exists, found without opening it, which creates it.
 /// `None` for a backend that cannot tell so.
 ///
 /// # Errors
 /// If the database cannot be read.
 #[boxed]
-pub async fn has_entries(config: &Config) -> Result<Option<bool>, StartError> {
+pub async fn journal_exists(config: &Config) -> Result<Option<bool>, StartError> {
     let JournalPlace::Postgres(address) = &config.journal else { return Ok(None) };
-    let read = async {
-        Reader::connect(address, &config.initial_cluster_token).await?.has_entries().await
-    };
+    let read =
+        async { Reader::connect(address, &config.initial_cluster_token).await?.exists().await };
     let failed = |why: &dyn Display| StartError(format!("--journal={}: {why}", config.journal));
     let found = timeout(DATABASE_TIMEOUT, read).await;
     let found = found.map_err(|_| failed(&"the database does not answer; check the address"))?;

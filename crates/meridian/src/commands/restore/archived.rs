@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Selection, Store, Target};
+use backup::{Error, Store, Target};
 use basics::counted;
 use config::{ArchiveUrl, Identity};
 use encryption::Encryption;
 use journal::Objects;
 use observe::progress::Lines;
 use offline::restore::Destination;
-use recovery::{Revisions, Source};
+use recovery::Source;
 use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
@@ -28,7 +28,6 @@ pub(super) fn load(
     runtime: &Runtime,
     mut store: Store,
     source: &ArchiveSource,
-    revisions: Revisions,
     destination: Option<&Destination>,
     lines: &mut Lines<'_>,
 ) -> Result<Contents, Error> {
@@ -48,7 +47,7 @@ pub(super) fn load(
         drop(destination.map(Destination::remove_downloads));
     }
     let restored = rebuilt?;
-    let origin = restored.origin;
+    let (origin, timeline) = (restored.origin, restored.timeline);
     let owner = match runtime.block_on(Owner::of(&store)) {
         Err(Error::Damaged(error)) => {
             lines.warn(&format!("{error}; delete it before a server uses this archive"));
@@ -72,9 +71,9 @@ pub(super) fn load(
 
     let is_earlier = source.selection.target != Target::Latest;
     let mut source = Source::of_archive(restored, owner);
-    if is_earlier && revisions == Revisions::NewTimeline {
+    if is_earlier {
         let newest = lines.phase("reading the newest state", |step| {
-            runtime.block_on(backup::restore(&store, Selection::default(), step))
+            runtime.block_on(backup::newest_intact(&store, timeline, step))
         });
         source.set_newest(newest).iter().for_each(|warning| lines.warn(warning));
     }

@@ -73,14 +73,7 @@ fn restore(options: &Options, lines: &mut Lines<'_>) -> Result<Outcome, StoreErr
             let failed = |error| StoreError(format!("{}: {error}", source.url));
             let store = archived::open(&source.url, encryption).map_err(failed)?;
             let destination = claim(options, encryption)?;
-            let loaded = archived::load(
-                runtime,
-                store,
-                source,
-                options.revisions,
-                destination.as_ref(),
-                lines,
-            );
+            let loaded = archived::load(runtime, store, source, destination.as_ref(), lines);
             output.write(loaded.map_err(failed)?, destination, lines)
         }
         Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {

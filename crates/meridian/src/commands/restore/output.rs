@@ -242,7 +242,7 @@ async fn may_open(
     config: &Config,
     lines: &mut Lines<'_>,
 ) -> Result<bool, StoreError> {
-    match (start::has_entries(config).await.map_err(unusable)?, options.replace) {
+    match (start::journal_exists(config).await.map_err(unusable)?, options.replace) {
         (Some(true), _) | (None, true) => Ok(true),
         (Some(false), true) => Err(no_cluster(config)),
         (Some(false), false) => Ok(false),
