@@ -108,7 +108,13 @@ export type Summary = {
   journal: { backend: string; place: string; append_seconds: number | null; append_limit_seconds: number };
   backup: { place: string; lag_seconds: number | null; proven_ms: number; proven_revision: number } | null;
   /** A member of an earlier release does not send it. */
-  went_back?: { time_ms: number; from_revision: number; partial: boolean; undo: string | null; finish: string | null } | null;
+  went_back?: {
+    time_ms: number;
+    from_revision: number;
+    partial: boolean;
+    undo: string | null;
+    finish: string | null;
+  } | null;
 };
 export type Member = {
   id: string;

@@ -60,7 +60,7 @@ class Compare(unittest.TestCase):
                 self.assertFalse(matches(expected.splitlines(), real.splitlines()))
 
     def test_ids_and_clock_revisions_are_equal_where_the_page_shows_them_so(self) -> None:
-        for form in ["abcdef0{}", "179827315368{}000"]:
+        for form in ["abcdef0{}", "77631749{}025"]:
             shown, other_shown, real, other_real = ([form.format(n)] for n in range(4))
             with self.subTest(form):
                 page = Comparison()

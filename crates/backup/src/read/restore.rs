@@ -7,10 +7,10 @@ use state::{Revision, State, Timestamp};
 use super::doubt::Doubt;
 use super::replay::{Goal, Progress, Replay, has_reached};
 use super::target::{Route, Selection, Target};
-use crate::catalog::{Catalog, Checkpoint};
+use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::error::Error;
 use crate::heritage::Ends;
-use crate::name::TimelineId;
+use crate::name::{Link, TimelineId};
 use crate::note::Origin;
 use crate::store::Store;
 use crate::timestamp;
@@ -214,8 +214,9 @@ async fn follow(
             loaded => loaded?,
         };
         let last = match reach {
+            Reach::Selected => route.last_needed(checkpoint.end),
+            Reach::Intact => before_gap(timeline, checkpoint.end.link, &mut skipped),
             Reach::History => timeline.end().link,
-            _ => route.last_needed(checkpoint.end),
         };
         match replay.advance(store, timeline, last, &mut on_read).await {
             Err(error @ (Error::Damaged(_) | Error::Missing(_))) if reach == Reach::Intact => {
@@ -253,6 +254,17 @@ async fn follow(
 
     // No checkpoint could be loaded. The error of the newest is the one to report.
     skipped.into_iter().next().map_or(Ok(None), Err)
+}
+
+/// The last entry to which segments lead from `start`. If a gap follows, that is added to
+/// `skipped`.
+fn before_gap(timeline: &Timeline, start: Link, skipped: &mut Vec<Error>) -> Link {
+    let end = timeline.end().link;
+    let Err(gap) = timeline.chain(start.slot, end) else { return end };
+    skipped.push(gap);
+
+    let mut ends = timeline.segments().iter().map(|segment| segment.end.link);
+    ends.rfind(|end| timeline.chain(start.slot, *end).is_ok()).unwrap_or(start).max(start)
 }
 
 fn bytes_to_read(route: &Route<'_>, checkpoint: &Checkpoint) -> u64 {

@@ -290,23 +290,26 @@ async fn a_restore_of_an_earlier_moment_knows_of_later_locks_and_of_authenticati
     auth::add_user(&mut client, "root", &["root"]).await;
     auth::enable(&mut client).await;
 
-    // The segment of this write is the newest, and gets damaged.
-    let site = site.restart("TERM", |_| {});
-    let mut root = auth::login(&site.server.client().await, "root").await;
-    root.put("key", "last").await;
+    // Each stop ends a segment. The last but one will be lost, and the last one damaged.
+    let mut site = site;
+    for _ in 0..2 {
+        site = site.restart("TERM", |_| {});
+        auth::login(&site.server.client().await, "root").await.put("key", "last").await;
+    }
 
     let restore = format!("restore {} --revision={good}", archive(&site));
     let site = site.restart("TERM", |dir| {
         std::fs::remove_dir_all(dir.join("data")).unwrap();
         let backups = dir.join("archive/etcd-cluster.backup");
         let names = names(&backups);
-        let newest =
-            names.iter().rfind(|name| name.to_string_lossy().contains(".segment-")).unwrap();
-        std::fs::write(backups.join(newest), "damaged").unwrap();
-
+        let mut segments =
+            names.iter().rev().filter(|it| it.to_string_lossy().contains(".segment-"));
         let restore = format!("{restore} --data-dir={}/data", dir.display());
+        std::fs::write(backups.join(segments.next().unwrap()), "damaged").unwrap();
         let exact = program(&format!("{restore} --bump-revision=0 --dry-run"));
         assert_says(&exact, 0, &["authentication stays on"]);
+
+        std::fs::remove_file(backups.join(segments.next().unwrap())).unwrap();
         let said = program(&restore);
         assert_says(&said, 0, &["authentication stays on", "1 lease will be ended"]);
     });

@@ -32,8 +32,8 @@ use crate::{kubernetes, sessions};
 const BATCH_KEYS: usize = 256;
 const BATCH_BYTES: u64 = 1 << 20;
 
-const TERMINATING: &str = "the namespace is being deleted, and the rollback is refused while that \
-                           goes on: wait until it is gone. If the deletion has stalled, go ahead";
+const TERMINATING: &str = "the namespace is being deleted, which seems to have stalled. If more of \
+                           its objects go before the first write, the rollback is refused";
 
 /// The writes that take a [`Scope`] back. Making one changes no store.
 pub struct Partial {

@@ -103,13 +103,13 @@ impl StoppedMember<PlannedRepair> {
 }
 
 /// Opens the journal and the data directory of a stopped member, and compares them. Opening a
-/// journal creates it, so a run that `only_looks` takes an empty one in memory for one that does
+/// journal creates it, so a dry run takes an empty one in memory for one that does
 /// not exist.
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
 #[boxed]
-pub async fn repair(config: &Config, only_looks: bool) -> Result<StoppedMember, StartError> {
+pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, StartError> {
     let config = &moves::after_moves(config)?;
     if !config.journal.is_shared() {
         let why =
@@ -125,7 +125,7 @@ pub async fn repair(config: &Config, only_looks: bool) -> Result<StoppedMember, 
     let keys = keys::load(config.flags.encryption_config.as_deref())
         .map_err(|error| StartError(error.to_string()))?;
 
-    let store = if only_looks && super::journal_exists(config).await? == Some(false) {
+    let store = if is_dry_run && super::journal_exists(config).await? == Some(false) {
         shared(Arc::new(MemoryJournal::default()), Arc::new(MemoryObjects::default()), None, &keys)
     } else {
         open_unsealed(config, &keys).await?

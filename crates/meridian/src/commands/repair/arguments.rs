@@ -19,8 +19,9 @@ Examples:
 /// standby that lacked them, or with a restored backup. The member whose flags you give must be
 /// stopped. The others may run.
 ///
-/// Without --keep nothing is changed: it prints what the database has, what this member had
-/// applied, and what each choice would lose. Run it on the member with the newest revision.
+/// Without --keep it only creates the tables of an empty database, and prints what the database
+/// has, what this member had applied, and what each choice would lose. Run it on the member with
+/// the newest revision.
 ///
 /// With either choice a new timeline begins: the revision jumps above all earlier ones, which are
 /// compacted, so that every client that watches lists again. Running members follow by themselves;

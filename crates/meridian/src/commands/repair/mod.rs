@@ -35,8 +35,7 @@ impl Job for Arguments {
 /// Prints the comparison, and repairs if `--keep` was given. Returns the JSON document.
 async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, StartError> {
     drop(writeln!(console.err, "reading the database and the data directory"));
-    let only_looks = arguments.is_dry_run || arguments.keep.is_none();
-    let repair = start::repair(&arguments.config, only_looks).await?;
+    let repair = start::repair(&arguments.config, arguments.is_dry_run).await?;
     console.say(&report::describe(repair.comparison()));
     if let Some(previous) = repair.unfinished_move() {
         console.say(&format!(
