@@ -1,11 +1,13 @@
-// What the charts count, and the verdict of a server that hangs.
+// What the charts count, the verdict of a server that hangs, and the card of a rollback.
 
 /** @import { Sample } from "../page/types.js" */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { after, test } from "node:test";
+import { promisify } from "node:util";
 import { open, see } from "./support/browser.js";
-import { base64, cleanUp, eventually, field, grpc, startMember } from "./support/server.js";
+import { base64, cleanUp, eventually, field, grpc, scratch, startMember } from "./support/server.js";
 
 const { url, clients, api, put, pid } = await startMember();
 after(cleanUp);
@@ -49,4 +51,16 @@ test("a server that hangs is not shown as healthy, on any view", async (t) => {
   process.kill(Number(pid), "SIGCONT");
   await see(page, "Healthy", "#verdict");
   assert(await page.locator("#banner").isHidden());
+});
+
+test("a rollback is shown with the command that undoes it", async (t) => {
+  const member = await startMember([`--archive=file://${scratch()}`]);
+  await member.put("orders/anna", "paid");
+  await member.put("orders/anna", "lost");
+  const flags = [`--endpoints=${member.clients}`, "--revision=2", "--prefix=orders/", "--yes"];
+  await promisify(execFile)(process.env.MERIDIAN ?? "meridian", ["rollback", ...flags]);
+
+  const page = await open(t, member.url);
+  await see(page, "Some keys went back");
+  await see(page, `meridian rollback --revision 3 --prefix orders/ --endpoints ${member.clients}`);
 });
