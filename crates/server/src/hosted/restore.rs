@@ -83,7 +83,7 @@ enum Work {
 enum Found {
     Nothing,
     /// A file journal that is whole up to there.
-    File(Checkpoint),
+    File(Box<Checkpoint>),
     Shared(Box<OpenStore>),
 }
 
@@ -217,7 +217,7 @@ impl StoppedStore {
                 Work::Replace(plan(source, Present::Stored(store.state().checkpoint()))?, store)
             }
             Found::File(_) if origin == Origin::Journal => Work::None(source.heritage),
-            Found::File(present) => Work::Fill(plan(source, Present::Stored(present))?),
+            Found::File(present) => Work::Fill(plan(source, Present::Stored(*present))?),
             Found::Nothing => Work::Fill(plan(source, Present::Nothing)?),
         };
         Ok(Restoration { store: self, work, origin, kept, warnings })
@@ -294,7 +294,7 @@ impl StoppedStore {
             Err(error) => Err(error),
         };
         match replayed {
-            Ok(state) => Found::File(state.checkpoint()),
+            Ok(state) => Found::File(Box::new(state.checkpoint())),
             Err(error) => {
                 tracing::warn!(store = %self.name, %error, "cannot read the journal to restore");
                 Found::Nothing

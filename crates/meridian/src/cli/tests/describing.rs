@@ -7,6 +7,7 @@ use clap::Command;
 
 use super::{Invocation, help, invoke, invoke_as, output};
 use crate::cli::definition::{self, COMMANDS};
+use crate::cli::from_process;
 use crate::commands::contract::Purpose;
 
 /// The words that name each subcommand and each of its actions.
@@ -38,8 +39,10 @@ fn short_help_fits_a_screen_and_its_examples_are_accepted() {
             examples.lines().filter_map(|it| it.strip_prefix("  meridian ")).collect();
         assert!(!calls.is_empty(), "{text}");
         for call in calls {
-            let call = call.split(['|', '>']).next().unwrap().replace('\'', "");
-            let invocation = invoke(&call);
+            let call = call.split(['|', '>']).next().unwrap();
+            let words = shlex::split(&format!("meridian {call}")).unwrap();
+            let read = |_: &_| Ok("name: from-file".to_owned());
+            let invocation = from_process(words.into_iter().map(Into::into), [], read);
             let is_accepted = matches!(
                 invocation,
                 Invocation::Run(..) | Invocation::Serve(..) | Invocation::Host(..)
