@@ -30,7 +30,8 @@ impl Preview {
         let request = RangeRequest { count_only: true, ..source.span.request(revision) };
         let keys = source.link.patient().call::<RangeResponse>(RANGE, &request)?.count;
 
-        let (mut leases, mut authentication) = (None, None);
+        let mut leases = None;
+        let mut authentication = None;
         if source.kind == SourceKind::Etcd {
             let listed: LeaseLeasesResponse =
                 source.link.call("etcdserverpb.Lease/LeaseLeases", &())?;

@@ -359,7 +359,9 @@ impl Job {
     /// Tells every member's status of a partial rollback, which goes on without that if it must.
     async fn note(&self, from: Revision, is_finished: bool, flags: &PartialFlags) {
         let note = PartialRollback { from, is_finished, time: self.engine.clock().wall() };
-        let (store, flags, runtime) = (self.store.clone(), flags.clone(), self.runtime.clone());
+        let store = self.store.clone();
+        let flags = flags.clone();
+        let runtime = self.runtime.clone();
         let write =
             self.runtime.spawn_blocking(move || runtime.block_on(note.write(&store, &flags)));
 

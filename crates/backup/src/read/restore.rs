@@ -92,7 +92,8 @@ pub async fn newest_intact(
     timeline: TimelineId,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    let (store, values) = (for_command(store), ValueFolder::temporary());
+    let store = for_command(store);
+    let values = ValueFolder::temporary();
     let newest = Selection::default();
     match rebuild(&store, newest, Reach::Intact, &values, progress).await {
         Err(Error::Refused(_) | Error::Damaged(_) | Error::Missing(_)) => {

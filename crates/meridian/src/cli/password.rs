@@ -8,7 +8,11 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 pub(super) fn ask() -> Option<String> {
     let mut screen = io::stderr();
     let keyboard = io::stdin();
-    let before = tcgetattr(&keyboard).ok().filter(|_| screen.is_terminal())?;
+    if !screen.is_terminal() {
+        return None;
+    }
+
+    let before = tcgetattr(&keyboard).ok()?;
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     silent.local_modes.insert(LocalModes::ECHONL);

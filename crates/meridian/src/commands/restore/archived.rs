@@ -47,7 +47,8 @@ pub(super) fn load(
         drop(destination.map(Destination::remove_downloads));
     }
     let restored = rebuilt?;
-    let (origin, timeline) = (restored.origin, restored.timeline);
+    let origin = restored.origin;
+    let timeline = restored.timeline;
     let owner = match runtime.block_on(Owner::of(&store)) {
         Err(Error::Damaged(error)) => {
             lines.warn(&format!("{error}; delete it before a server uses this archive"));
