@@ -402,7 +402,7 @@ impl State {
     #[must_use]
     pub fn sizes(&self) -> Sizes {
         let sizes = self.keyspace.mvcc.sizes();
-        Sizes { keys: sizes.keys + self.keyspace.leases.memory(), ..sizes }
+        Sizes { keys: sizes.keys + self.keyspace.leases.memory() + self.auth.memory(), ..sizes }
     }
 
     /// Pins the whole state, to be written to a file while the next entries are applied.

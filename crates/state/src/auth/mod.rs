@@ -4,6 +4,7 @@
 //! client knows.
 
 mod access;
+mod memory;
 mod range_permissions;
 mod store;
 mod tokens;

@@ -11,13 +11,24 @@ use crate::range::KeyRange;
 pub(super) struct RangePermissions {
     read: Intervals,
     write: Intervals,
+    /// The sum of [`memory_when_merged`].
+    pub(super) memory: u64,
+}
+
+/// The most memory that a permission takes in each user who has it.
+pub(super) fn memory_when_merged(permission: &Permission) -> u64 {
+    // The end of a single key is a copy of it. All other bytes are shared with the role.
+    let range = &permission.range;
+    let copied = if range.is_point() { range.key.len() + 1 } else { 0 };
+    2 * (size_of::<Interval>() + copied) as u64
 }
 
 impl RangePermissions {
     pub(super) fn merge<'a>(permissions: impl Iterator<Item = &'a Permission> + Clone) -> Self {
+        let memory = permissions.clone().map(memory_when_merged).sum();
         let read = permissions.clone().filter(|permission| permission.kind.reads());
         let write = permissions.filter(|permission| permission.kind.writes());
-        Self { read: Intervals::merge(read), write: Intervals::merge(write) }
+        Self { read: Intervals::merge(read), write: Intervals::merge(write), memory }
     }
 
     pub(super) fn may_read(&self, key: &[u8], range_end: &[u8]) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::access::Access;
+use super::memory::TOKEN_BYTES;
 use super::tokens::Tokens;
 use super::user::{ROOT, User};
 use super::users_and_roles::UsersAndRoles;
@@ -90,6 +91,12 @@ impl Auth {
     #[must_use]
     pub fn token_count(&self) -> usize {
         self.tokens.len()
+    }
+
+    /// The memory of all users, roles and tokens, as an estimate.
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        self.users_and_roles.memory + self.tokens.len() as u64 * TOKEN_BYTES
     }
 
     /// Checks that the sender has the root role. As in etcd, the auth revision of its identity does

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::memory;
 use super::range_permissions::RangePermissions;
 use super::user::{ROOT, Role, User};
 use crate::command::{AuthChange, PasswordHash, Permission};
@@ -14,14 +15,17 @@ use crate::range::KeyRange;
 pub(crate) struct UsersAndRoles {
     users: Arc<BTreeMap<Arc<str>, Arc<User>>>,
     roles: Arc<BTreeMap<Arc<str>, Arc<Role>>>,
+    /// The memory of both.
+    pub(super) memory: u64,
 }
 
 impl UsersAndRoles {
     /// UsersAndRoles with these roles and no users. The permissions of each role must be sorted by
     /// key.
     pub(crate) fn with_roles(roles: impl Iterator<Item = (Arc<str>, Role)>) -> Self {
-        let roles = roles.map(|(name, role)| (name, Arc::new(role))).collect();
-        Self { users: Arc::default(), roles: Arc::new(roles) }
+        let mut all = Self::default();
+        roles.for_each(|(name, role)| all.put_role(&name, role));
+        all
     }
 
     /// Adds a user as it was stored. Its roles must be sorted.
@@ -99,9 +103,7 @@ impl UsersAndRoles {
     }
 
     fn user_delete(&mut self, name: &str) -> Result<(), Refusal> {
-        if !self.users.contains_key(name) {
-            return Err(Refusal::UserNotFound);
-        }
+        self.memory -= memory::of_user(name, self.user(name).ok_or(Refusal::UserNotFound)?);
         Arc::make_mut(&mut self.users).remove(name);
         Ok(())
     }
@@ -149,14 +151,12 @@ impl UsersAndRoles {
         if self.roles.contains_key(name) {
             return Err(Refusal::RoleAlreadyExists);
         }
-        Arc::make_mut(&mut self.roles).insert(name.clone(), Arc::default());
+        self.put_role(name, Role::new());
         Ok(())
     }
 
     fn role_delete(&mut self, name: &str) -> Result<(), Refusal> {
-        if !self.roles.contains_key(name) {
-            return Err(Refusal::RoleNotFound);
-        }
+        self.memory -= memory::of_role(name, self.role(name).ok_or(Refusal::RoleNotFound)?);
         Arc::make_mut(&mut self.roles).remove(name);
         self.update_users_with(name, |user| user.roles.retain(|role| **role != *name));
         Ok(())
@@ -197,7 +197,7 @@ impl UsersAndRoles {
     }
 
     fn replace_role(&mut self, name: &Arc<str>, role: Role) {
-        Arc::make_mut(&mut self.roles).insert(name.clone(), Arc::new(role));
+        self.put_role(name, role);
         self.update_users_with(name, |_| {});
     }
 
@@ -214,7 +214,15 @@ impl UsersAndRoles {
     }
 
     fn put_user(&mut self, name: &Arc<str>, user: User) {
-        Arc::make_mut(&mut self.users).insert(name.clone(), Arc::new(user));
+        self.memory += memory::of_user(name, &user);
+        let replaced = Arc::make_mut(&mut self.users).insert(name.clone(), Arc::new(user));
+        self.memory -= replaced.map_or(0, |user| memory::of_user(name, &user));
+    }
+
+    fn put_role(&mut self, name: &Arc<str>, role: Role) {
+        self.memory += memory::of_role(name, &role);
+        let replaced = Arc::make_mut(&mut self.roles).insert(name.clone(), Arc::new(role));
+        self.memory -= replaced.map_or(0, |role| memory::of_role(name, &role));
     }
 
     fn permissions_of(&self, roles: &[Arc<str>]) -> Arc<RangePermissions> {

@@ -92,7 +92,8 @@ pub enum AuthChange {
 impl AuthChange {
     /// True if this changes only tokens. The server itself sends such a command, so it needs no
     /// permission.
-    pub(crate) fn is_of_tokens(&self) -> bool {
+    #[must_use]
+    pub fn is_of_tokens(&self) -> bool {
         matches!(self, Self::TokenIssue { .. } | Self::TokenExpire { .. })
     }
 }
