@@ -2,6 +2,8 @@
 
 /// The lowest useful `--memory-limit`, in bytes.
 pub const MIN_MEMORY_LIMIT: u64 = 64 << 20;
+/// The part of a memory limit that is left to the program itself.
+pub const PROGRAM_MEMORY: u64 = 32 << 20;
 
 /// What a process without a data directory does if the cluster has none of its initial members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

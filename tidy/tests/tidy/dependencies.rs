@@ -8,7 +8,7 @@ use crate::{is_test, production, root, sources};
 /// the crates of one floor are compiled side by side.
 const FLOORS: [&[&str]; 12] = [
     &["basics", "boxed", "text", "bolt", "http2", "tls"],
-    &["state", "journal", "address", "account"],
+    &["state", "journal", "address", "account", "budget"],
     &["postgres", "cosmos", "object", "encryption", "etcd-db", "wire", "config", "fairness"],
     &["engine", "security"],
     &["backup", "offline", "observe", "remote"],
@@ -34,7 +34,7 @@ const NARROW: [(&str, &[&str]); 10] = [
     ("cosmos", &["basics", "boxed", "address", "journal", "text"]),
     ("object", &["basics", "boxed", "address", "journal", "text"]),
     ("encryption", &["basics", "boxed", "journal"]),
-    ("engine", &["basics", "boxed", "state", "journal", "encryption"]),
+    ("engine", &["basics", "boxed", "budget", "state", "journal", "encryption"]),
     ("backup", &["basics", "boxed", "state", "journal", "encryption", "engine"]),
     (
         "offline",

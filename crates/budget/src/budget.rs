@@ -1,0 +1,293 @@
+//! The memory of one account: its limit, and its claims for data and for clients.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use parking_lot::Mutex;
+
+use crate::KIB;
+use crate::charge::{Charge, Purpose};
+use crate::pool::{MIN_LIMIT, MemoryPool};
+
+/// The memory of a member whose store is empty.
+pub const MEMBER_BYTES: u64 = 256 * KIB;
+/// A claim exceeds the use by this and by an eighth.
+const HEADROOM: u64 = 64 * KIB;
+
+/// One account's part of a [`MemoryPool`]. Clones are the same budget.
+///
+/// Lock order: `data`, then the pool's ledger.
+#[derive(Clone, Debug)]
+pub struct MemoryBudget(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    pool: MemoryPool,
+    /// The most that the data may claim.
+    limit: AtomicU64,
+    data: Mutex<Data>,
+    /// The sum of the charges.
+    charged: AtomicU64,
+    /// The claim for them. It changes only under the ledger's lock.
+    clients_claim: AtomicU64,
+    refusals: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Data {
+    /// False while the account has no [`Seat`], and so no data.
+    is_seated: bool,
+    used: u64,
+    /// The part of `used` that goes away by itself once the store takes a write.
+    passing: u64,
+    claim: u64,
+}
+
+impl Data {
+    /// What the pool counts. The use can exceed the claim, because an entry that is in the journal
+    /// has to be applied.
+    fn counted(&self) -> u64 {
+        self.claim.max(self.used)
+    }
+}
+
+/// The presence of an account's store in the pool. Dropping it gives up the claim for the data.
+#[derive(Debug)]
+pub struct Seat(MemoryBudget);
+
+const fn with_headroom(bytes: u64) -> u64 {
+    bytes + bytes / 8 + HEADROOM
+}
+
+impl MemoryBudget {
+    pub(crate) fn new(pool: MemoryPool) -> Self {
+        Self(Arc::new(Shared {
+            limit: AtomicU64::new(pool.default_limit()),
+            pool,
+            data: Mutex::default(),
+            charged: AtomicU64::new(0),
+            clients_claim: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
+        }))
+    }
+
+    /// The pool of which this is a part.
+    #[must_use]
+    pub fn pool(&self) -> &MemoryPool {
+        &self.0.pool
+    }
+
+    /// The most that the data may take.
+    #[must_use]
+    pub fn limit(&self) -> u64 {
+        self.0.limit.load(Relaxed)
+    }
+
+    /// Changes the limit. Data that is beyond it stays, and cannot grow.
+    pub fn set_limit(&self, limit: u64) {
+        self.0.limit.store(limit, Relaxed);
+    }
+
+    /// The most that the clients may take.
+    #[must_use]
+    pub fn clients_limit(&self) -> u64 {
+        (self.limit().max(self.pool().default_limit()) / 2).max(MIN_LIMIT)
+    }
+
+    /// What the data takes now.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        self.0.data.lock().used
+    }
+
+    /// What the clients take now.
+    #[must_use]
+    pub fn client_bytes(&self) -> u64 {
+        self.0.charged.load(Relaxed)
+    }
+
+    /// How often a connection, a call or a watcher has found no memory.
+    #[must_use]
+    pub fn refusals(&self) -> u64 {
+        self.0.refusals.load(Relaxed)
+    }
+
+    /// Makes room for a store that is expected to take `bytes`. `None` if they are not free. The
+    /// limit does not apply, because only a store that is loaded can be emptied.
+    #[must_use]
+    pub fn admit(&self, bytes: u64) -> Option<Seat> {
+        let mut data = self.0.data.lock();
+        assert!(!data.is_seated, "an account has one member on a host");
+        if !self.take_free(&mut data, bytes.max(MEMBER_BYTES)) {
+            return None;
+        }
+
+        data.is_seated = true;
+        let mut ledger = self.pool().ledger();
+        ledger.stores += 1;
+        self.pool().exchange(&mut ledger, 0, 0);
+        Some(Seat(self.clone()))
+    }
+
+    /// Notes that a store which is being loaded has reached `bytes`. False if they are not free,
+    /// and the load must end.
+    #[must_use]
+    pub fn admit_more(&self, bytes: u64) -> bool {
+        let mut data = self.0.data.lock();
+        if !data.is_seated {
+            return false;
+        }
+        let fits = bytes <= data.counted() || self.take_free(&mut data, bytes);
+        self.edit(&mut data, |data| data.used = bytes);
+        fits
+    }
+
+    fn take_free(&self, data: &mut Data, bytes: u64) -> bool {
+        let mut ledger = self.pool().ledger();
+        let others = ledger.claimed - data.counted();
+        if others + bytes > self.pool().room() && !basics::planted("loads-not-admitted") {
+            return false;
+        }
+        self.pool().exchange(&mut ledger, data.counted(), bytes.max(data.used));
+        data.claim = bytes;
+        true
+    }
+
+    /// Notes what the data takes now, and renews the claim before it is used up. The `passing` part
+    /// of it refuses no write. Cheap enough for every entry.
+    pub fn record(&self, used: u64, passing: u64) {
+        let mut data = self.0.data.lock();
+        if !data.is_seated {
+            return;
+        }
+
+        // A claim shrinks late, so that it outlasts the ups and downs between two compactions.
+        let most = with_headroom(2 * used).min(self.limit());
+        self.edit(&mut data, |data| {
+            data.used = used;
+            data.passing = passing;
+            data.claim = data.claim.min(most);
+        });
+        if used + used / 16 + HEADROOM / 2 > data.claim {
+            self.extend(&mut data, used);
+        }
+    }
+
+    /// True if the data may grow by `bytes`.
+    #[must_use]
+    pub fn may_grow(&self, bytes: u64) -> bool {
+        let mut data = self.0.data.lock();
+        let wanted = data.used.saturating_sub(data.passing) + bytes;
+        if data.is_seated && wanted >= data.claim {
+            self.extend(&mut data, wanted);
+        }
+        wanted < data.claim.min(self.limit())
+    }
+
+    /// Raises the claim to `wanted` and some headroom, as far as limit and pool allow.
+    fn extend(&self, data: &mut Data, wanted: u64) {
+        if data.claim >= self.limit() {
+            return;
+        }
+
+        let pool = self.pool();
+        let mut ledger = pool.ledger();
+        let before = data.counted();
+        let available = pool.room().saturating_sub(ledger.claimed - before);
+        let granted = with_headroom(wanted).min(pool.largest_claim(available)).min(self.limit());
+        data.claim = data.claim.max(granted);
+        pool.exchange(&mut ledger, before, data.counted());
+    }
+
+    fn edit(&self, data: &mut Data, edit: impl FnOnce(&mut Data)) {
+        let before = data.counted();
+        edit(data);
+        if data.counted() != before {
+            self.pool().exchange(&mut self.pool().ledger(), before, data.counted());
+        }
+    }
+
+    /// The bytes that the store may borrow for values. Some of them are keys, which stay when their
+    /// values move to disk, so this shrinks as the data nears its limit.
+    #[must_use]
+    pub fn value_share(&self) -> u64 {
+        let left = self.limit().saturating_sub(self.data_bytes());
+        (left / 4).min(*self.pool().value_share().borrow())
+    }
+
+    /// Waits until other accounts have made that share smaller than `bytes`, and than it is now.
+    pub fn share_shrinks_below(&self, bytes: u64) -> impl Future<Output = ()> + use<> {
+        let mut shares = self.pool().value_share().subscribe();
+        let bytes = bytes.min(*shares.borrow());
+        async move { drop(shares.wait_for(|share| *share < bytes).await) }
+    }
+
+    /// Charges `bytes` to the clients. `None` if they have used up their budget.
+    #[must_use]
+    pub fn charge(&self, purpose: Purpose, bytes: usize) -> Option<Charge> {
+        let mut charge = self.empty_charge(purpose);
+        charge.resize(bytes).then_some(charge)
+    }
+
+    /// A charge of nothing so far.
+    #[must_use]
+    pub fn empty_charge(&self, purpose: Purpose) -> Charge {
+        Charge::new(self.clone(), purpose)
+    }
+
+    /// Adds to the charges, and returns their sum.
+    pub(crate) fn add_charged(&self, bytes: u64) -> u64 {
+        self.0.charged.fetch_add(bytes, Relaxed) + bytes
+    }
+
+    pub(crate) fn remove_charged(&self, bytes: u64) {
+        let left = self.0.charged.fetch_sub(bytes, Relaxed) - bytes;
+        if self.clients_claim() > with_headroom(4 * left) {
+            let mut ledger = self.pool().ledger();
+            let claim = with_headroom(2 * self.client_bytes()).min(self.clients_claim());
+            self.pool().exchange(&mut ledger, self.0.clients_claim.swap(claim, Relaxed), claim);
+        }
+    }
+
+    pub(crate) fn clients_claim(&self) -> u64 {
+        self.0.clients_claim.load(Relaxed)
+    }
+
+    /// Raises the claim of the clients towards `wanted`. True if it covers that.
+    pub(crate) fn cover_clients(&self, wanted: u64) -> bool {
+        if wanted <= self.clients_claim() {
+            return true;
+        }
+
+        let pool = self.pool();
+        let mut ledger = pool.ledger();
+        let before = self.clients_claim();
+        let available = pool.room_for_clients().saturating_sub(ledger.claimed - before);
+        let most = pool.largest_claim(available).min(self.clients_limit());
+        let claim = with_headroom(wanted).min(most).max(before);
+        self.0.clients_claim.store(claim, Relaxed);
+        pool.exchange(&mut ledger, before, claim);
+        wanted <= claim
+    }
+
+    pub(crate) fn count_refusal(&self) {
+        self.0.refusals.fetch_add(1, Relaxed);
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let pool = self.0.pool();
+        let data = std::mem::take(&mut *self.0.0.data.lock());
+        let mut ledger = pool.ledger();
+        ledger.stores -= 1;
+        pool.exchange(&mut ledger, data.counted(), 0);
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.pool.exchange(&mut self.pool.ledger(), *self.clients_claim.get_mut(), 0);
+    }
+}

@@ -1,0 +1,28 @@
+//! Divides the memory of a host among its accounts.
+//!
+//! The host has one [`MemoryPool`], and each account a [`MemoryBudget`] in it. An account uses
+//! memory in two ways, which are counted apart so that one whose store is full can still be reached
+//! and emptied:
+//!
+//! * Its *data* is what its member keeps: keys, leases, users and roles.
+//! * Its *clients* take a [`Charge`] for each connection, call, watcher and buffer.
+//!
+//! For each it holds a *claim*, which is a little more than it uses. The claims add up to no more
+//! than the pool has, and nobody can take a claim away. So an account that does not grow is never
+//! refused because of a neighbour. One that grows needs a larger claim, which it gets only within
+//! its own limit, and only if enough stays free for smaller accounts.
+//!
+//! What nobody has claimed is lent out for values, which can move to disk when it is needed.
+
+mod budget;
+mod charge;
+mod pool;
+#[cfg(test)]
+mod tests;
+
+pub use budget::{MEMBER_BYTES, MemoryBudget, Seat};
+pub use charge::{Charge, Purpose};
+pub use pool::MemoryPool;
+
+const KIB: u64 = 1 << 10;
+const MIB: u64 = 1 << 20;

@@ -1,0 +1,112 @@
+//! The memory of one host, and the rule by which it grants claims.
+
+use std::sync::Arc;
+
+use basics::settings::PROGRAM_MEMORY;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
+
+use crate::MIB;
+use crate::budget::MemoryBudget;
+
+/// The room of a host that has no limit. It is small enough for any sum, and for JSON's numbers.
+const UNLIMITED: u64 = 1 << 52;
+/// On a small host, an account may have this much although it is more than its usual part.
+pub(crate) const MIN_LIMIT: u64 = 16 * MIB;
+
+/// The memory that the stores of one process share. Clones are the same pool.
+#[derive(Clone, Debug)]
+pub struct MemoryPool(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    limit: Option<u64>,
+    ledger: Mutex<Ledger>,
+    /// See [`MemoryPool::value_share`].
+    value_share: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    /// The sum of all claims.
+    pub(crate) claimed: u64,
+    /// The number of stores that are loaded.
+    pub(crate) stores: u64,
+}
+
+impl MemoryPool {
+    /// The pool of a process with this memory limit. Without one it only counts.
+    #[must_use]
+    pub fn new(limit: Option<u64>) -> Self {
+        let value_share = watch::Sender::new(UNLIMITED);
+        Self(Arc::new(Shared { limit, ledger: Mutex::default(), value_share }))
+    }
+
+    /// The budget of one more account. It claims nothing yet.
+    #[must_use]
+    pub fn budget(&self) -> MemoryBudget {
+        MemoryBudget::new(self.clone())
+    }
+
+    /// The memory for all accounts together: the limit, less that of the program itself.
+    #[must_use]
+    pub fn room(&self) -> u64 {
+        self.0.limit.map_or(UNLIMITED, |limit| limit.saturating_sub(PROGRAM_MEMORY))
+    }
+
+    /// False if the pool only counts.
+    #[must_use]
+    pub fn has_limit(&self) -> bool {
+        self.0.limit.is_some()
+    }
+
+    /// The sum of all claims.
+    #[must_use]
+    pub fn claimed(&self) -> u64 {
+        self.ledger().claimed
+    }
+
+    /// The limit on the data of an account that declares none.
+    #[must_use]
+    pub fn default_limit(&self) -> u64 {
+        (self.room() / 4).max(MIN_LIMIT)
+    }
+
+    /// Clients may also have half of the quarter by which a process may exceed its limit. No data
+    /// can take that, so the accounts of a full host can still be reached.
+    pub(crate) fn room_for_clients(&self) -> u64 {
+        self.room() + self.0.limit.unwrap_or(0) / 8
+    }
+
+    /// The largest claim that is granted when the others leave `available` bytes. As much as the
+    /// claim itself must stay free, up to an eighth of the room. So the largest accounts are the
+    /// first to be refused, and each leaves room for smaller ones.
+    pub(crate) fn largest_claim(&self, available: u64) -> u64 {
+        (available / 2).max(available.saturating_sub(self.room() / 8))
+    }
+
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.0.ledger.lock()
+    }
+
+    /// Replaces a claim of `old` bytes by one of `new`.
+    pub(crate) fn exchange(&self, ledger: &mut Ledger, old: u64, new: u64) {
+        ledger.claimed = ledger.claimed - old + new;
+
+        // A quarter is lent, because values may take twice their share while they move.
+        let share = self.room().saturating_sub(ledger.claimed) / 4 / ledger.stores.max(1);
+        self.0.value_share.send_if_modified(|known| {
+            // Every store that rests is woken for a smaller share, so small losses are collected.
+            let has_shrunk = share < *known - *known / 8;
+            if has_shrunk || share > *known {
+                *known = share;
+            }
+            has_shrunk
+        });
+    }
+
+    /// The bytes that each store may borrow for values.
+    pub(crate) fn value_share(&self) -> &watch::Sender<u64> {
+        &self.0.value_share
+    }
+}

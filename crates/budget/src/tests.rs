@@ -1,0 +1,138 @@
+use proptest::prelude::*;
+
+use super::*;
+
+/// A pool with 128 MiB of room.
+fn pool() -> MemoryPool {
+    MemoryPool::new(Some(160 * MIB))
+}
+
+/// Grows the data of a new account until it is refused.
+fn greedy(pool: &MemoryPool) -> (MemoryBudget, Seat) {
+    let budget = pool.budget();
+    let seat = budget.admit(0).unwrap();
+    while budget.may_grow(0) {
+        budget.record(budget.data_bytes() + 16 * KIB, 0);
+    }
+    (budget, seat)
+}
+
+fn charges_until_refused(budget: &MemoryBudget, purpose: Purpose) -> Vec<Charge> {
+    std::iter::from_fn(|| budget.charge(purpose, 4 << 10)).collect()
+}
+
+#[test]
+fn an_account_gets_a_quarter_and_later_ones_leave_room_for_smaller_ones() {
+    let pool = pool();
+    let accounts: Vec<_> = (0..6).map(|_| greedy(&pool)).collect();
+    let sizes: Vec<_> = accounts.iter().map(|(budget, _)| budget.data_bytes() / MIB).collect();
+    assert_eq!(sizes, [32, 32, 32, 16, 8, 4]);
+
+    assert!(pool.budget().admit(5 * MIB).is_none());
+    assert!(pool.budget().admit(4 * MIB).is_some());
+}
+
+#[test]
+fn an_account_that_does_not_grow_keeps_its_claim_on_a_full_host() {
+    let pool = pool();
+    let quiet = pool.budget();
+    let _seat = quiet.admit(0).unwrap();
+    quiet.record(20 * MIB, 0);
+    quiet.record(12 * MIB, 0);
+
+    let _others: Vec<_> = (0..8).map(|_| greedy(&pool)).collect();
+    quiet.record(20 * MIB, 0);
+    assert!(quiet.may_grow(2 * MIB));
+    assert!(!quiet.may_grow(5 * MIB));
+}
+
+#[test]
+fn a_full_account_grows_again_after_a_deletion_or_with_a_higher_limit() {
+    let (budget, _seat) = greedy(&pool());
+    budget.record(64 * MIB, 40 * MIB);
+    assert!(budget.may_grow(0));
+
+    budget.record(40 * MIB, 0);
+    assert!(!budget.may_grow(0));
+    budget.set_limit(50 * MIB);
+    assert!(budget.may_grow(0));
+    budget.set_limit(30 * MIB);
+    assert!(!budget.may_grow(0));
+}
+
+#[test]
+fn a_load_may_pass_the_limit_and_ends_where_the_room_does() {
+    let budget = pool().budget();
+    let _seat = budget.admit(MIB).unwrap();
+    assert!(budget.admit_more(128 * MIB));
+    assert!(!budget.admit_more(129 * MIB));
+    assert_eq!(budget.data_bytes(), 129 * MIB);
+}
+
+#[test]
+fn leaked_streams_leave_room_for_connections_and_those_for_calls() {
+    let budget = pool().budget();
+    let charges = [Purpose::Stream, Purpose::Connection, Purpose::Call]
+        .map(|purpose| charges_until_refused(&budget, purpose));
+    assert_eq!(charges.each_ref().map(|charges| charges.len() as u64 * 4 * KIB / MIB), [12, 2, 2]);
+    assert_eq!(budget.refusals(), 3);
+
+    let mut buffer = budget.empty_charge(Purpose::Call);
+    assert!(buffer.force(2 << 20));
+    assert!(!buffer.force(3 << 20));
+    assert!(buffer.force(5 << 19), "it has shrunk");
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Load(u64),
+    Unload,
+    Grow(u64),
+    Shrink,
+    Charge(usize),
+    Release,
+}
+
+fn step() -> impl Strategy<Value = (usize, Step)> {
+    let step = prop_oneof![
+        (0..60 * MIB).prop_map(Step::Load),
+        Just(Step::Unload),
+        (0..20 * MIB).prop_map(Step::Grow),
+        Just(Step::Shrink),
+        (0..12_usize << 20).prop_map(Step::Charge),
+        Just(Step::Release),
+    ];
+    (0..8_usize, step)
+}
+
+proptest! {
+    #[test]
+    fn the_claims_never_exceed_the_pool(steps in prop::collection::vec(step(), 0..300)) {
+        let pool = pool();
+        let mut accounts: Vec<_> = (0..8).map(|_| (pool.budget(), None, Vec::new())).collect();
+        for (nth, step) in steps {
+            let (budget, seat, charges) = &mut accounts[nth];
+            match step {
+                Step::Load(bytes) if seat.is_none() => {
+                    *seat = budget.admit(bytes);
+                    budget.record(bytes, 0);
+                }
+                Step::Grow(bytes) if budget.may_grow(bytes) => {
+                    budget.record(budget.data_bytes() + bytes, 0);
+                }
+                Step::Unload => *seat = None,
+                Step::Shrink => budget.record(budget.data_bytes() / 3, 0),
+                Step::Charge(bytes) => charges.extend(budget.charge(Purpose::Call, bytes)),
+                Step::Release => drop(charges.pop()),
+                Step::Load(_) | Step::Grow(_) => {}
+            }
+
+            let data: u64 = accounts.iter().map(|(budget, ..)| budget.data_bytes()).sum();
+            prop_assert!(data <= pool.room());
+            prop_assert!(pool.claimed() <= pool.room_for_clients());
+        }
+
+        accounts.clear();
+        prop_assert_eq!(pool.claimed(), 0);
+    }
+}
