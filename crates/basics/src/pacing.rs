@@ -9,6 +9,11 @@ pub trait Pacer: Send + Sync + 'static {
     /// Asks to do work that costs as much as `units` small requests.
     fn admit(&self, lane: Lane, units: f64) -> Admission;
 
+    /// Asks to write `bytes`, which the store's backup will keep. It is never refused.
+    fn admit_write(&self, _bytes: usize) -> Admission {
+        Admission::Now
+    }
+
     /// Reports how long a commit took, which shows whether the host is overloaded.
     fn committed(&self, took: Duration);
 }

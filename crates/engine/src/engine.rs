@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use budget::MemoryBudget;
 use journal::FailureSignal;
 use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
 use tokio::sync::{mpsc, watch};
@@ -126,6 +127,20 @@ impl Engine {
     #[must_use]
     pub fn readers(&self) -> &Readers {
         &self.shared.readers
+    }
+
+    /// The store's part of the memory, if it shares its process with others.
+    #[must_use]
+    pub fn budget(&self) -> Option<&MemoryBudget> {
+        self.shared.options.budget.as_ref()
+    }
+
+    /// The memory of the keys and values of this store, or of all that share its process.
+    #[must_use]
+    pub fn memory_in_use(&self) -> u64 {
+        let values = self.shared.status.lock().values;
+        let of_all = self.budget().map_or(0, |budget| budget.pool().claimed());
+        of_all.max(values.keys + values.in_memory)
     }
 
     /// The times and authors of recent revisions.

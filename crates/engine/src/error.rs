@@ -34,6 +34,8 @@ pub enum OpenError {
     Outdated(String),
     /// A file could not be read or written.
     Io(String),
+    /// The store has outgrown the memory that the others of its process leave.
+    NoRoom,
     /// The journal's disk failed during the start, or a part of the store panicked.
     Failed(journal::StoreFailure),
 }
@@ -54,6 +56,9 @@ impl fmt::Display for OpenError {
         match self {
             Self::Journal(error) => error.fmt(f),
             Self::Failed(failure) => failure.fmt(f),
+            Self::NoRoom => f.write_str(
+                "the other stores leave too little memory for this one; raise --memory-limit",
+            ),
             Self::Superseded(slot) => write!(
                 f,
                 "a new timeline begins at slot {slot}, and its state has not been loaded yet: \

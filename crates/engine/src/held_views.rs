@@ -121,19 +121,20 @@ impl HeldViews {
         HeldView(hold)
     }
 
-    /// Brings what readers retain beside the `newest` view within the tolerance.
-    pub(crate) fn limit(&self, newest: &Arc<View>, tolerance: Tolerance, now: Duration) {
+    /// Brings what readers retain beside the `newest` view within the tolerance. Returns the
+    /// memory that they still retain.
+    pub(crate) fn limit(&self, newest: &Arc<View>, tolerance: Tolerance, now: Duration) -> u64 {
         let mut readers = self.readers(now);
         let total = sum(&retained(&readers, newest));
         self.0.lock().keeps_files = total.disk > 0;
 
         if basics::planted("slow-readers-keep-views") {
-            return;
+            return total.memory;
         }
 
         // A new view costs a reader some repeated work, so none gets one without need.
         if total.memory <= tolerance.memory / 2 && total.disk == 0 {
-            return;
+            return total.memory;
         }
 
         readers.retain(|reader| !reader.move_to(newest));
@@ -150,6 +151,7 @@ impl HeldViews {
             }
             left.disk -= share.disk;
         }
+        left.memory
     }
 
     /// True if [`HeldViews::limit`] must be called again even if the store does not change, because

@@ -74,6 +74,6 @@ pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
 pub use store_id::{JournalContents, StoreId};
 pub use values::{
-    DamageReport, MemoryPool, MemoryShares, Pressure, ValueFolder, ValueOptions, ValueStatus,
+    DamageReport, MemoryShares, Pressure, ValueFolder, ValueOptions, ValueStatus,
     container_memory_limit,
 };

@@ -118,7 +118,7 @@ impl Engine {
         let state = found.state;
         let checkpoint = found.checkpoint;
         let recovery = clock.monotonic().saturating_sub(began);
-        let status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
+        let mut status = Status { member, recovery, ..first_status(&state, checkpoint, &options) };
 
         let alone = if cluster.is_none() { folder } else { None };
         let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
@@ -133,9 +133,9 @@ impl Engine {
             checkpoint,
             found.tail_bytes,
         );
-        let pool = options.memory_pool.as_ref();
-        let mover =
-            Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone(), pool);
+        let mut mover = Mover::new(found.values, Arc::clone(&spawner), options.encryption.clone());
+        // The first write must find the budget in line with what was loaded.
+        status.values = mover.report(state.sizes(), began);
 
         let provenance = found.provenance;
         let shared = Shared::new(&state, status, admission, continuity, provenance, clock, options);
@@ -285,6 +285,7 @@ fn first_status(state: &State, checkpoint: Written, options: &Options) -> Status
 fn start_hub(shared: &Shared) -> (Hub, impl Future<Output = ()> + Send + use<>) {
     let mut options = shared.options.watch.clone();
     options.max_watcher_bytes = options.max_watcher_bytes.or(shared.readers.shares.watchers());
+    options.budget.clone_from(&shared.options.budget);
     Hub::new(shared.published.subscribe(), shared.readers.views.clone(), options)
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use budget::MemoryBudget;
 use encryption::Encryption;
 use futures::future::BoxFuture;
 use journal::FailureSignal;
@@ -13,7 +14,8 @@ use tokio::sync::watch;
 use crate::archive::Archive;
 use crate::error::OpenError;
 use crate::incarnation::Database;
-use crate::values::{MemoryPool, ValueOptions};
+use crate::readers::Readers;
+use crate::values::ValueOptions;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
 #[derive(Clone, Debug)]
@@ -46,8 +48,11 @@ pub struct Options {
     pub reserve: Reserve,
     /// The placement of values.
     pub values: ValueOptions,
-    /// The memory that this engine shares with the others of its process.
-    pub memory_pool: Option<MemoryPool>,
+    /// For one of the many stores of a process: its part of the memory limit. The caller holds a
+    /// seat in it while the engine runs.
+    pub budget: Option<MemoryBudget>,
+    /// For one of the many stores of a process: the memory that the responses of all share.
+    pub shared_readers: Option<Readers>,
     /// The archive, from which damaged values are healed.
     pub archive: Option<Arc<dyn Archive>>,
     /// Decides whether the state that a start has recovered may be served.
@@ -91,7 +96,8 @@ impl Default for Options {
             level: Level::NEWEST,
             reserve: Reserve::default(),
             values: ValueOptions::default(),
-            memory_pool: None,
+            budget: None,
+            shared_readers: None,
             archive: None,
             start_check: None,
             database: None,

@@ -1,5 +1,6 @@
 //! The memory that the readers of one store share.
 
+use std::fmt;
 use std::sync::Arc;
 
 use state::Allowance;
@@ -32,5 +33,16 @@ impl Readers {
             views: HeldViews::default(),
             copies: Arc::new(Semaphore::new(shares.copies() as usize)),
         }
+    }
+
+    /// The readers of another store, which use the same memory as these.
+    pub(crate) fn for_another_store(&self) -> Self {
+        Self { views: HeldViews::default(), ..self.clone() }
+    }
+}
+
+impl fmt::Debug for Readers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Readers").field("shares", &self.shares).finish_non_exhaustive()
     }
 }

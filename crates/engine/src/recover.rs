@@ -115,7 +115,8 @@ pub(crate) async fn recover_member(
     options: &Options,
 ) -> Result<RecoveredMember, OpenError> {
     let mut values = ValueFolder::of_member(folder, options.values, &options.encryption)
-        .with_reserve(&options.reserve);
+        .with_reserve(&options.reserve)
+        .within(options.budget.clone());
     if let Some(objects) = objects {
         values = values.fetching_later(Arc::clone(objects));
     }

@@ -10,7 +10,8 @@
 //! the cores, the disk or the database, where it is not.
 //!
 //! `queue.rs` is the state machine, which has no clock and no I/O, and `ledger.rs` what it keeps
-//! for each account. `scheduler.rs` drives it.
+//! for each account. `scheduler.rs` drives it. `writes.rs` bounds what an account adds to the
+//! archive.
 
 mod bucket;
 mod capacity;
@@ -19,6 +20,7 @@ mod queue;
 mod scheduler;
 #[cfg(test)]
 mod tests;
+mod writes;
 
 pub use ledger::ShareStats;
 pub use scheduler::{Scheduler, Share};

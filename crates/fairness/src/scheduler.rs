@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::ledger::{ShareStats, Ticket};
 use crate::queue::{Answer, Queue, ShareId};
+use crate::writes::WriteLimit;
 
 /// Shares one host among its accounts. Clones are the same scheduler.
 #[derive(Clone)]
@@ -65,7 +66,7 @@ impl Scheduler {
     #[must_use]
     pub fn share(&self, throughput: Throughput) -> Arc<Share> {
         let id = self.with_state(|state, now| state.queue.join(throughput, now));
-        Arc::new(Share { scheduler: self.clone(), id })
+        Arc::new(Share { scheduler: self.clone(), id, writes: Arc::new(WriteLimit::new()) })
     }
 
     /// The small requests a second that the accounts share above their floors. `None` while at most
@@ -127,9 +128,21 @@ impl fmt::Debug for Scheduler {
 pub struct Share {
     scheduler: Scheduler,
     id: ShareId,
+    writes: Arc<WriteLimit>,
 }
 
 impl Share {
+    /// Bounds the bytes that the account writes by its quota, for the sake of its backup.
+    pub fn limit_writes(&self, quota: u64) {
+        self.writes.set_quota(quota);
+    }
+
+    /// True if a write has lately waited for that.
+    #[must_use]
+    pub fn writes_too_much(&self) -> bool {
+        self.writes.is_reached()
+    }
+
     /// Changes the floor and the ceiling, also for the work that waits.
     pub fn set(&self, throughput: Throughput) {
         self.scheduler.with_state(|state, now| state.queue.set(self.id, throughput, now));
@@ -165,6 +178,10 @@ impl Pacer for Share {
                 turn.await.ok();
             }))
         })
+    }
+
+    fn admit_write(&self, bytes: usize) -> Admission {
+        self.writes.admit(bytes)
     }
 
     fn committed(&self, took: Duration) {

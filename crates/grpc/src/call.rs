@@ -13,18 +13,22 @@ use tokio::time::Instant;
 use wire::grpc::{Decoder, Status};
 
 use super::body::RequestBody;
+use super::charges::{CallCharge, CallMemory};
 use super::compression::{GRPC_ENCODING, compressed_messages, compressed_payload, is_gzip};
 use super::deadline::{self, with_deadline};
 use super::handler::HttpHandler;
 use super::receive::Receiver;
 use super::room::RequestRoom;
-use super::send::{ResponseBody, Streaming};
+use super::send::{Page, ResponseBody, Streaming};
 use super::settings::Settings;
 use super::{Context, Messages, MethodKind, Payload, Peer, Service};
 
 const GRPC: &str = "application/grpc";
 const HEADERS: Headers = Headers::Static(&[("content-type", GRPC)]);
 const GZIP_HEADERS: Headers = Headers::Static(&[("content-type", GRPC), (GRPC_ENCODING, "gzip")]);
+
+/// It may turn out to be a stream of the JSON gateway, which has buffers for both forms.
+const HTTP_REQUEST: CallMemory = CallMemory { bytes: 32 << 10, ..CallMemory::SHORT };
 
 type Response = http2::Response<ResponseBody>;
 
@@ -44,7 +48,7 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     body: http2::RequestBody,
 ) -> Response {
     if !shared.settings.grpc || !is_grpc(&head) {
-        return Box::pin(handle_http(&shared.http, head, body)).await;
+        return Box::pin(handle_http(&shared, head, body)).await;
     }
 
     let (method, kind) = match shared.service.route(head.path()) {
@@ -57,28 +61,33 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
         Ok(options) => options,
         Err(status) => return failed(meter, &status),
     };
+    let memory = shared.service.memory_of(method);
+    let mut charge = match CallCharge::begin(shared.service.budget(), memory, head.fields.size()) {
+        Ok(charge) => charge,
+        Err(status) => return failed(meter, &status),
+    };
 
     // The receiver holds the seat of a large request. For a unary call it stays here, so the memory
     // counts as taken until the method has returned.
     let decoder = Decoder::new(shared.settings.max_message, gzip);
     let mut receiver = Receiver::new(body, decoder, shared.room.clone());
     let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
-    let call = Call { service: &shared.service, method, meter: &meter };
+    let mut call = Call { service: &shared.service, method, meter: &meter, charge: &mut charge };
 
     let body = if kind == MethodKind::Unary {
         let result = with_deadline(deadline, pin!(call.unary(context, &mut receiver))).await;
         match result {
             Ok(payload) if gzip => {
-                ResponseBody::unary(compressed_payload(payload), deadline, meter)
+                ResponseBody::unary(compressed_payload(payload), deadline, meter, charge)
             }
-            Ok(payload) => ResponseBody::unary(payload, deadline, meter),
+            Ok(payload) => ResponseBody::unary(payload, deadline, meter, charge),
             Err(status) => return failed(meter, &status),
         }
     } else {
         match with_deadline(deadline, Box::pin(call.stream(kind, context, receiver))).await {
             Ok(messages) => {
                 let messages = if gzip { compressed_messages(messages) } else { messages };
-                let mut streaming = Streaming::new(messages, deadline, meter);
+                let mut streaming = Streaming::new(messages, deadline, meter, charge);
                 streaming.is_endless = shared.service.is_endless(method);
                 ResponseBody::Stream(streaming)
             }
@@ -108,10 +117,15 @@ struct Call<'a, S: Service> {
     service: &'a S,
     method: S::Method,
     meter: &'a Meter,
+    charge: &'a mut CallCharge,
 }
 
 impl<S: Service> Call<'_, S> {
-    async fn unary(&self, context: Context, receiver: &mut Receiver) -> Result<Payload, Status> {
+    async fn unary(
+        &mut self,
+        context: Context,
+        receiver: &mut Receiver,
+    ) -> Result<Payload, Status> {
         let message = self.single_request(&context, receiver).await?;
 
         // A call that waits for a lock must not keep its seat: it can wait without end, and the
@@ -124,7 +138,7 @@ impl<S: Service> Call<'_, S> {
     }
 
     async fn stream(
-        &self,
+        &mut self,
         kind: MethodKind,
         context: Context,
         mut receiver: Receiver,
@@ -138,32 +152,39 @@ impl<S: Service> Call<'_, S> {
     }
 
     async fn single_request(
-        &self,
+        &mut self,
         context: &Context,
         receiver: &mut Receiver,
     ) -> Result<Bytes, Status> {
         let message = receiver.single_request().await;
         message
+            .and_then(|message| self.charge.add_request(message.len()).map(|()| message))
             .inspect(|message| self.meter.received(message.len()))
             .inspect_err(|status| self.service.rejected(self.method, context, status))
     }
 }
 
-async fn handle_http(http: &impl HttpHandler, head: Head, body: http2::RequestBody) -> Response {
+async fn handle_http<S: Service, W: HttpHandler>(
+    shared: &Shared<S, W>,
+    head: Head,
+    body: http2::RequestBody,
+) -> Response {
+    let refusal = |status| Response { status, headers: Headers::Static(&[]), body: None };
+    let size = head.fields.size() + head.path().len();
+    let Ok(charge) = CallCharge::begin(shared.service.budget(), HTTP_REQUEST, size) else {
+        return refusal(StatusCode::TOO_MANY_REQUESTS);
+    };
     let wants_body = head.method != Method::HEAD;
     let Some(request) = head.into_request(RequestBody::Http2(body)) else {
-        return Response {
-            status: StatusCode::BAD_REQUEST,
-            headers: Headers::Static(&[]),
-            body: None,
-        };
+        return refusal(StatusCode::BAD_REQUEST);
     };
 
-    let (mut head, body) = http.handle(request).await.into_parts();
+    let (mut head, body) = shared.http.handle(request).await.into_parts();
     if let Some(length @ 1..) = body.size_hint().exact() {
         head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
     }
-    let body = (wants_body && !body.is_end_stream()).then_some(ResponseBody::Http(body));
+    let body = (wants_body && !body.is_end_stream())
+        .then(|| ResponseBody::Http(Box::new(Page { body, _charge: charge })));
     Response { status: head.status, headers: head.headers.into(), body }
 }
 

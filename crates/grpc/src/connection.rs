@@ -7,6 +7,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 
+use budget::Purpose;
 use bytes::{Bytes, BytesMut};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -17,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::body::{ReplyBody, RequestBody};
 use super::call::{Shared, handle};
+use super::charges::TOO_MANY_REQUESTS;
 use super::half_close::{HalfClose, HalfCloseStream};
 use super::handler::{HttpHandler, UpgradeTask};
 use super::io::PrefixedStream;
@@ -29,6 +31,9 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0";
 
 /// The request headers of HTTP/1 that are accepted under every memory limit, as in HTTP/2.
 const MAX_HTTP1_HEAD: usize = 64 << 10;
+/// What an HTTP/1 connection is charged for its buffers and its one request, whose size hyper does
+/// not tell.
+const HTTP1_BYTES: usize = 96 << 10;
 
 /// The reason a connection ended abnormally.
 #[derive(Debug)]
@@ -99,12 +104,17 @@ where
     let io = PrefixedStream::new(first, io);
     let room = service.request_room().map(RequestRoom::for_connection);
     let http2_settings = http2_settings(&settings, room.as_ref());
+    let mut buffers = service.budget().map(|budget| budget.empty_charge(Purpose::Call));
+    let mut may_hold = move |bytes| buffers.as_mut().is_none_or(|buffers| buffers.force(bytes));
     let shared = Arc::new(Shared { service, http, settings, peer, room });
     if !is_http2 {
+        if !may_hold(HTTP1_BYTES) {
+            return Err(ConnectionError::Other(TOO_MANY_REQUESTS.to_string().into()));
+        }
         return Box::pin(serve_http1(io, shared, shutdown)).await;
     }
     let handler = move |head, body| handle(Arc::clone(&shared), head, body);
-    let served = http2::serve(io, http2_settings, handler, shutdown).await;
+    let served = http2::serve(io, http2_settings, handler, may_hold, shutdown).await;
     served.map_err(|error| ConnectionError::Other(error.into()))
 }
 

@@ -4,10 +4,12 @@
 //!
 //! To follow a call, read `connection.rs`, which tells HTTP/2 from HTTP/1, then `call.rs`, which
 //! routes a request. `receive.rs` reads its messages, a large one only when there is room in memory
-//! (`room.rs`), and `send.rs` sends the response.
+//! (`room.rs`), and `send.rs` sends the response. On a host, `charges.rs` counts all of that
+//! against the account.
 
 mod body;
 mod call;
+mod charges;
 mod compression;
 mod connection;
 mod deadline;
@@ -26,7 +28,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 pub use body::{Chunks, ReplyBody, RequestBody};
+use budget::MemoryBudget;
 use bytes::Bytes;
+pub use charges::{CallCharge, CallMemory, TOO_MANY_REQUESTS};
 pub use connection::{ConnectionError, looks_like_tls, serve_connection};
 pub use deadline::{DEADLINE_EXCEEDED, with_deadline};
 use futures::Stream;
@@ -93,6 +97,16 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// The memory for large requests. Without one, they are read as fast as they arrive.
     fn request_room(&self) -> Option<&RequestRoom> {
         None
+    }
+
+    /// The budget to which calls and buffers are charged, if this is one of a host's accounts.
+    fn budget(&self) -> Option<&MemoryBudget> {
+        None
+    }
+
+    /// What a call of the method is charged.
+    fn memory_of(&self, _: Self::Method) -> CallMemory {
+        CallMemory::SHORT
     }
 
     /// Returns true if a call of the method may wait for another client without limit. It must not

@@ -10,9 +10,12 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use budget::{Charge, MemoryBudget, Purpose};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use wire::grpc::{Code, Status};
+
+use super::charges::TOO_MANY_REQUESTS;
 
 /// This many waiting requests take as much memory as those that have a seat.
 const WINDOWS_PER_ROOM: usize = 512;
@@ -23,7 +26,6 @@ const MAX_WAIT: Duration = Duration::from_secs(7);
 const MIN_PROGRESS: usize = 32 << 10;
 const PROGRESS_PERIOD: Duration = Duration::from_secs(2);
 
-const NO_SEAT: Status = Status::fixed(Code::ResourceExhausted, "etcdserver: too many requests");
 const TOO_SLOW: Status = Status::fixed(
     Code::Unavailable,
     "meridian: a large request arrived too slowly while others waited for its memory; send it \
@@ -45,15 +47,17 @@ struct Room {
     bytes: usize,
     free: Arc<Semaphore>,
     waiting: AtomicUsize,
+    /// Each account of a host has a room of its own, and its seats are charged to it.
+    budget: Option<MemoryBudget>,
 }
 
 impl RequestRoom {
     /// A room of `bytes`.
     #[must_use]
-    pub fn new(bytes: u32) -> Self {
+    pub fn new(bytes: u32, budget: Option<MemoryBudget>) -> Self {
         let bytes = bytes as usize;
         let free = Arc::new(Semaphore::new(bytes));
-        Self::door_to(Arc::new(Room { bytes, free, waiting: AtomicUsize::new(0) }))
+        Self::door_to(Arc::new(Room { bytes, free, waiting: AtomicUsize::new(0), budget }))
     }
 
     fn door_to(room: Arc<Room>) -> Self {
@@ -77,10 +81,14 @@ impl RequestRoom {
 
         let permit = match Arc::clone(&room.free).try_acquire_many_owned(bytes) {
             Ok(permit) => permit,
-            Err(_) => timeout(MAX_WAIT, self.queue(bytes)).await.map_err(|_| NO_SEAT)?,
+            Err(_) => timeout(MAX_WAIT, self.queue(bytes)).await.map_err(|_| TOO_MANY_REQUESTS)?,
+        };
+        let charge = |budget: &MemoryBudget| {
+            budget.charge(Purpose::Call, bytes as usize).ok_or(TOO_MANY_REQUESTS)
         };
         Ok(Seat {
             room: Arc::clone(room),
+            _charge: room.budget.as_ref().map(charge).transpose()?,
             _permit: permit,
             next_check: Instant::now() + PROGRESS_PERIOD,
             received_at_check: 0,
@@ -119,6 +127,7 @@ impl Drop for Waiting<'_> {
 pub struct Seat {
     room: Arc<Room>,
     _permit: OwnedSemaphorePermit,
+    _charge: Option<Charge>,
     next_check: Instant,
     received_at_check: usize,
 }
@@ -158,11 +167,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_large_request_waits_for_a_seat_for_seven_seconds() {
-        let room = RequestRoom::new(100);
+        let room = RequestRoom::new(100, None);
         let whole_room = room.enter(1000).await.unwrap();
 
         let started = Instant::now();
-        assert_eq!(room.enter(1).await.err(), Some(NO_SEAT));
+        assert_eq!(room.enter(1).await.err(), Some(TOO_MANY_REQUESTS));
         assert_eq!(started.elapsed().as_secs(), 7);
 
         let mut next = pin!(room.enter(100));
@@ -173,7 +182,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_request_loses_its_seat_only_to_one_that_waits() {
-        let room = RequestRoom::new(100);
+        let room = RequestRoom::new(100, None);
         let mut seat = room.enter(100).await.unwrap();
         assert!(seat.receive(0, sleep(Duration::from_secs(61))).await.is_ok());
 
@@ -188,7 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connections_take_turns() {
-        let busy = RequestRoom::new(100);
+        let busy = RequestRoom::new(100, None);
         let other = busy.for_connection();
         let seat = busy.enter(100).await.unwrap();
         let mut queue = [&busy, &busy, &other].map(|room| Box::pin(room.enter(100)));

@@ -12,6 +12,7 @@ use wire::grpc::Status;
 use wire::status::STOPPED;
 
 use super::body::ReplyBody;
+use super::charges::CallCharge;
 use super::deadline::DEADLINE_EXCEEDED;
 use super::{Boundaries, Messages, Payload};
 
@@ -20,11 +21,17 @@ const OK: Part = Part::Trailers(Headers::Static(&[("grpc-status", "0"), ("grpc-m
 /// The body of an HTTP/2 response. One that is produced while it is sent owns the call's meter.
 pub(super) enum ResponseBody {
     /// A body that is not gRPC.
-    Http(ReplyBody),
+    Http(Box<Page>),
     /// A unary response, until it is sent.
     Message(Option<Bytes>),
     /// A stream of responses, or a unary one that is encoded while it is sent.
     Stream(Box<Streaming>),
+}
+
+/// A response that is not gRPC.
+pub(super) struct Page {
+    pub(super) body: ReplyBody,
+    pub(super) _charge: CallCharge,
 }
 
 /// A response stream that ends at its deadline at the latest.
@@ -34,18 +41,26 @@ pub(super) struct Streaming {
     deadline: Option<Pin<Box<Sleep>>>,
     pub(super) is_endless: bool,
     meter: Meter,
+    _charge: CallCharge,
 }
 
 impl ResponseBody {
     /// The response to a successful unary call.
-    pub(super) fn unary(payload: Payload, deadline: Option<Instant>, mut meter: Meter) -> Self {
+    pub(super) fn unary(
+        payload: Payload,
+        deadline: Option<Instant>,
+        mut meter: Meter,
+        charge: CallCharge,
+    ) -> Self {
         match payload {
             Payload::Whole(message) => {
                 meter.sent(message.len());
                 meter.ended(&Status::OK);
                 Self::Message(Some(message))
             }
-            Payload::Pieces(pieces) => Self::Stream(Streaming::new(pieces.stream, deadline, meter)),
+            Payload::Pieces(pieces) => {
+                Self::Stream(Streaming::new(pieces.stream, deadline, meter, charge))
+            }
         }
     }
 }
@@ -53,7 +68,7 @@ impl ResponseBody {
 impl http2::Body for ResponseBody {
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Part> {
         Poll::Ready(match self {
-            Self::Http(body) => ready!(body.poll_chunk(cx)).map_or(Part::End, Part::Data),
+            Self::Http(page) => ready!(page.body.poll_chunk(cx)).map_or(Part::End, Part::Data),
             Self::Message(message) => message.take().map_or(OK, Part::Data),
             Self::Stream(streaming) => match ready!(streaming.poll(cx)) {
                 Ok(piece) => {
@@ -67,6 +82,10 @@ impl http2::Body for ResponseBody {
                 }
             },
         })
+    }
+
+    fn held_bytes(&self) -> usize {
+        if let Self::Message(Some(message)) = self { message.len() } else { 0 }
     }
 
     fn is_endless(&self) -> bool {
@@ -87,10 +106,15 @@ impl http2::Body for ResponseBody {
 
 impl Streaming {
     /// A stream that has an end of its own.
-    pub(super) fn new(messages: Messages, deadline: Option<Instant>, meter: Meter) -> Box<Self> {
+    pub(super) fn new(
+        messages: Messages,
+        deadline: Option<Instant>,
+        meter: Meter,
+        charge: CallCharge,
+    ) -> Box<Self> {
         let deadline = deadline.map(|at| Box::pin(sleep_until(at)));
         let boundaries = Boundaries::default();
-        Box::new(Self { messages, boundaries, deadline, is_endless: false, meter })
+        Box::new(Self { messages, boundaries, deadline, is_endless: false, meter, _charge: charge })
     }
 
     /// The next message, or the final status.

@@ -85,6 +85,12 @@ impl Fields {
         self.0.iter().find(is_named)?.value.as_ref()
     }
 
+    /// The size of all headers, as HPACK counts it.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.0.iter().map(|field| field.size).sum()
+    }
+
     /// Adds a header after the others.
     pub fn append(&mut self, name: HeaderName, value: HeaderValue) {
         let name_length = name.as_str().len();

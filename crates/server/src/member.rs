@@ -129,7 +129,7 @@ impl Member {
             metrics: setup.metrics,
             authentication: setup.authentication,
             shared_journal: setup.shared_journal,
-            pacer: services::PacerSlot::default(),
+            host: services::HostSlot::default(),
             archiver: std::sync::OnceLock::new(),
         });
         let serving = serve::Parts {

@@ -9,21 +9,25 @@
 //! store may change before the command is applied. So these are estimates, and only the state
 //! machine decides what a command does.
 
-use grpc::{Code, Status};
+use budget::{Charge, Purpose};
+use grpc::{CallMemory, Code, Status, TOO_MANY_REQUESTS};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
 };
 use tokio::sync::SemaphorePermit;
 
-use super::ServerState;
 use super::fields::count_operations;
 use super::response::Halt;
+use super::{Method, ServerState};
 
 /// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
 /// part of the index.
 const TOMBSTONE_BYTES: u64 = 42;
 /// Deletions up to this size are always admitted, so that a full store can be emptied.
 const ALWAYS_ADMITTED: u64 = 4 << 20;
+/// What an account is charged for each operation of a transaction, beyond the first few.
+const OPERATION_BYTES: usize = 384;
+const UNCHARGED_OPERATIONS: usize = 8;
 
 const TOO_MANY_DELETIONS: Status = Status::fixed(
     Code::ResourceExhausted,
@@ -31,14 +35,36 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
      a part of the range and compact, or raise the limit",
 );
 
+/// What an account is charged for a call, besides its headers and messages.
+pub(super) const fn memory_of(method: Method) -> CallMemory {
+    let (purpose, kibibytes) = match method {
+        Method::Watch | Method::LeaseKeepAlive | Method::HealthWatch => (Purpose::Stream, 4),
+        Method::Lock | Method::Campaign | Method::Observe => (Purpose::Stream, 12),
+        Method::Snapshot => (Purpose::Stream, 1024),
+        Method::DashboardCall => (Purpose::Call, 256),
+        _ => return CallMemory::SHORT,
+    };
+    CallMemory { purpose, bytes: kibibytes << 10 }
+}
+
 /// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take
-/// two bytes before that, and hundreds afterwards.
-pub(super) fn check_operations(server: &ServerState, request: &[u8]) -> Result<(), Status> {
-    let Some(most) = server.engine.readers().shares.operations() else { return Ok(()) };
+/// two bytes before that, and hundreds afterwards. Hold the result until it is answered.
+pub(super) fn check_operations(
+    server: &ServerState,
+    request: &[u8],
+) -> Result<Option<Charge>, Status> {
+    let Some(most) = server.engine.readers().shares.operations() else { return Ok(None) };
+    let budget = server.engine.budget();
 
     // An operation takes at least two bytes, so a short request needs no counting.
-    if request.len() as u64 <= 2 * most || count_operations(request, most) <= most {
-        return Ok(());
+    if budget.is_none() && request.len() as u64 <= 2 * most {
+        return Ok(None);
+    }
+    let count = count_operations(request, most);
+    if count <= most {
+        let bytes = (count as usize).saturating_sub(UNCHARGED_OPERATIONS) * OPERATION_BYTES;
+        let charge = budget.filter(|_| bytes > 0).map(|it| it.charge(Purpose::Call, bytes));
+        return charge.map(|charge| charge.ok_or(TOO_MANY_REQUESTS)).transpose();
     }
     let text = format!(
         "meridian: --memory-limit allows {most} operations and conditions in one transaction; \
@@ -140,7 +166,8 @@ async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Resul
     let used = view.sizes().keys + view.sizes().movable;
     // A tombstone is about as large as the key that it deletes, so there is usually room for
     // deleting everything.
-    let Some(room) = readers.shares.deletions(used).filter(|room| *room < used) else {
+    let of_process = used.max(server.engine.memory_in_use());
+    let Some(room) = readers.shares.deletions(of_process).filter(|room| *room < used) else {
         return Ok(());
     };
 

@@ -24,7 +24,20 @@ pub(super) async fn member_list(
         server.engine.linearizable_view().await?;
     }
     let header = Some(server.header_without_revision());
-    Ok(pb::MemberListResponse { header, members: all_members(server) })
+    let mut members = all_members(server);
+    add_other_hosts(server, &mut members);
+    Ok(pb::MemberListResponse { header, members })
+}
+
+/// Every host serves or forwards an account's clients, so the URLs of those that run no member of
+/// it are listed as this member's.
+fn add_other_hosts(server: &ServerState, members: &mut [pb::Member]) {
+    let Some(endpoints) = server.host.endpoints.get() else { return };
+    let mut urls = endpoints();
+    urls.retain(|url| members.iter().all(|member| !member.client_ur_ls.contains(url)));
+    if let Some(own) = members.iter_mut().find(|member| member.id == server.identity.member_id) {
+        own.client_ur_ls.extend(urls);
+    }
 }
 
 /// Always fails with a file journal, with etcd's error where one applies.

@@ -6,12 +6,16 @@ use std::time::Instant;
 
 use audit::AuditLog;
 use boxed::boxed;
+use budget::MemoryBudget;
 use bytes::Bytes;
 use diagnosis::{Asker, Examiner, Surroundings};
 use engine::Engine;
 use engine::timeline::Bases;
 use futures::{FutureExt, TryStreamExt, stream};
-use grpc::{Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service, Status};
+use grpc::{
+    CallMemory, Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service,
+    Status,
+};
 use http2::Fields;
 use observe::metrics::{Meter, Metrics, Settings};
 use observe::spans::CallSpan;
@@ -25,12 +29,13 @@ use super::dashboard::{self, DashboardService, DashboardSource};
 use super::moves::{self, Mover};
 use super::pacing::{Pacer, Pacing};
 use super::rollback::{self, RollbackSteps, Rollbacks};
-use super::server::{Authentication, Identity, Limits, PacerSlot, ServerState};
+use super::server::{Authentication, Endpoints, HostSlot, Identity, Limits, ServerState};
 use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
 use super::{
-    Method, auth, authorize, cluster, decode, doctor, downgrade, election, health, import,
-    keep_alive, kv, leader, lease, lock, maintenance, range, reply, slow, snapshot, usage, watch,
+    Method, admission, auth, authorize, cluster, decode, doctor, downgrade, election, health,
+    import, keep_alive, kv, leader, lease, lock, maintenance, range, reply, slow, snapshot, usage,
+    watch,
 };
 
 /// The client API of one member: dispatches gRPC and gateway requests to their handlers. Cheap to
@@ -61,7 +66,7 @@ impl Services {
             metrics,
             authentication: Authentication::default(),
             shared_journal: None,
-            pacer: PacerSlot::default(),
+            host: HostSlot::default(),
             archiver: std::sync::OnceLock::new(),
         })
     }
@@ -69,8 +74,9 @@ impl Services {
     /// Services without an audit log.
     #[must_use]
     pub fn of(server: ServerState) -> Self {
+        let room = |bytes| RequestRoom::new(bytes, server.engine.budget().cloned());
         Self {
-            request_room: server.engine.readers().shares.large_requests().map(RequestRoom::new),
+            request_room: server.engine.readers().shares.large_requests().map(room),
             server: Arc::new(server),
             snapshots: SnapshotLimit::default(),
             shutdown: Shutdown::default(),
@@ -105,7 +111,15 @@ impl Services {
     /// Makes all work wait for `pacer`, also in the clones of `self`. A second pacer is ignored.
     #[must_use]
     pub fn with_pacer(self, pacer: Arc<dyn Pacer>) -> Self {
-        self.pacer.0.get_or_init(|| Pacing::new(pacer));
+        self.host.pacing.get_or_init(|| Pacing::new(pacer));
+        self
+    }
+
+    /// Has the list of members name these URLs too, also in the clones of `self`. A client that
+    /// takes its endpoints from that list then outlives the host of this member.
+    #[must_use]
+    pub fn with_endpoints(self, endpoints: Endpoints) -> Self {
+        self.host.endpoints.get_or_init(|| endpoints);
         self
     }
 
@@ -517,6 +531,14 @@ impl Service for Services {
 
     fn request_room(&self) -> Option<&RequestRoom> {
         self.request_room.as_ref()
+    }
+
+    fn budget(&self) -> Option<&MemoryBudget> {
+        self.engine.budget()
+    }
+
+    fn memory_of(&self, method: Method) -> CallMemory {
+        admission::memory_of(method)
     }
 
     fn waits_for_others(&self, method: Method) -> bool {

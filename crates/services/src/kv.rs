@@ -134,7 +134,7 @@ pub(super) async fn txn(
     let size = message.len();
 
     // Checked on the bytes, because it is the decoding that would use up the memory.
-    admission::check_operations(server, &message)?;
+    let _operations = admission::check_operations(server, &message)?;
     let request = decode(message)?;
     let executed = transact(server, context, request, size).await?;
 

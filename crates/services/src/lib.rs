@@ -57,7 +57,7 @@ pub use methods::Method;
 pub use moves::{MoveSteps, Mover};
 pub use pacing::{Admission, Lane, Pacer};
 pub use rollback::RollbackSteps;
-pub use server::{Authentication, Identity, Limits, PacerSlot, ServerState};
+pub use server::{Authentication, Endpoints, HostSlot, Identity, Limits, ServerState};
 pub use version::{ETCD_VERSION, VERSION};
 
 fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {

@@ -36,15 +36,23 @@ pub struct ServerState {
     /// Status and metrics of the journal backend, if members share it.
     pub shared_journal: Option<Arc<dyn SharedJournal>>,
     /// Empty unless the member is an account's.
-    pub pacer: PacerSlot,
+    pub host: HostSlot,
     /// Set during the start if there is an archive. The reference is weak because the archiver
     /// holds the journal open, which a lingering call must not do.
     pub archiver: OnceLock<Weak<Archiver>>,
 }
 
-/// The place of the pacer that [`Services::with_pacer`](crate::Services::with_pacer) gives.
+/// The place of what a host gives the member of an account: see
+/// [`Services::with_pacer`](crate::Services::with_pacer) and
+/// [`Services::with_endpoints`](crate::Services::with_endpoints).
 #[derive(Default)]
-pub struct PacerSlot(pub(super) OnceLock<Pacing>);
+pub struct HostSlot {
+    pub(super) pacing: OnceLock<Pacing>,
+    pub(super) endpoints: OnceLock<Endpoints>,
+}
+
+/// Returns the URLs of all hosts through which an account can be reached now.
+pub type Endpoints = Box<dyn Fn() -> Vec<String> + Send + Sync>;
 
 impl ServerState {
     /// The status of the journal's backend, if members share it at present.
@@ -60,7 +68,7 @@ impl ServerState {
     }
 
     pub(super) fn pacing(&self) -> &Pacing {
-        self.pacer.0.get().unwrap_or(&UNPACED)
+        self.host.pacing.get().unwrap_or(&UNPACED)
     }
 
     /// A reader of `view`, or of a later one that has the revisions from `oldest` on.

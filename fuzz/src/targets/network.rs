@@ -67,7 +67,7 @@ impl Store {
             metrics,
             authentication,
             shared_journal: None,
-            pacer: services::PacerSlot::default(),
+            host: services::HostSlot::default(),
             archiver: std::sync::OnceLock::new(),
         });
         Self { services, engine, tasks, requests: 0 }

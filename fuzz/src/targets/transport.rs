@@ -56,7 +56,7 @@ pub fn connection(data: &[u8]) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
     let ended = runtime.block_on(async {
-        let serve = http2::serve(server, SETTINGS, handle, shutdown);
+        let serve = http2::serve(server, SETTINGS, handle, |_| true, shutdown);
         let all = async { tokio::join!(send, serve, reader.read_to_end(&mut output)) };
         tokio::time::timeout(Duration::from_secs(60), all).await
     });

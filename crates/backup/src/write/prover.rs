@@ -296,7 +296,7 @@ impl Prover {
     fn room_for_keys(&self) -> Result<u64, Failure> {
         let context = self.context.upgrade().ok_or(Failure::Interrupted)?;
         let values = context.engine.status().values;
-        let spare = context.engine.readers().shares.beyond(values.keys + values.in_memory);
+        let spare = context.engine.readers().shares.beyond(context.engine.memory_in_use());
         let Some(spare) = spare else { return Ok(u64::MAX) };
 
         let working = WORKING_MEMORY + values.on_disk / 256;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use budget::{Charge, Purpose};
 use journal::remote::EntryId;
 use state::{Command, Entry, Outcome, Reply, State};
 
@@ -39,6 +40,8 @@ pub(crate) struct Applier {
     pub(super) checkpointer: Checkpointer,
     pub(super) mover: Mover,
     scrubber: Scrubber,
+    /// For the records that only slow readers still need, if the store has a budget.
+    retained: Option<Charge>,
     /// When the running compaction was committed.
     compacting_since: Option<Duration>,
     /// The newest entry applied since the start. It is recorded in the data directory, so that the
@@ -66,6 +69,7 @@ impl Applier {
         scrubber: Scrubber,
     ) -> Self {
         Self {
+            retained: shared.options.budget.as_ref().map(|it| it.empty_charge(Purpose::Call)),
             state,
             shared,
             hub,
@@ -251,10 +255,16 @@ impl Applier {
     }
 
     /// Runs at each tick, and whenever a move or a compaction has replaced segments.
-    fn limit_held_views(&self, now: Duration) {
+    fn limit_held_views(&mut self, now: Duration) {
         let readers = &self.shared.readers;
         let memory = readers.shares.held_views(self.state.sizes());
-        readers.views.limit(&self.shared.view(), Tolerance { memory, idle: IDLE_READER }, now);
+        let memory = self.retained.as_ref().map_or(memory, |charge| memory.min(charge.most() / 2));
+
+        let tolerance = Tolerance { memory, idle: IDLE_READER };
+        let retained = readers.views.limit(&self.shared.view(), tolerance, now);
+        if let Some(charge) = &mut self.retained {
+            charge.force(retained as usize);
+        }
     }
 
     pub(super) fn move_finished(&mut self, result: MoveResult) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use state::{Command, State};
 
 use crate::duty::Duty;
-use crate::values::{ValueOptions, keys_fill_limit};
+use crate::values::Mover;
 
 /// A compaction that was proposed and has had no effect is proposed again after this long.
 const RETRY: Duration = Duration::from_secs(5);
@@ -31,12 +31,12 @@ impl KeptDeletions {
     pub(super) fn relief(
         &mut self,
         state: &State,
-        options: &ValueOptions,
+        mover: &Mover,
         now: Duration,
     ) -> Option<Command> {
         let sizes = state.sizes();
         let revision = state.compact_revision().next();
-        let helps = sizes.kept_deletions > 0 && keys_fill_limit(options, sizes);
+        let helps = sizes.kept_deletions > 0 && mover.is_crowded(sizes);
         if !helps || revision > state.revision() || now < self.not_before {
             return None;
         }

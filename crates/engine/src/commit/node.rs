@@ -330,7 +330,7 @@ impl Node {
         self.maintain();
         if is_leader
             && let Some(command) =
-                self.kept_deletions.relief(&self.applier.state, &self.shared.options.values, now)
+                self.kept_deletions.relief(&self.applier.state, &self.applier.mover, now)
         {
             self.backlog.push(self.shared.internal(command), None);
         }

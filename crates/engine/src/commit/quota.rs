@@ -8,6 +8,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use budget::MemoryBudget;
 use journal::file::Shortage;
 use state::{
     Alarm, AlarmAction, AlarmType, Command, MemberId, OpReply, Outcome, Refusal, Reply, Revision,
@@ -29,7 +30,7 @@ pub(crate) async fn check_quota(shared: &Shared, bytes: u64) -> Result<bool, Eng
         check_shortage(shared)?;
     }
     if bytes > 0
-        && shared.options.values.memory_limit.is_some()
+        && shared.has_memory_limit()
         && shared.status.lock().values.pressure != Pressure::None
     {
         Box::pin(wait_for_memory(shared)).await?;
@@ -81,6 +82,7 @@ async fn raise_alarm(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
 
 /// Holds a write back while values arrive faster than the disk takes them.
 async fn wait_for_memory(shared: &Shared) -> Result<(), EngineError> {
+    let has_room = |budget: &MemoryBudget| budget.may_grow(0);
     let deadline = shared.clock.monotonic() + shared.options.request_timeout;
     while shared.clock.monotonic() < deadline {
         let pressure = shared.status.lock().values.pressure;
@@ -88,6 +90,10 @@ async fn wait_for_memory(shared: &Shared) -> Result<(), EngineError> {
             Pressure::None => return Ok(()),
             Pressure::SlowDisk if basics::planted("writes-outrun-disk") => return Ok(()),
             Pressure::SlowDisk => tokio::time::sleep(MEMORY_POLL).await,
+            // Other stores may have made room since this one last looked.
+            Pressure::TooManyKeys if shared.options.budget.as_ref().is_some_and(has_room) => {
+                return Ok(());
+            }
             Pressure::FailingDisk | Pressure::TooManyKeys => return Err(EngineError::NoSpace),
         }
     }

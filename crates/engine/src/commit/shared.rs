@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use state::{Auth, Command, Identity, KeyRange, Level, Outcome, State, View};
-use tokio::sync::{Notify, oneshot, watch};
+use state::{Auth, AuthChange, Command, Identity, KeyRange, Level, Outcome, State, View};
+use tokio::sync::{MutexGuard, Notify, oneshot, watch};
 
 use super::continuity::Continuity;
 use super::inbox::{Committed, Inbox};
@@ -20,6 +20,7 @@ use crate::options::{AutoCompaction, Options};
 use crate::provenance::Provenance;
 use crate::readers::Readers;
 use crate::status::Status;
+use crate::values::keys_may_grow;
 
 /// The way into the commit loop and everything that it publishes. Readers use it without waiting
 /// for the loop.
@@ -41,6 +42,8 @@ pub(crate) struct Shared {
     pub(crate) next_append: AtomicU64,
     /// Held by the one request that raises the NOSPACE alarm.
     pub(super) alarm_gate: tokio::sync::Mutex<()>,
+    /// Held by the one change of users or roles that is taking memory.
+    auth_gate: tokio::sync::Mutex<()>,
     /// Set if the next NOSPACE alarm comes from the quota and not from a client.
     pub(super) raising_alarm: AtomicBool,
     /// Set once the journal is known to have lost applied entries. No read is served afterwards.
@@ -87,7 +90,10 @@ impl Shared {
             leases.start(id, ttl, now);
         }
 
-        let readers = Readers::new(options.values.memory_limit);
+        let readers = match &options.shared_readers {
+            Some(shared) => shared.for_another_store(),
+            None => Readers::new(options.values.memory_limit),
+        };
         let max_waiting_bytes = options.max_waiting_bytes.min(readers.shares.waiting_commands());
         Self {
             inbox: Inbox::new(options.max_waiting, max_waiting_bytes),
@@ -101,6 +107,7 @@ impl Shared {
             is_importing: AtomicBool::new(state.intake().is_some()),
             next_append: AtomicU64::new(state.slot().0 + 1),
             alarm_gate: tokio::sync::Mutex::default(),
+            auth_gate: tokio::sync::Mutex::default(),
             raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
             superseded: AtomicBool::new(false),
@@ -169,6 +176,29 @@ impl Shared {
         Err(EngineError::Damaged(format!("the request had no effect, because {what}")))
     }
 
+    /// False if memory refuses no write.
+    pub(super) const fn has_memory_limit(&self) -> bool {
+        self.options.values.memory_limit.is_some() || self.options.budget.is_some()
+    }
+
+    /// Refuses a change of users, roles or tokens for which there is no memory. Hold the result
+    /// until the change is applied: how much the next one takes depends on this one.
+    async fn admit_auth(
+        &self,
+        change: &AuthChange,
+    ) -> Result<Option<MutexGuard<'_, ()>>, EngineError> {
+        let gate = if change.is_of_tokens() { None } else { Some(self.auth_gate.lock().await) };
+
+        let auth = Arc::clone(&self.auth.borrow());
+        let growth = auth.growth_by(change);
+        let keys = self.status.lock().values.keys;
+        let Options { values, budget, .. } = &self.options;
+        if growth > 0 && !keys_may_grow(values, budget.as_ref(), keys, growth) {
+            return Err(EngineError::NoSpace);
+        }
+        Ok(gate)
+    }
+
     /// Marks a command as the server's own, which exempts it from permissions.
     pub(crate) fn internal(&self, command: Command) -> Command {
         if self.auth.borrow().is_enabled() { command.by(Identity::Server) } else { command }
@@ -190,6 +220,12 @@ impl Shared {
         if !needed.is_empty() {
             Box::pin(self.check_values(needed)).await?;
         }
+        let _gate = match command.bare() {
+            Command::Auth(change) if self.has_memory_limit() => {
+                Box::pin(self.admit_auth(change)).await?
+            }
+            _ => None,
+        };
 
         // If the commit loop drops the request without a response, its entry may be in the journal.
         let outcome = self.inbox.push(command, self.clock.monotonic(), times)?;

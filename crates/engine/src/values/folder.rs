@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{io, thread};
 
+use budget::MemoryBudget;
 use encryption::Encryption;
 use journal::Objects;
 use journal::file::{Disk, Purpose, RealDisk, Reserve};
@@ -15,7 +16,7 @@ use super::downloads::Downloads;
 use super::ends::{EndsReader, Source};
 use super::file::{FileInfo, OpenFile};
 use super::options::ValueOptions;
-use super::plan::Budget;
+use super::plan::{Budget, footprint};
 use super::scratch::Scratch;
 use super::writer::{Destination, NewFile};
 use super::{format, machine};
@@ -31,6 +32,7 @@ const LOAD_THREADS: usize = 8;
 pub struct ValueFolder {
     pub(super) destination: Destination,
     pub(super) options: ValueOptions,
+    pub(super) budget: Option<MemoryBudget>,
     /// The files that the state refers to.
     pub(super) files: BTreeMap<u64, FileInfo>,
     /// The files that only the last checkpoint still needs, in the order of their replacement.
@@ -62,6 +64,7 @@ impl ValueFolder {
                 damage,
             },
             options: ValueOptions { on_disk: options.on_disk && folder.is_some(), ..options },
+            budget: None,
             files: BTreeMap::new(),
             replaced: Vec::new(),
             has_orphans: folder.is_some(),
@@ -91,6 +94,7 @@ impl ValueFolder {
                 damage: FailedReads::default(),
             },
             options: ValueOptions { memory_limit, ..ValueOptions::default() },
+            budget: None,
             files: BTreeMap::new(),
             replaced: Vec::new(),
             has_orphans: false,
@@ -147,6 +151,11 @@ impl ValueFolder {
         self
     }
 
+    /// Keeps the state within the budget that its store has in a process with many.
+    pub(crate) fn within(self, budget: Option<MemoryBudget>) -> Self {
+        Self { budget, ..self }
+    }
+
     /// Lets the state be loaded before its awaited files have arrived from `objects`.
     pub(crate) fn fetching_later(mut self, objects: Arc<dyn Objects>) -> Self {
         // A member that keeps all values in memory removes the files, and so needs them first.
@@ -201,8 +210,11 @@ impl ValueFolder {
     /// served first and converted afterwards.
     ///
     /// # Errors
-    /// If a file cannot be written.
+    /// If a file cannot be written, or the other stores of the process leave no room for the keys.
     pub fn make_room(&mut self, mut layout: Layout<'_>) -> Result<(), OpenError> {
+        if !self.is_admitted(layout.sizes()) {
+            return Err(OpenError::NoRoom);
+        }
         while let Some(budget) = self.exhausted(layout.sizes()) {
             // Orphans take the space that the new file may need.
             self.remove_orphans()?;
@@ -236,7 +248,8 @@ impl ValueFolder {
     /// # Errors
     /// If a file cannot be written.
     pub fn make_room_in(&mut self, loader: &mut CheckpointLoader) -> Result<(), OpenError> {
-        let layout = loader.layout_if(|sizes| self.exhausted(sizes).is_some());
+        let layout =
+            loader.layout_if(|sizes| !self.is_admitted(sizes) || self.exhausted(sizes).is_some());
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }
 
@@ -246,11 +259,17 @@ impl ValueFolder {
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }
 
+    /// True if the memory for a state that has been loaded this far is free.
+    fn is_admitted(&self, sizes: Sizes) -> bool {
+        self.budget.as_ref().is_none_or(|budget| budget.admit_more(footprint(sizes)))
+    }
+
     /// The budget, if values have to move to disk before more of the state is loaded.
     fn exhausted(&self, sizes: Sizes) -> Option<Budget> {
         // Without a limit, the machine's memory is one: a store that is larger must still load.
         let memory_limit = self.options.memory_limit.or(Some(*machine::MEMORY));
-        let budget = Budget::new(&ValueOptions { memory_limit, ..self.options }, sizes);
+        let shared = self.budget.as_ref().filter(|budget| budget.pool().has_limit());
+        let budget = Budget::new(&ValueOptions { memory_limit, ..self.options }, shared, sizes);
         (self.options.on_disk && !self.is_out_of_room && budget.is_exhausted()).then_some(budget)
     }
 

@@ -22,7 +22,7 @@
 //! 5. **Retired.** A checkpoint that does not name it is durable, and it is removed. A view that
 //!    was pinned earlier can still read it (`space::Retired`).
 //!
-//! `ends` and `format` have the bytes, `damage` records failed reads, and `shares`, `pool` and
+//! `ends` and `format` have the bytes, `damage` records failed reads, and `shares` and
 //! `machine` divide the memory. A member that begins with a shared checkpoint gets that
 //! checkpoint's files through `place`, `fetch` and `downloads`.
 
@@ -38,7 +38,6 @@ mod mover;
 mod options;
 mod place;
 mod plan;
-mod pool;
 mod read_ahead;
 mod scratch;
 mod shares;
@@ -55,8 +54,7 @@ pub use machine::container_memory_limit;
 pub(crate) use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
 pub(crate) use place::{AWAITED, Place, REPORTED};
-pub(crate) use plan::keys_fill_limit;
+pub(crate) use plan::keys_may_grow;
 pub use plan::{Pressure, ValueStatus};
-pub use pool::MemoryPool;
 pub use scratch::Scratch;
 pub use shares::MemoryShares;

@@ -20,8 +20,7 @@ use super::downloads::Running;
 use super::file::Named;
 use super::folder::ValueFolder;
 use super::format;
-use super::plan::{Budget, MIN_POOLED, Pressure, ValueStatus};
-use super::pool::{MemoryPool, Seat};
+use super::plan::{Budget, Pressure, ValueStatus, footprint, kept_values};
 use super::writer::{NewFile, WriteError};
 use crate::progress::ProgressLog;
 use crate::space::plan;
@@ -49,7 +48,6 @@ pub(crate) struct Mover {
     folder: ValueFolder,
     spawner: Arc<dyn Spawner>,
     encryption: Encryption,
-    seat: Option<Seat>,
     job: Option<oneshot::Receiver<MoveResult>>,
     /// Set from a failed write until a successful one.
     retry_at: Option<Duration>,
@@ -70,7 +68,6 @@ impl Mover {
         mut folder: ValueFolder,
         spawner: Arc<dyn Spawner>,
         encryption: Encryption,
-        pool: Option<&MemoryPool>,
     ) -> Self {
         if !folder.options.on_disk {
             // The next checkpoint is a full one. The open files stay readable after their removal.
@@ -83,7 +80,6 @@ impl Mover {
             folder,
             spawner,
             encryption,
-            seat: pool.map(MemoryPool::seat),
             job: None,
             retry_at: None,
             rewrite_due: false,
@@ -164,15 +160,19 @@ impl Mover {
     }
 
     fn budget(&self, sizes: Sizes) -> Budget {
-        let budget = Budget::new(&self.folder.options, sizes);
-        self.seat.as_ref().map_or(budget, |seat| budget.within(seat.share()))
+        Budget::new(&self.folder.options, self.folder.budget.as_ref(), sizes)
+    }
+
+    /// True if the keys, with the deletions that a compaction has kept, leave too little memory.
+    pub(crate) fn is_crowded(&self, sizes: Sizes) -> bool {
+        self.budget(sizes).is_crowded()
     }
 
     /// Waits until other engines need some of the memory that the values of this one take.
     pub(crate) fn crowded_out(&self, sizes: Sizes) -> impl Future<Output = ()> + use<> {
-        let has_spare = sizes.movable > MIN_POOLED;
-        let seat = if has_spare { self.seat.as_ref() } else { None };
-        let shrinks = seat.map(|seat| seat.shrinks_below(sizes.movable));
+        let borrowed = sizes.movable.saturating_sub(kept_values(sizes));
+        let lender = self.folder.budget.as_ref().filter(|_| borrowed > 0);
+        let shrinks = lender.map(|budget| budget.share_shrinks_below(borrowed));
         async move {
             match shrinks {
                 Some(shrinks) => shrinks.await,
@@ -313,8 +313,12 @@ impl Mover {
         }
     }
 
-    /// The current placement. Logs the remedy while the memory limit holds writes back.
+    /// The current placement, which the budget is told too. Logs the remedy while the memory limit
+    /// holds writes back.
     pub(crate) fn report(&mut self, sizes: Sizes, now: Duration) -> ValueStatus {
+        if let Some(budget) = &self.folder.budget {
+            budget.record(footprint(sizes), sizes.kept_deletions);
+        }
         let budget = self.budget(sizes);
         let options = self.folder.options;
         let pressure = budget.pressure(self.is_failing() || self.folder.reserve().is_disk_full());
@@ -325,6 +329,10 @@ impl Mover {
                 Some("writes wait for the disk; a faster disk or a higher limit helps")
             }
             Pressure::FailingDisk => Some("writes are refused; make room in --data-dir"),
+            Pressure::TooManyKeys if self.folder.budget.is_some() => Some(
+                "the account has used up its part and its writes are refused; `meridian doctor` \
+                 has the remedy",
+            ),
             Pressure::TooManyKeys => Some(
                 "the keys fill it and writes are refused; raise it, or delete keys and compact",
             ),

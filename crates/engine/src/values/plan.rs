@@ -3,19 +3,24 @@
 //! The keys always stay in memory. What the limit leaves beside them and the program is *spare*.
 //! Values move to disk when they take a quarter of it, if not sooner, and writes are held back when
 //! they take half. The gap lets a move run without delaying anybody.
+//!
+//! A store that shares its process has a [`MemoryBudget`] instead of a limit. That decides whether
+//! the keys may grow, and lends the memory for values.
 
 use std::ops::Range;
 
+use basics::settings::PROGRAM_MEMORY;
+use budget::{MEMBER_BYTES, MemoryBudget};
 use state::{SegmentUsage, Sizes};
 
 use super::options::ValueOptions;
-use super::shares::{MIN_SPARE, RESERVE};
+use super::shares::MIN_SPARE;
 
 const MIB: u64 = 1 << 20;
 /// A larger file would take too long to rewrite.
 const MAX_FILE: u64 = 64 * MIB;
-/// An engine in a pool keeps this much in memory however small its share is: one segment.
-pub(super) const MIN_POOLED: u64 = MIB;
+/// A store with a budget keeps this much of its values in memory, however little it can borrow.
+const MIN_KEPT: u64 = MIB / 4;
 
 /// The effect of the memory limit on requests that add data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,31 +61,66 @@ pub(super) struct Budget {
     sizes: Sizes,
     /// The bytes of recent records that stay in memory.
     recent: u64,
-    limit: Option<u64>,
-    /// The memory that the limit leaves for values.
-    spare: Option<u64>,
+    /// The bytes of them at which writes are held back.
+    most_recent: Option<u64>,
+    /// The keys leave too little memory for values.
+    is_crowded: bool,
+    /// They would even without the deletions that a compaction has kept. Those go with the next
+    /// compaction, which needs a later revision. If they counted, the write that makes one would
+    /// be refused, and an emptied store would stay full for ever.
+    is_full: bool,
+}
+
+/// The values that a store with a budget does not have to borrow memory for. A large store keeps
+/// more, or it would be cut into thousands of small files.
+pub(super) fn kept_values(sizes: Sizes) -> u64 {
+    (sizes.allocated / 128).clamp(MIN_KEPT, 2 * MAX_FILE)
+}
+
+/// The memory that a store takes from its budget.
+pub(super) fn footprint(sizes: Sizes) -> u64 {
+    MEMBER_BYTES + sizes.keys + kept_values(sizes).min(sizes.movable + sizes.on_disk)
+}
+
+/// True if there is memory for `bytes` more beside `keys`.
+pub(crate) fn keys_may_grow(
+    options: &ValueOptions,
+    budget: Option<&MemoryBudget>,
+    keys: u64,
+    bytes: u64,
+) -> bool {
+    match (budget, options.memory_limit) {
+        _ if basics::planted("keys-pass-limit") => true,
+        (Some(budget), _) => budget.may_grow(bytes),
+        (None, Some(limit)) => PROGRAM_MEMORY + keys + bytes + MIN_SPARE <= limit,
+        (None, None) => true,
+    }
 }
 
 impl Budget {
-    pub(super) fn new(options: &ValueOptions, sizes: Sizes) -> Self {
-        let spare = options.memory_limit.map(|limit| limit.saturating_sub(RESERVE + sizes.keys));
+    pub(super) fn new(options: &ValueOptions, budget: Option<&MemoryBudget>, sizes: Sizes) -> Self {
+        let spare = |limit: u64| limit.saturating_sub(PROGRAM_MEMORY + sizes.keys).max(MIN_SPARE);
+        let allowed = match budget {
+            Some(budget) => Some(kept_values(sizes) + budget.value_share()),
+            None => options.memory_limit.map(|limit| spare(limit) / 4),
+        };
         // A file holds half of this, so growing with the store keeps the number of files low.
         let wanted = (sizes.allocated / 64).clamp(16 * MIB, 2 * MAX_FILE);
-        let allowed = spare.map_or(wanted, |spare| spare.max(MIN_SPARE) / 4);
-        let recent = options.recent_bytes.unwrap_or(wanted.min(allowed));
-        Self { sizes, recent, limit: options.memory_limit, spare }
+        let recent = options.recent_bytes.unwrap_or(wanted.min(allowed.unwrap_or(wanted)));
+
+        let lasting = sizes.keys.saturating_sub(sizes.kept_deletions);
+        let is_full = !keys_may_grow(options, budget, lasting, 0);
+        let is_crowded = match budget {
+            Some(budget) => is_full || footprint(sizes) > budget.limit() / 4 * 3,
+            None => !keys_may_grow(options, None, sizes.keys, 0),
+        };
+        let most_recent = options.memory_limit.and(allowed).map(|allowed| 2 * allowed);
+        Self { sizes, recent, most_recent, is_crowded, is_full }
     }
 
-    /// Limits the values in memory to a `share` of a pool. A large store keeps more, or it would be
-    /// cut into thousands of small files.
-    pub(super) fn within(self, share: u64) -> Self {
-        let allowed = share.max(MIN_POOLED).max(self.sizes.allocated / 64);
-        Self { recent: self.recent.min(allowed), ..self }
-    }
-
-    /// True if the keys leave too little memory for values.
-    fn is_crowded(&self) -> bool {
-        self.spare.is_some_and(|spare| spare < MIN_SPARE)
+    /// True if the keys, with the deletions that a compaction has kept, leave too little memory.
+    pub(super) const fn is_crowded(&self) -> bool {
+        self.is_crowded
     }
 
     /// The bytes that are due to move to disk.
@@ -91,21 +131,19 @@ impl Budget {
     /// True if the values have used up their half of the spare memory. The other half is for those
     /// that a checkpoint or a reader has pinned.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.spare.is_some_and(|spare| self.sizes.movable > spare.max(MIN_SPARE) / 2)
+        self.most_recent.is_some_and(|most| self.sizes.movable > most)
     }
 
     /// `is_failing` tells that no value file can be written, so that waiting would not help.
     pub(super) fn pressure(&self, is_failing: bool) -> Pressure {
-        // Deletions at the compacted revision go with the next compaction, which needs a later
-        // revision. If they counted, the write that makes one would be refused, and an emptied
-        // store would stay full for ever.
-        let keys = self.sizes.keys.saturating_sub(self.sizes.kept_deletions);
-        let keys = if basics::planted("keys-pass-limit") { 0 } else { keys };
-        match self.limit {
-            Some(limit) if RESERVE + keys + MIN_SPARE > limit => Pressure::TooManyKeys,
-            _ if !self.is_exhausted() => Pressure::None,
-            _ if is_failing => Pressure::FailingDisk,
-            _ => Pressure::SlowDisk,
+        if self.is_full {
+            Pressure::TooManyKeys
+        } else if !self.is_exhausted() {
+            Pressure::None
+        } else if is_failing {
+            Pressure::FailingDisk
+        } else {
+            Pressure::SlowDisk
         }
     }
 
@@ -168,12 +206,6 @@ impl Budget {
     }
 }
 
-/// True if the keys, with the deletions that a compaction has kept, leave too little of the memory
-/// limit for values.
-pub(crate) fn keys_fill_limit(options: &ValueOptions, sizes: Sizes) -> bool {
-    Budget::new(options, sizes).is_crowded()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,6 +216,7 @@ mod tests {
         let budget = |keys, movable| {
             Budget::new(
                 &options,
+                None,
                 Sizes { keys: keys * MIB, movable: movable * MIB, ..Sizes::default() },
             )
         };
@@ -194,13 +227,16 @@ mod tests {
         assert_eq!(budget(20, 41).pressure(true), Pressure::FailingDisk);
         assert_eq!(budget(85, 0).pressure(false), Pressure::TooManyKeys);
         let huge = Sizes { keys: 1 << 40, movable: 1 << 40, ..Sizes::default() };
-        assert_eq!(Budget::new(&ValueOptions::default(), huge).pressure(true), Pressure::None);
+        assert_eq!(
+            Budget::new(&ValueOptions::default(), None, huge).pressure(true),
+            Pressure::None
+        );
     }
 
     #[test]
     fn a_sparse_file_is_rewritten_with_its_small_neighbours() {
         let options = ValueOptions { recent_bytes: Some(200), ..ValueOptions::default() };
-        let budget = Budget::new(&options, Sizes::default());
+        let budget = Budget::new(&options, None, Sizes::default());
         let usage = |(id, (live, dead))| SegmentUsage {
             file: (id < 5).then_some(id),
             live,

@@ -6,11 +6,10 @@
 //! no other way leads out of a full store. Requests that arrive or wait for the journal count as
 //! part of the program, and borrow from the spare half of the values' memory.
 
+use basics::settings::PROGRAM_MEMORY;
 use state::Sizes;
 
 const MIB: u64 = 1 << 20;
-/// The part of a memory limit that is left to the program and its connections.
-pub(super) const RESERVE: u64 = 32 * MIB;
 /// Values need at least this much of a memory limit.
 pub(super) const MIN_SPARE: u64 = 16 * MIB;
 /// Each share without a limit.
@@ -68,7 +67,7 @@ impl MemoryShares {
     pub(crate) fn held_views(self, sizes: Sizes) -> u64 {
         match self.limit {
             Some(limit) => {
-                let spare = limit.saturating_sub(RESERVE + sizes.keys).max(MIN_SPARE);
+                let spare = limit.saturating_sub(PROGRAM_MEMORY + sizes.keys).max(MIN_SPARE);
                 self.sixteenth() + spare / 2
             }
             None => self.sixteenth() + sizes.keys + sizes.movable,
@@ -91,6 +90,6 @@ impl MemoryShares {
     /// All that the process may still take, when keys and values in memory take `used`.
     #[must_use]
     pub fn beyond(self, used: u64) -> Option<u64> {
-        self.limit.map(|limit| (limit + limit / 4).saturating_sub(RESERVE + used))
+        self.limit.map(|limit| (limit + limit / 4).saturating_sub(PROGRAM_MEMORY + used))
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use budget::Purpose;
 use parking_lot::Mutex;
 use state::{Revision, View};
 use tokio::sync::watch::{Receiver, Sender};
@@ -43,8 +44,9 @@ impl Hub {
         options: Options,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let dispatched = published.borrow().revision();
+        let charge = options.budget.as_ref().map(|budget| budget.empty_charge(Purpose::Stream));
         let shared = Arc::new(Shared {
-            registry: Mutex::new(Registry::new(dispatched, held_views.clone())),
+            registry: Mutex::new(Registry::new(dispatched, held_views.clone(), charge)),
             held_views,
             published: published.clone(),
             options,
@@ -60,7 +62,9 @@ impl Hub {
             responses: self.shared.options.max_queued_responses,
             bytes: self.shared.options.max_queued_bytes,
         };
-        let queue = Arc::new(Queue::new(limits, self.shared.counters.clone()));
+        let budget = self.shared.options.budget.as_ref();
+        let charge = budget.map(|budget| budget.empty_charge(Purpose::Stream));
+        let queue = Arc::new(Queue::new(limits, charge, self.shared.counters.clone()));
         let key = self.shared.registry.lock().add_stream(queue.clone());
         Stream::new(self.shared.clone(), key, queue)
     }

@@ -23,6 +23,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use budget::MemoryBudget;
 use state::{KeyRange, Revision};
 
 mod batch;
@@ -59,6 +60,8 @@ pub struct Options {
     pub max_watchers_per_stream: usize,
     /// More watchers are refused when all together take this much memory.
     pub max_watcher_bytes: Option<usize>,
+    /// Is charged for watchers, and for the responses that wait for slow clients.
+    pub budget: Option<MemoryBudget>,
     /// The maximum number of live responses in a stream's queue.
     pub max_queued_responses: usize,
     /// The maximum size of the live events in a stream's queue.
@@ -72,6 +75,7 @@ impl Default for Options {
             max_response_bytes: 2 << 20,
             max_watchers_per_stream: 1 << 20,
             max_watcher_bytes: None,
+            budget: None,
             max_queued_responses: 1024,
             max_queued_bytes: 4 << 20,
         }

@@ -9,12 +9,19 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use budget::Charge;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Response;
 use super::batch::Batch;
 use super::watcher::{UnsyncedWatcher, WatchSpec};
+
+/// So many live responses count as part of their stream's own memory. Further ones are charged,
+/// this many at a time.
+const UNCHARGED: usize = 8;
+/// The memory of a live response, which has only the places of its events.
+const RESPONSE_BYTES: usize = 256;
 
 /// Event counts over all streams.
 #[derive(Debug, Default)]
@@ -57,6 +64,8 @@ struct QueueState {
     items: VecDeque<Item>,
     live: usize,
     live_bytes: usize,
+    /// Present if the store has a budget.
+    charge: Option<Charge>,
     newly_unsynced: Vec<UnsyncedWatcher>,
     closed: bool,
 }
@@ -80,8 +89,13 @@ pub(super) struct Taken {
 }
 
 impl Queue {
-    pub(super) fn new(limits: QueueLimits, counters: Arc<EventCounters>) -> Self {
-        Self { state: Mutex::default(), wake: Notify::new(), limits, counters }
+    pub(super) fn new(
+        limits: QueueLimits,
+        charge: Option<Charge>,
+        counters: Arc<EventCounters>,
+    ) -> Self {
+        let state = Mutex::new(QueueState { charge, ..QueueState::default() });
+        Self { state, wake: Notify::new(), limits, counters }
     }
 
     /// Runs `fill` under the lock and wakes the stream. `fill` pushes the batches that fit and
@@ -109,6 +123,11 @@ impl Queue {
         if let Some(Item::Live(_, batch)) = &item {
             state.live -= 1;
             state.live_bytes -= batch.size();
+        }
+        let QueueState { items, charge, .. } = &mut *state;
+        if let Some(charge) = charge.as_mut().filter(|it| it.bytes() > 0 && items.is_empty()) {
+            items.shrink_to(UNCHARGED);
+            charge.force(0);
         }
         if let Some(batch) = item.as_ref().and_then(Item::batch) {
             self.counters.pending.fetch_sub(batch.len() as u64, Ordering::Relaxed);
@@ -162,10 +181,18 @@ pub(super) struct Delivery<'a> {
 impl Delivery<'_> {
     /// Returns true if the batch is within the limits. The first live batch always fits, so
     /// that a revision larger than the limit does not make a watcher unsynced that keeps up.
-    pub(super) fn fits(&self, batch: &Batch) -> bool {
-        self.state.live == 0
-            || (self.state.live < self.limits.responses
-                && self.state.live_bytes + batch.size() <= self.limits.bytes)
+    pub(super) fn fits(&mut self, batch: &Batch) -> bool {
+        let QueueState { live, live_bytes, charge, .. } = &mut *self.state;
+        if *live == 0 {
+            return true;
+        }
+
+        // A batch that several watchers share keeps the bytes that the quickest of them has made.
+        let encoded = if batch.encodings.is_some() && *live >= UNCHARGED { *live_bytes } else { 0 };
+        let charged = *live / UNCHARGED * UNCHARGED * RESPONSE_BYTES + encoded;
+        *live < self.limits.responses
+            && *live_bytes + batch.size() <= self.limits.bytes
+            && charge.as_mut().is_none_or(|it| charged <= it.bytes() || it.resize(charged))
     }
 
     /// Adds a batch for which [`Self::fits`] returned true.

@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use budget::Charge;
 use slab::Slab;
 use state::{KeyRange, ModRevision, Revision, View};
 
@@ -70,6 +71,8 @@ pub(super) struct Registry {
     held_views: HeldViews,
     synced: usize,
     watcher_bytes: usize,
+    /// For `watcher_bytes`, if the store has a budget.
+    charge: Option<Charge>,
     /// Streams with a non-empty outbox.
     to_flush: Vec<usize>,
     /// Views from just before compactions, whose events are not all dispatched yet.
@@ -80,7 +83,7 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    pub(super) fn new(dispatched: Revision, held_views: HeldViews) -> Self {
+    pub(super) fn new(dispatched: Revision, held_views: HeldViews, charge: Option<Charge>) -> Self {
         Self {
             index: Index::default(),
             watchers: Slab::new(),
@@ -90,6 +93,7 @@ impl Registry {
             held_views,
             synced: 0,
             watcher_bytes: 0,
+            charge,
             to_flush: Vec::new(),
             pinned: VecDeque::new(),
             waiting: Vec::new(),
@@ -135,9 +139,12 @@ impl Registry {
         }
     }
 
-    /// The memory of all watchers and one more.
-    pub(super) const fn watcher_bytes_with(&self, range: &KeyRange) -> usize {
-        self.watcher_bytes + memory_of_watcher(range)
+    /// Sets memory aside for one more watcher. False if all would then take more than `limit`, or
+    /// than the budget has.
+    pub(super) fn make_room_for(&mut self, range: &KeyRange, limit: Option<usize>) -> bool {
+        let bytes = self.watcher_bytes + memory_of_watcher(range);
+        limit.is_none_or(|limit| bytes <= limit)
+            && self.charge.as_mut().is_none_or(|charge| charge.resize(bytes))
     }
 
     /// Registers an unsynced watcher that starts at revision `from`.
@@ -177,6 +184,9 @@ impl Registry {
     pub(super) fn remove_watcher(&mut self, handle: WatcherHandle) {
         self.detach(handle);
         self.watcher_bytes -= memory_of_watcher(&self.watchers.remove(handle.0).range);
+        if let Some(charge) = &mut self.charge {
+            charge.force(self.watcher_bytes);
+        }
     }
 
     pub(super) fn range(&self, handle: WatcherHandle) -> &KeyRange {

@@ -98,9 +98,8 @@ impl Stream {
         if self.watches.len() >= self.shared.options.max_watchers_per_stream {
             return self.refuse(TOO_MANY);
         }
-        if let Some(limit) = self.shared.options.max_watcher_bytes
-            && self.shared.registry.lock().watcher_bytes_with(&range) > limit
-        {
+        let limit = self.shared.options.max_watcher_bytes;
+        if !self.shared.registry.lock().make_room_for(&range, limit) {
             return self.refuse(NO_MEMORY);
         }
 

@@ -31,6 +31,10 @@ impl Output {
         &self.bytes
     }
 
+    pub(super) fn capacity(&self) -> usize {
+        self.bytes.capacity()
+    }
+
     /// Removes bytes that were written.
     pub(crate) fn advance(&mut self, written: usize) {
         self.open_data = None;

@@ -106,6 +106,11 @@ impl Streams {
         self.open.is_empty()
     }
 
+    /// The memory of the table of streams, of their unread data, and of the output.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.open.capacity() * size_of::<Stream>() + self.intake.unread + self.output.capacity()
+    }
+
     pub(crate) fn id(&self, key: Key) -> StreamId {
         self.open[key.0].id
     }

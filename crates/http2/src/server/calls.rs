@@ -44,13 +44,21 @@ struct Call<F, B> {
     writer: Option<BodyWriter>,
     waker: Waker,
     lane: Lane,
+    /// The size of the part of its response that waits to be sent.
+    held: usize,
 }
 
 impl<F, B> Call<F, B> {
-    fn close(&mut self) {
+    /// `held` is the sum over all calls.
+    fn close(&mut self, held: &mut usize) {
         self.state = State::Closed;
         self.writer = None;
         self.lane = Lane::Short;
+        self.hold(0, held);
+    }
+
+    fn hold(&mut self, bytes: usize, held: &mut usize) {
+        *held = *held + bytes - std::mem::replace(&mut self.held, bytes);
     }
 }
 
@@ -71,6 +79,8 @@ pub(super) struct Calls<H, F, B> {
     turns: Turns,
     unstarted: usize,
     early_resets: usize,
+    /// The sum of [`Call::held`].
+    held: usize,
 }
 
 impl<H, F, B> Calls<H, F, B>
@@ -87,6 +97,7 @@ where
             turns: Turns::default(),
             unstarted: 0,
             early_resets: 0,
+            held: 0,
         }
     }
 
@@ -113,7 +124,13 @@ where
     fn open(&mut self, key: Key, head: Head, ended: bool) {
         for index in self.calls.len()..=key.0 {
             let waker = self.mailbox.waker(Notice::Call(Key(index)));
-            self.calls.push(Call { state: State::Closed, writer: None, waker, lane: Lane::Short });
+            self.calls.push(Call {
+                state: State::Closed,
+                writer: None,
+                waker,
+                lane: Lane::Short,
+                held: 0,
+            });
         }
         self.calls[key.0].state = State::Received { head, body: Vec::new(), ended };
         self.calls[key.0].lane = Lane::Short;
@@ -127,7 +144,7 @@ where
             self.unstarted -= 1;
             self.early_resets += 1;
         }
-        call.close();
+        call.close(&mut self.held);
 
         // A stream that is reset at once never counts against the limit of open streams, so such a
         // flood needs a limit of its own.
@@ -135,6 +152,11 @@ where
             return Err(ErrorCode::EnhanceYourCalm.because("too_many_resets"));
         }
         Ok(())
+    }
+
+    /// The memory of the table of calls, and of the parts of responses that wait to be sent.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.calls.capacity() * size_of::<Call<F, B>>() + self.held
     }
 
     pub(super) fn have_all_started(&self) -> bool {
@@ -200,7 +222,7 @@ where
                 } else {
                     streams.reset(streams.id(Key(index)), ErrorCode::NoError);
                 }
-                call.close();
+                call.close(&mut self.held);
             }
         }
     }
@@ -239,12 +261,14 @@ where
         }
 
         let State::Responding(sender) = &mut call.state else { return None };
-        if !has_room(streams) {
-            return Some(Need::Output);
-        }
-        match sender.send(key, streams, cx, began) {
+        let pause = has_room(streams).then(|| sender.send(key, streams, cx, began));
+        let held = sender.held_bytes();
+        call.hold(held, &mut self.held);
+
+        let Some(pause) = pause else { return Some(Need::Output) };
+        match pause {
             Pause::Finished => {
-                call.close();
+                call.close(&mut self.held);
                 None
             }
             Pause::Pending => None,

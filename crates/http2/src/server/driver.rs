@@ -16,7 +16,7 @@ use super::keepalive::Keepalive;
 use super::mailbox::{Mailbox, Notice};
 use super::request::RequestBody;
 use super::response::{Body, Response};
-use crate::error::{Error, Violation};
+use crate::error::{Error, ErrorCode, Violation};
 use crate::head::Head;
 use crate::protocol::{Connection, Event};
 use crate::settings::Settings;
@@ -34,6 +34,8 @@ const LINGER: Duration = Duration::from_secs(1);
 /// themselves.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
+const TOO_MUCH: Violation = ErrorCode::EnhanceYourCalm.because("too_much_unread_data");
+
 /// Serves a connection, starting with its preface, until it closes. When `shutdown` completes,
 /// sends GOAWAY and finishes the requests in progress, except for [endless](Body::is_endless) ones.
 /// The caller limits the time for that by dropping the future.
@@ -41,12 +43,16 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 /// The futures of `handler` run within this one and must not block. Each is dropped when its
 /// stream is reset or the connection ends.
 ///
+/// `may_hold` is told the bytes that the connection holds for its client, such as unread requests
+/// and unsent responses, whenever they may have changed. If it returns false, the connection ends.
+///
 /// # Errors
 /// The connection ended abnormally.
 pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
     io: impl AsyncRead + AsyncWrite + Unpin,
     settings: Settings,
     handler: impl FnMut(Head, RequestBody) -> F,
+    mut may_hold: impl FnMut(usize) -> bool,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let shutdown = pin!(shutdown);
@@ -67,7 +73,11 @@ pub async fn serve<F: Future<Output = Response<B>>, B: Body>(
     };
 
     let result = loop {
-        match poll_fn(|cx| driver.poll(cx)).await {
+        let progress = poll_fn(|cx| {
+            let progress = driver.poll(cx);
+            if may_hold(driver.held_bytes()) { progress } else { Poll::Ready(Err(TOO_MUCH.into())) }
+        });
+        match progress.await {
             // Unlike a plain wake, this lets the runtime check the other sockets first.
             Ok(Progress::More) => yield_now().await,
             Ok(Progress::Closed) => break Ok(()),
@@ -179,6 +189,10 @@ where
             }
         }
         Poll::Ready(Ok(Progress::More))
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.connection.streams.held_bytes() + self.calls.held_bytes()
     }
 
     /// False while requests wait for their handlers to start, or the client does not read. The

@@ -51,6 +51,11 @@ pub trait Body {
         false
     }
 
+    /// The memory of the parts that it has ready.
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
     /// The trailers with which a shutdown ends an endless body. Without any, the stream is reset.
     fn interrupt(&mut self) -> Option<Headers> {
         None
@@ -72,11 +77,17 @@ pub(super) struct Sender<B> {
     response: Response<B>,
     head_sent: bool,
     unsent: Bytes,
+    /// The size of the part of which `unsent` is the rest, and whose memory it keeps.
+    part_bytes: usize,
 }
 
 impl<B: Body> Sender<B> {
     pub(super) fn new(response: Response<B>) -> Self {
-        Self { response, head_sent: false, unsent: Bytes::new() }
+        Self { response, head_sent: false, unsent: Bytes::new(), part_bytes: 0 }
+    }
+
+    pub(super) fn held_bytes(&self) -> usize {
+        self.part_bytes + self.response.body.as_ref().map_or(0, Body::held_bytes)
     }
 
     pub(super) fn is_endless(&self) -> bool {
@@ -122,6 +133,7 @@ impl<B: Body> Sender<B> {
             }
             // An idle stream must not keep the buffer of its last part.
             self.unsent = Bytes::new();
+            self.part_bytes = 0;
 
             // The second part is exempt: it is the end of a small response, which must not wait.
             if parts > 1 && began.elapsed() >= TURN_TIME {
@@ -130,6 +142,7 @@ impl<B: Body> Sender<B> {
             match body.poll_part(cx) {
                 Poll::Pending => return Pause::Pending,
                 Poll::Ready(Part::Data(bytes)) => {
+                    self.part_bytes = bytes.len();
                     self.unsent = bytes;
                     continue;
                 }

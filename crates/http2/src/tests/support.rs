@@ -107,8 +107,13 @@ impl Server {
         let produced = Arc::default();
         let counter = Arc::downgrade(&produced);
         let handler = move |head, body| handle(head, body, counter.upgrade().unwrap_or_default());
-        let task =
-            tokio::spawn(serve(io, settings, handler, Arc::clone(&shutdown).notified_owned()));
+        let task = tokio::spawn(serve(
+            io,
+            settings,
+            handler,
+            |_| true,
+            Arc::clone(&shutdown).notified_owned(),
+        ));
         (Self { task, shutdown, produced }, client)
     }
 

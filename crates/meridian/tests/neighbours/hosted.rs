@@ -44,6 +44,7 @@ async fn site(flags: &[String]) -> (Site, TempDir) {
 
 fn account(id: u64, founding: Founding) -> Tenant {
     Tenant {
+        budget: None,
         store: StoreName::Account(id),
         label: format!("account-{id}"),
         client_urls: vec!["https://127.0.0.1:2379".to_owned()],

@@ -155,7 +155,7 @@ async fn services_with(
         metrics,
         authentication,
         shared_journal: None,
-        pacer: services::PacerSlot::default(),
+        host: services::HostSlot::default(),
         archiver: std::sync::OnceLock::new(),
     };
     (engine, Services::of(parts))

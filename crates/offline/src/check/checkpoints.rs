@@ -48,6 +48,7 @@ pub(super) fn read(
             // These say nothing about the file, so no verdict is better than a wrong one.
             Err(
                 error @ (OpenError::Newer(_)
+                | OpenError::NoRoom
                 | OpenError::Io(_)
                 | OpenError::Journal(JournalError::Encrypted(_))),
             ) => {

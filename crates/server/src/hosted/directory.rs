@@ -1,10 +1,11 @@
 //! The data directory of a host: its record, its lock and a folder for each store.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use config::{Config, JournalPlace};
+use journal::file::lacks_descriptors;
 use offline::data_dir::{DataDir, Intent, Role, Service, Start, decide, unusable};
 
 use super::tenant::StoreName;
@@ -54,6 +55,16 @@ impl HostDirectory {
         if let Err(error) = DataDir::at(&self.path).set_archive(&archive.url.to_string()) {
             tracing::warn!(%error, "cannot record the archive in the data directory");
         }
+    }
+
+    /// Writes a block to the disk, in a file that has no name.
+    pub(super) fn try_writing(&self) -> io::Result<()> {
+        let written = tempfile::tempfile_in(&self.path).and_then(|mut file| {
+            file.write_all(&[0; 512])?;
+            file.sync_data()
+        });
+        // A lack of descriptors comes from the load, which would follow the accounts to any host.
+        written.or_else(|error| if lacks_descriptors(&error) { Ok(()) } else { Err(error) })
     }
 
     /// The data directory of a store's member.

@@ -8,8 +8,7 @@ use backup::{Binding, Clearance};
 use boxed::boxed;
 use config::{AuthToken, Config, InitialClusterState, JournalPlace};
 use encryption::{Encryption, unblock};
-use engine::JournalContents;
-use engine::MemoryPool;
+use engine::{JournalContents, Readers};
 use futures::FutureExt;
 use journal::file::{Footprint, RealDisk, Reserve};
 use journal::{FailureSignal, StoreFailure};
@@ -53,7 +52,7 @@ struct Shared {
     keys: Encryption,
     pool: Option<Pool>,
     clients: Clients,
-    memory_pool: Option<MemoryPool>,
+    readers: Readers,
     trails: Trails,
     /// One queue for all accounts, so that their logins together cannot take every core.
     passwords: Passwords,
@@ -106,7 +105,7 @@ impl Site {
             archive_threads: archive_threads.map_err(|error| no_thread(&error))?,
             clearance: Clearance::default(),
             catalogue_archive: Mutex::default(),
-            memory_pool: start::values::options(config).memory_limit.map(MemoryPool::new),
+            readers: Readers::new(start::values::options(config).memory_limit),
             commit_threads: CommitThreads::start().map_err(|error| no_thread(&error))?,
         })))
     }
@@ -218,7 +217,8 @@ impl Site {
                 StoreName::Catalogue => None,
                 StoreName::Account(_) => self.catalogue_archive(),
             },
-            memory_pool: self.0.memory_pool.clone(),
+            budget: tenant.budget.clone(),
+            readers: self.0.readers.clone(),
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),
             // The accounts cannot use up the space with which the catalogue deletes one of them.
@@ -413,6 +413,28 @@ impl Site {
     /// The keys of the host's `--encryption-config`.
     pub(super) fn service_keys(&self) -> &Encryption {
         &self.0.keys
+    }
+
+    /// `--memory-limit`, or what follows from the container's limit.
+    #[must_use]
+    pub fn memory_limit(&self) -> Option<u64> {
+        start::values::options(&self.0.template).memory_limit
+    }
+
+    /// Tests that the data directory has room and takes a write. If the disk hangs, so does this.
+    ///
+    /// # Errors
+    /// What is wrong with the disk.
+    pub async fn check_disk(&self) -> Result<(), String> {
+        let site = self.clone();
+        let check = move || {
+            if site.0.reserve.looks_full() {
+                return Err("its disk is full".to_owned());
+            }
+            let written = site.0.directory.try_writing();
+            written.map_err(|error| format!("its data directory takes no write: {error}"))
+        };
+        spawn_blocking(check).await.unwrap_or(Ok(()))
     }
 
     /// The connections to PostgreSQL, if the journal is there.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use budget::MemoryBudget;
 use config::identity::{member_id, shared_cluster_id};
 use config::{
     ArchiveUrl, ByteSize, Config, Identity, InitialClusterState, InitialMember, JournalPlace,
@@ -70,6 +71,8 @@ pub struct Tenant {
     pub keys: Keys,
     /// The size of the data at which writes are refused; `None` is no limit.
     pub quota: Option<u64>,
+    /// Its part of the host's memory; `None` for the catalogue.
+    pub budget: Option<MemoryBudget>,
     /// Its automatic compaction.
     pub auto_compaction: AutoCompaction,
     /// How far back its archive reaches; `None` is the host's setting.

@@ -35,6 +35,8 @@ pub enum MemberError {
     /// The store is older than its archive, or a copy of one that runs; on a host, also older than
     /// its member knows it to be. The text has the remedy, and the exit code is [`DIVERGED`].
     Outdated(String),
+    /// It did not start, because the other stores of its process leave too little memory.
+    NoRoom,
     /// The journal takes no further entries from it. The log has the cause.
     Rejected,
     /// A newer process has started as this member. The log says where.
@@ -51,6 +53,7 @@ impl MemberError {
             Self::Diverged(_) | Self::Outdated(_) => DIVERGED,
             Self::Failed(StoreFailure::Panic { .. }) => PANICKED,
             Self::Refused(_)
+            | Self::NoRoom
             | Self::Rejected
             | Self::Displaced
             | Self::Failed(StoreFailure::Disk(_)) => 1,
@@ -71,6 +74,7 @@ impl fmt::Display for MemberError {
                  either the database or this member's state. If the cluster has been repaired \
                  since, start this member again"
             ),
+            Self::NoRoom => OpenError::NoRoom.fmt(f),
             Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
             Self::Displaced => f.write_str(
                 "a newer process has started as this member, and a member has only one. Do not \
@@ -88,6 +92,7 @@ impl From<OpenError> for MemberError {
     fn from(why: OpenError) -> Self {
         match why {
             OpenError::Journal(why @ JournalError::Diverged(_)) => Self::Diverged(why.to_string()),
+            OpenError::NoRoom => Self::NoRoom,
             OpenError::Outdated(why) => Self::Outdated(why),
             OpenError::Failed(failure) => Self::Failed(failure),
             why => Self::Refused(why.to_string()),

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use backup::Binding;
+use budget::MemoryBudget;
 use engine::replication::Joining;
-use engine::{AutoCompaction, MemoryPool, Options};
+use engine::{AutoCompaction, Options, Readers};
 use journal::file::Reserve;
 use postgres_journal::Pool;
 use tokio::sync::watch;
@@ -37,8 +38,9 @@ pub(crate) struct Hosting {
     pub(crate) archive_threads: Option<ArchiveThreads>,
     /// The archive of the catalogue; `None` for the catalogue itself, and without an archive.
     pub(crate) service: Option<Binding>,
-    /// `None` without a memory limit.
-    pub(crate) memory_pool: Option<MemoryPool>,
+    /// `None` for the catalogue, which counts as part of the program.
+    pub(crate) budget: Option<MemoryBudget>,
+    pub(crate) readers: Readers,
     pub(crate) auto_compaction: AutoCompaction,
     pub(crate) may_rest: Option<watch::Receiver<bool>>,
     pub(crate) reserve: Reserve,
@@ -58,7 +60,8 @@ impl Hosting {
     /// Changes a single server's options to this member's.
     pub(super) fn adjust_engine(&self, options: &mut Options) {
         options.auto_compaction = self.auto_compaction;
-        options.memory_pool.clone_from(&self.memory_pool);
+        options.budget.clone_from(&self.budget);
+        options.shared_readers = Some(self.readers.clone());
         options.may_rest.clone_from(&self.may_rest);
         if self.is_account {
             options.checkpoint_after = CHECKPOINT_AFTER;

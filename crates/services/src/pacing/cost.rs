@@ -56,6 +56,23 @@ pub(super) fn of_request(method: Method, message: &[u8]) -> f64 {
     handling.max(message.len() as f64 / RECEIVED_BYTES_PER_UNIT)
 }
 
+/// The bytes that a request may add to the journal. `None` if it cannot be a large write.
+pub(super) const fn written(method: Method, message: &[u8]) -> Option<usize> {
+    match method {
+        Method::Put
+        | Method::Txn
+        | Method::DeleteRange
+        | Method::Campaign
+        | Method::Proclaim
+        | Method::Lock
+        | Method::UserAdd
+        | Method::UserChangePassword
+        | Method::RoleAdd
+        | Method::RoleGrantPermission => Some(message.len()),
+        _ => None,
+    }
+}
+
 pub(crate) fn of_sending(bytes: usize) -> f64 {
     bytes as f64 / SENT_BYTES_PER_UNIT
 }

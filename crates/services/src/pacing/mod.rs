@@ -15,14 +15,10 @@ pub use basics::pacing::{Admission, Lane, Pacer};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
-use grpc::{Code, Messages, Payload, Pieces, Status};
+use grpc::{Messages, Payload, Pieces, Status, TOO_MANY_REQUESTS};
 use tokio::sync::watch;
 
 use super::Method;
-
-/// With this code, etcd's clients recognise the error and do not repeat the request.
-const TOO_MANY_REQUESTS: Status =
-    Status::fixed(Code::ResourceExhausted, "etcdserver: too many requests");
 
 /// A member's pacer, if it has one. Cheap to clone.
 #[derive(Clone, Default)]
@@ -55,10 +51,14 @@ impl Pacing {
 
     /// Waits until a request may be handled.
     pub(crate) async fn admit_request(&self, method: Method, message: &[u8]) -> Result<(), Status> {
-        if self.0.is_none() {
-            return Ok(());
-        }
+        let Some(paced) = &self.0 else { return Ok(()) };
         let lane = if urgent::is_urgent(method, message) { Lane::Urgent } else { Lane::Request };
+        if lane == Lane::Request
+            && let Some(bytes) = cost::written(method, message)
+            && let Admission::Later(turn) = paced.pacer.admit_write(bytes)
+        {
+            Box::pin(paced.wait_for(turn)).await;
+        }
         self.admit(lane, cost::of_request(method, message)).await
     }
 

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use budget::MemoryPool;
 use engine::replication::Role;
-use engine::{AutoCompaction, Engine, MemoryPool};
+use engine::{AutoCompaction, Engine};
 use state::{Command, LeaseId, Revision};
 use tokio::time::{Instant, advance, sleep, timeout};
 
@@ -203,13 +204,16 @@ async fn history_is_compacted_although_the_store_is_loaded_only_for_moments() {
 #[tokio::test]
 async fn a_store_at_rest_gives_up_memory_when_others_are_loaded() {
     let folder = tempfile::tempdir().unwrap();
-    let pool = MemoryPool::new(32 << 20);
+    let pool = MemoryPool::new(Some(64 << 20));
     let mut accounts: Vec<_> = (0..4).map(|_| Account::new()).collect();
-    for account in &mut accounts {
-        account.cluster.options.memory_pool = Some(pool.clone());
+    let budgets: Vec<_> = accounts.iter().map(|_| pool.budget()).collect();
+    for (account, budget) in accounts.iter_mut().zip(&budgets) {
+        budget.set_limit(32 << 20);
+        account.cluster.options.budget = Some(budget.clone());
     }
     accounts[0].cluster.folder = Some(folder.path().to_owned());
 
+    let mut seats = vec![budgets[0].admit(0).unwrap()];
     let large = accounts[0].load(1).await;
     for key in 0..60 {
         large.engine.commit(put(&key.to_string(), &"v".repeat(100 << 10))).await.unwrap();
@@ -218,10 +222,11 @@ async fn a_store_at_rest_gives_up_memory_when_others_are_loaded() {
     assert_eq!(large.engine.status().values.on_disk, 0, "6 MiB fit into a share of 8");
 
     let mut others = Vec::new();
-    for account in &accounts[1..] {
+    for (account, budget) in accounts.iter().zip(&budgets).skip(1) {
+        seats.push(budget.admit(0).unwrap());
         others.push(account.load(1).await);
     }
-    until("the values have moved", || large.engine.status().values.in_memory <= 2 << 20).await;
+    until("the values have moved", || large.engine.status().values.in_memory <= 3 << 20).await;
     assert_eq!(get(&large.engine, "0").unwrap().value.len(), 100 << 10);
     large.stop().await;
 }
