@@ -11,11 +11,14 @@ use crate::host::Host;
 use crate::id::AccountId;
 use crate::name::Name;
 use crate::record::{Account, KeyPair, Phase};
+use crate::usage::{Footprint, HostLoad};
 
 const SERVICE: &str = "service";
 const ACCOUNTS: &str = "accounts/";
 const HOSTS: &str = "hosts/";
 const ERASED: &str = "erased/";
+const FOOTPRINTS: &str = "footprints/";
+const LOADS: &str = "loads/";
 
 /// What belongs to the service as a whole. The first host writes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,10 @@ pub struct Contents {
     pub service: Option<Arc<Service>>,
     /// The hosts by name.
     pub hosts: BTreeMap<String, Arc<Host>>,
+    /// By the name of a host, the load of its last process.
+    pub loads: BTreeMap<String, HostLoad>,
+    /// The footprints of accounts. One may outlast its account for a moment.
+    pub footprints: BTreeMap<AccountId, Arc<Footprint>>,
     /// The keys whose values cannot be read, each with the reason. The other records still count.
     pub unreadable: BTreeMap<String, String>,
     accounts: BTreeMap<Name, Arc<Account>>,
@@ -63,6 +70,10 @@ pub enum Change {
     Host(Host),
     /// Forgets a host.
     RemoveHost(String),
+    /// Sets or removes the load of the host with this name.
+    Load(String, Option<HostLoad>),
+    /// Sets or removes the footprint of an account.
+    Footprint(AccountId, Option<Footprint>),
 }
 
 impl Contents {
@@ -88,6 +99,18 @@ impl Contents {
         self.accounts.values()
     }
 
+    /// The footprint of an account, which is empty if nothing is known.
+    #[must_use]
+    pub fn footprint(&self, id: AccountId) -> Footprint {
+        self.footprints.get(&id).map(|it| Footprint::clone(it)).unwrap_or_default()
+    }
+
+    /// The load of that very process of `host`. `None` if its release publishes none.
+    #[must_use]
+    pub fn load_of(&self, host: &Host) -> Option<&HostLoad> {
+        self.loads.get(&host.name).filter(|load| load.process == host.process)
+    }
+
     /// True if the account with this id is being erased, or has been.
     #[must_use]
     pub fn is_erased(&self, id: AccountId) -> bool {
@@ -103,6 +126,8 @@ impl Contents {
             Change::Account(account) => self.accounts.contains_key(account.name()),
             Change::RemoveAccount(name) => self.accounts.contains_key(name),
             Change::Erased(id) => self.erased.contains(id),
+            Change::Load(name, _) => self.loads.contains_key(name),
+            Change::Footprint(id, _) => self.footprints.contains_key(id),
             Change::Host(Host { name, .. }) | Change::RemoveHost(name) => {
                 self.hosts.contains_key(name)
             }
@@ -142,6 +167,10 @@ impl Contents {
             self.service = None;
         } else if let Some(name) = key.strip_prefix(HOSTS) {
             self.hosts.remove(name);
+        } else if let Some(name) = key.strip_prefix(LOADS) {
+            self.loads.remove(name);
+        } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
+            self.footprints.remove(&id);
         } else if let Some(name) = key.strip_prefix(ACCOUNTS)
             && let Some(account) = self.accounts.remove(name)
         {
@@ -154,6 +183,11 @@ impl Contents {
             self.service = Some(serde_json::from_slice(value)?);
         } else if let Some(name) = key.strip_prefix(HOSTS) {
             self.hosts.insert(name.to_owned(), serde_json::from_slice(value)?);
+        } else if let Some(name) = key.strip_prefix(LOADS) {
+            // These two are measured anew, so a record that cannot be read may be replaced.
+            self.loads.insert(name.to_owned(), serde_json::from_slice(value).unwrap_or_default());
+        } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
+            self.footprints.insert(id, serde_json::from_slice(value).unwrap_or_default());
         } else if let Some(id) = key.strip_prefix(ERASED).and_then(AccountId::parse) {
             Arc::make_mut(&mut self.erased).insert(id);
         } else if key.starts_with(ACCOUNTS) {
@@ -180,6 +214,8 @@ impl Change {
             Self::Account(account) => format!("{ACCOUNTS}{}", account.name()),
             Self::RemoveAccount(name) => format!("{ACCOUNTS}{name}"),
             Self::Erased(id) => format!("{ERASED}{id}"),
+            Self::Load(name, _) => format!("{LOADS}{name}"),
+            Self::Footprint(id, _) => format!("{FOOTPRINTS}{id}"),
             Self::Host(Host { name, .. }) | Self::RemoveHost(name) => format!("{HOSTS}{name}"),
         }
     }
@@ -191,6 +227,8 @@ impl Change {
             Self::Service(service) => serde_json::to_vec(service),
             Self::Account(account) => serde_json::to_vec(account),
             Self::Host(host) => serde_json::to_vec(host),
+            Self::Load(_, load) => serde_json::to_vec(load.as_ref()?),
+            Self::Footprint(_, footprint) => serde_json::to_vec(footprint.as_ref()?),
             Self::Erased(_) => Ok(b"{}".to_vec()),
             Self::RemoveAccount(_) | Self::RemoveHost(_) => return None,
         };
@@ -237,6 +275,23 @@ mod tests {
             let written = Change::Host(host).value().unwrap();
             assert_eq!(String::from_utf8(written).unwrap(), stored.replace(['\n', ' '], ""));
         }
+    }
+
+    #[test]
+    fn footprints_and_loads_are_read_and_written_whole() {
+        let footprint = r#"{"size":{"bytes":9,"keys":2},"data_memory":7,"client_memory":3,
+            "first_memory":5,"declined_by":["h"],"trial":8,"failed_trials":1}"#;
+        let load = r#"{"process":8,"room":64,"claimed":4,"units":30,"is_congested":true}"#;
+        let mut contents = Contents::default();
+        contents.set("footprints/00000000000000ff", Some(footprint.as_bytes()));
+        contents.set("loads/h", Some(load.as_bytes()));
+
+        let written = [
+            Change::Footprint(AccountId(255), Some(contents.footprint(AccountId(255)))),
+            Change::Load("h".to_owned(), contents.loads.get("h").copied()),
+        ];
+        let written = written.map(|change| String::from_utf8(change.value().unwrap()).unwrap());
+        assert_eq!(written, [footprint, load].map(|stored| stored.replace(['\n', ' '], "")));
     }
 
     #[test]

@@ -20,6 +20,10 @@ pub struct Document {
     pub clients: Clients,
     /// The size of the data at which writes are refused.
     pub quota_bytes: u64,
+    /// The memory that its keys, leases, users and roles may take on a host. `None` leaves that to
+    /// the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: Option<u64>,
     /// Its share of a host.
     pub throughput: Throughput,
     /// The number of hosts that keep it in memory, in each of its regions. The journal's durability
@@ -74,6 +78,7 @@ impl Document {
             name,
             clients: Clients::default(),
             quota_bytes: 2 << 30,
+            memory_bytes: None,
             throughput: Throughput { floor: 100, ceiling: None },
             copies: 1,
             regions: Vec::new(),

@@ -28,6 +28,19 @@ pub struct Host {
     /// coarse, and seldom changes. `None` if its release does not measure that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detour_ms: Option<u32>,
+    /// Why it was marked down although its process runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ailment: Option<Ailment>,
+}
+
+/// Why a host that runs cannot serve its accounts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ailment {
+    /// It cannot read from the journals' backend.
+    Database,
+    /// The disk of its data directory is full, fails or hangs.
+    Disk,
 }
 
 /// Whether a host runs, as far as the service knows.
@@ -41,7 +54,7 @@ pub enum Presence {
     Suspected,
     /// It is shutting down, and hands over its accounts.
     Leaving,
-    /// It has stopped, or has not answered.
+    /// It has stopped, has not answered, or cannot serve.
     Down,
 }
 
@@ -60,6 +73,7 @@ impl Host {
             is_drained: false,
             is_observer: false,
             detour_ms: None,
+            ailment: None,
         }
     }
 

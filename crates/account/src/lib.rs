@@ -2,9 +2,11 @@
 //!
 //! An operator declares a [`Document`]. The catalogue keeps it in an [`Account`], beside what the
 //! service adds: an id, keys and a phase. [`Contents`] is the whole catalogue at one revision, and
-//! [`placement`] computes from it which hosts run an account. Nothing here does I/O.
+//! [`placement`] computes from it which hosts run an account, and [`capacity`] whether they have
+//! the room. Nothing here does I/O.
 
 pub mod authority;
+pub mod capacity;
 mod contents;
 mod document;
 mod host;
@@ -13,10 +15,12 @@ mod name;
 pub mod placement;
 mod record;
 pub mod trust;
+mod usage;
 
 pub use contents::{Change, Contents, Service};
 pub use document::{Clients, Document, Retention, Throughput};
-pub use host::{Host, Presence};
+pub use host::{Ailment, Host, Presence};
 pub use id::AccountId;
 pub use name::{Name, NameError};
 pub use record::{Account, AccountKey, KeyPair, Phase, Secret};
+pub use usage::{Footprint, HostLoad, Size};

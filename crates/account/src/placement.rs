@@ -10,6 +10,11 @@
 //!
 //! An account that lists regions has winners in each of them. One that lists none has them among
 //! the hosts near the journal, because every write waits for a round trip to there.
+//!
+//! Size and load enter through the catalogue too. A host that has no room for an account, or wants
+//! to be rid of it, *declines* it in its [footprint](crate::Footprint), and then comes after its
+//! equals. Only a host's own decision changes that order, so no account moves because a figure
+//! wavers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -35,11 +40,86 @@ const MAX_MEMBERS: usize = 80;
 /// is much nearer to the journal.
 #[must_use]
 pub fn hosts<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
+    winners(account, candidates(contents, account))
+}
+
+/// As [`hosts`], if the host with this name were down.
+#[must_use]
+pub fn hosts_without<'a>(
+    contents: &'a Contents,
+    account: &Account,
+    name: &str,
+) -> Vec<&'a Arc<Host>> {
+    let declined_by = declined_by(contents, account);
+    winners(
+        account,
+        ranked(contents, account, declined_by, |host| host.is_running() && host.name != name),
+    )
+}
+
+/// As [`hosts`], if the hosts that have crashed still ran.
+#[must_use]
+pub fn hosts_before_crashes<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
+    let counts = |host: &Host| host.is_running() || has_crashed(contents, host);
+    winners(account, ranked(contents, account, declined_by(contents, account), counts))
+}
+
+/// True if `host` is down, and has neither stopped in order nor given its accounts up.
+#[must_use]
+pub fn has_crashed(contents: &Contents, host: &Host) -> bool {
+    host.presence == Presence::Down && host.ailment.is_none() && contents.load_of(host).is_some()
+}
+
+/// All hosts that may run `account`, the best first.
+#[must_use]
+pub fn candidates<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
+    ranked(contents, account, declined_by(contents, account), Host::is_running)
+}
+
+/// The [`declined_by`](crate::Footprint::declined_by) with which the copy on the host `from` goes
+/// to `to`, and the others stay. `None` if there is none, because the two are not equals.
+#[must_use]
+pub fn steer(contents: &Contents, account: &Account, from: &str, to: &str) -> Option<Vec<String>> {
+    let before = hosts(contents, account);
+    let has = |hosts: &[&Arc<Host>], name: &str| hosts.iter().any(|host| host.name == name);
+    if !heeds_footprints(contents) || has(&before, to) {
+        return None;
+    }
+
+    let others = candidates(contents, account).into_iter().map(|host| host.name.clone());
+    let mut declined_by: Vec<_> = others.filter(|it| it != to && !has(&before, it)).collect();
+    // If `to` has no room after all, the copy stays where it is.
+    declined_by.insert(0, from.to_owned());
+
+    let after = winners(account, ranked(contents, account, &declined_by, Host::is_running));
+    (has(&after, to) && !has(&after, from)).then_some(declined_by)
+}
+
+/// False while a host runs whose release places without footprints. The hosts would refuse each
+/// other's clients if they disagreed.
+fn heeds_footprints(contents: &Contents) -> bool {
+    let mut hosts = contents.hosts.values().filter(|host| host.presence != Presence::Down);
+    hosts.all(|host| contents.load_of(host).is_some())
+}
+
+fn declined_by<'a>(contents: &'a Contents, account: &Account) -> &'a [String] {
+    match contents.footprints.get(&account.id) {
+        Some(it) if !it.declined_by.is_empty() && heeds_footprints(contents) => &it.declined_by,
+        _ => &[],
+    }
+}
+
+/// The hosts of the account's regions for which `counts` is true, the best first.
+fn ranked<'a>(
+    contents: &'a Contents,
+    account: &Account,
+    declined_by: &[String],
+    counts: impl Fn(&Host) -> bool,
+) -> Vec<&'a Arc<Host>> {
     let document = &account.document;
-    let region = |host: &Host| document.regions.iter().position(|region| *region == host.region);
-    let mut hosts: Vec<_> = contents.hosts.values().filter(|host| host.is_running()).collect();
+    let mut hosts: Vec<_> = contents.hosts.values().filter(|host| counts(host)).collect();
     if !document.regions.is_empty() {
-        hosts.retain(|host| region(host).is_some());
+        hosts.retain(|host| region_of(document, host).is_some());
     }
     leave_out_drained(&mut hosts);
 
@@ -48,17 +128,26 @@ pub fn hosts<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>
     let least = may_lead.map(|host| detours.of(host)).min().unwrap_or(0);
     hosts.sort_by_cached_key(|host| {
         let is_far = exceeds(detours.of(host), least);
-        (host.is_observer, is_far, region(host), Reverse(score(account.id, &host.name)))
-    });
-
-    // Without regions, all hosts count as one.
-    let mut counts: BTreeMap<Option<usize>, usize> = BTreeMap::new();
-    hosts.retain(|host| {
-        let count = counts.entry(region(host)).or_default();
-        *count += 1;
-        *count <= copies(document)
+        let declined = declined_by.iter().position(|name| *name == host.name);
+        let score = Reverse(score(account.id, &host.name));
+        (host.is_observer, is_far, region_of(document, host), declined, score)
     });
     hosts
+}
+
+/// The first hosts of each region. Without regions, all hosts count as one.
+fn winners<'a>(account: &Account, mut ranked: Vec<&'a Arc<Host>>) -> Vec<&'a Arc<Host>> {
+    let mut counts: BTreeMap<Option<usize>, usize> = BTreeMap::new();
+    ranked.retain(|host| {
+        let count = counts.entry(region_of(&account.document, host)).or_default();
+        *count += 1;
+        *count <= copies(&account.document)
+    });
+    ranked
+}
+
+fn region_of(document: &Document, host: &Host) -> Option<usize> {
+    document.regions.iter().position(|region| *region == host.region)
 }
 
 /// The number of copies in each region of `document`, or in all if it lists none.

@@ -79,7 +79,7 @@ fn describe_resident(resident: &Resident, name: String) -> ResidentReport {
     };
 
     match &resident.state {
-        host::ResidentState::Loading => {}
+        host::ResidentState::Loading | host::ResidentState::Waiting(_) => {}
         host::ResidentState::Leaving => report.state = ResidentState::Leaving,
         host::ResidentState::Serving(door) => {
             report.state = ResidentState::Serving;

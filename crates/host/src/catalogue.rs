@@ -21,7 +21,7 @@ use state::{
     Revision, Txn, View,
 };
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// How often a change is planned before it gives way to the others.
 const ATTEMPTS: usize = 64;
@@ -40,6 +40,7 @@ pub struct Catalogue {
     /// Changes only with the hosts. Every forwarded connection waits on it, and must not be woken
     /// for each new account.
     hosts: watch::Sender<Hosts>,
+    hosts_changed_at: Mutex<Option<Instant>>,
     /// Its level requires them. That stays known while its member starts again.
     has_introductions: AtomicBool,
 }
@@ -130,6 +131,11 @@ impl Catalogue {
         self.hosts.subscribe()
     }
 
+    /// When a host last came, went or changed.
+    pub(crate) fn hosts_changed_at(&self) -> Instant {
+        self.hosts_changed_at.lock().unwrap_or_else(Instant::now)
+    }
+
     pub(crate) fn door(&self) -> Option<Door> {
         self.member.lock().clone()
     }
@@ -186,6 +192,7 @@ impl Catalogue {
         // The contents go first, because whoever is woken for the hosts reads them.
         self.contents.send_replace(Arc::new(contents));
         if *self.hosts.borrow() != hosts {
+            *self.hosts_changed_at.lock() = Some(Instant::now());
             self.hosts.send_replace(hosts);
         }
     }

@@ -1,21 +1,29 @@
 //! The state that all tasks of a host share.
 
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use account::{Account, AccountId, Contents, Host, Phase, Presence, placement};
+use budget::{MemoryBudget, MemoryPool};
 use config::Url;
 use fairness::Scheduler;
+use parking_lot::Mutex;
 use peers::Network;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 
+use crate::admission::Loads;
 use crate::catalogue::Catalogue;
+use crate::health::Health;
 use crate::link::{self, LinkError, Purpose, Stream};
 use crate::link_shares::LinkShares;
 use crate::members::Members;
 use crate::neighbours::Neighbours;
 use crate::residents::{Orders, Residents};
+use crate::usage::Measurement;
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.
@@ -38,6 +46,8 @@ pub struct Parts {
     pub is_encrypted: bool,
     /// The domain below which each account has a host name.
     pub domain: Option<String>,
+    /// The memory for the program and all accounts. Without a limit, it is only measured.
+    pub memory_limit: Option<u64>,
     /// How long an account stays loaded without a connection.
     pub unload_after: Duration,
     /// The most connections of one account that other hosts may forward to this one.
@@ -84,11 +94,27 @@ pub(crate) struct Context {
     pub(crate) may_rest: watch::Sender<bool>,
     pub(crate) moves: Semaphore,
     pub(crate) far_loads: Semaphore,
+    pub(crate) loads: Loads,
+    pub(crate) health: Health,
+    pub(crate) pool: MemoryPool,
+    /// The budgets of the accounts that have a member or a client here.
+    budgets: Mutex<BTreeMap<AccountId, Weak<MemoryBudget>>>,
+    /// The sizes of accounts that have been unloaded, until they are published.
+    pub(crate) last_measurements: Mutex<BTreeMap<AccountId, Measurement>>,
+    /// When this process found that the one before it had not stopped in order.
+    pub(crate) crash_noticed: OnceLock<Instant>,
 }
 
 impl Context {
     pub(crate) fn new(parts: Parts) -> Self {
+        let pool = MemoryPool::new(parts.memory_limit);
         Self {
+            loads: Loads::new(pool.room()),
+            health: Health::default(),
+            pool,
+            budgets: Mutex::default(),
+            last_measurements: Mutex::default(),
+            crash_noticed: OnceLock::new(),
             link_shares: LinkShares::new(parts.links_per_account),
             parts,
             catalogue: Arc::default(),
@@ -128,7 +154,12 @@ impl Context {
     pub(crate) fn orders(&self, contents: &Contents, id: AccountId) -> Option<Orders> {
         let account =
             contents.account_by_id(id).filter(|account| account.phase == Phase::Active)?;
-        let mut hosts: Vec<_> = placement::hosts(contents, account).into_iter().cloned().collect();
+        // Without the database, this host's contents may never show that it was marked down.
+        let hosts = match self.health.has_given_up() {
+            true => placement::hosts_without(contents, account, self.name()),
+            false => placement::hosts(contents, account),
+        };
+        let mut hosts: Vec<_> = hosts.into_iter().cloned().collect();
 
         // On a full disk or database this host cannot write that it is up. It must serve all the
         // same, or nobody could delete anything to make room.
@@ -138,6 +169,41 @@ impl Context {
 
         let defers = hosts.first().is_some_and(|first| self.defers_to(contents, first));
         Some(Orders { account: Arc::clone(account), hosts, defers })
+    }
+
+    /// The memory budget of an account on this host, with the limit that it has now.
+    pub(crate) fn budget_of(&self, id: AccountId) -> Arc<MemoryBudget> {
+        let mut budgets = self.budgets.lock();
+        let budget = budgets.get(&id).and_then(Weak::upgrade).unwrap_or_else(|| {
+            budgets.retain(|_, budget| budget.strong_count() > 0);
+            let budget = Arc::new(self.pool.budget());
+            budgets.insert(id, Arc::downgrade(&budget));
+            budget
+        });
+        drop(budgets);
+
+        self.set_limit(id, &budget);
+        budget
+    }
+
+    /// Gives a budget the limit that its account declares. Without one, an account that was large
+    /// when it was first measured, as after an upgrade or a restore, may double.
+    pub(crate) fn set_limit(&self, id: AccountId, budget: &MemoryBudget) {
+        let contents = self.catalogue.contents();
+        let first = match contents.footprints.get(&id).filter(|it| it.size.is_some()) {
+            Some(footprint) => footprint.first_memory,
+            None => self.residents.get(id).map_or(0, |entry| entry.loaded_memory.load(Relaxed)),
+        };
+        let declared = contents.account_by_id(id).and_then(|account| account.document.memory_bytes);
+        budget.set_limit(declared.unwrap_or_else(|| self.pool.default_limit().max(2 * first)));
+    }
+
+    /// This host's round trip to the journal. Only a service with several hosts measures it.
+    pub(crate) fn journal_distance(&self) -> Option<Duration> {
+        let door = self.catalogue.door()?;
+        let engine = &door.services().engine;
+        let own = engine.status().member;
+        engine.cluster().overview().into_iter().find(|it| it.member == own)?.journal_distance
     }
 
     /// True if `other` should lead an account that both hosts have, and this one should not.
@@ -162,6 +228,23 @@ impl Context {
         let regions = &account.document.regions;
         self.stage() < Stage::Leaving
             && (regions.is_empty() || regions.contains(&self.parts.identity.region))
+    }
+
+    /// True if no member with these orders may run here, because this host cannot serve.
+    pub(crate) fn has_given_up(&self, orders: &Orders) -> bool {
+        self.health.has_given_up() && !self.is_placed_here(orders)
+    }
+
+    /// The URLs of the hosts through which the clients of an account may come.
+    pub(crate) fn entrances(&self, id: AccountId) -> Vec<String> {
+        let contents = self.catalogue.contents();
+        let Some(account) = contents.account_by_id(id) else { return Vec::new() };
+        let regions = &account.document.regions;
+        let hosts = contents.hosts.values().filter(|host| host.is_running());
+        let hosts = hosts.filter(|host| regions.is_empty() || regions.contains(&host.region));
+
+        let urls: BTreeSet<_> = hosts.flat_map(|host| self.client_urls(host, account)).collect();
+        urls.into_iter().collect()
     }
 
     pub(crate) fn is_placed_here(&self, orders: &Orders) -> bool {

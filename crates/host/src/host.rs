@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use account::{Account, AccountId, Presence};
 use boxed::boxed;
+use budget::MemoryPool;
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join, join_all};
 use grpc::{ByteStream, Peer};
 use server::hosted::Door;
 use server::member::{Member, MemberError, Stopped};
@@ -26,7 +26,7 @@ use crate::context::{Context, Counters, Parts, Stage};
 use crate::link::{self, Purpose, Stream};
 use crate::members::run_beside;
 use crate::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
-use crate::{detour, incoming, presence, residence, route, steward, tenant};
+use crate::{detour, health, incoming, presence, residence, route, steward, tenant, usage};
 
 // The limits on the steps of a shutdown. Together they leave the catalogue's member time to stop
 // within the ten seconds that the process has.
@@ -153,6 +153,7 @@ impl Host {
             tokio::select! {
                 biased;
                 never = presence::watch_others(context) => never,
+                never = health::keep_checking(context) => never,
                 never = detour::keep_published(context) => never,
                 never = steward::tidy_folders(context) => never,
             }
@@ -168,6 +169,7 @@ impl Host {
             stopped = run_beside(member, stop) => stopped,
             never = follow => match never {},
             never = steward::pass_on_changes(context) => match never {},
+            never = usage::keep_published(context) => match never {},
             never = stay_up => match never {},
             never = among_others => match never {},
         };
@@ -186,7 +188,9 @@ impl Host {
             |presence| timeout(PUBLISH_TIMEOUT + travel, presence::publish(context, presence));
         context.advance(Stage::Leaving);
 
-        if matches!(publish(Presence::Leaving).await, Ok(Ok(()))) {
+        let sizes = timeout(PUBLISH_TIMEOUT + travel, usage::publish_last(context));
+        let (_, left) = join(sizes, publish(Presence::Leaving)).await;
+        if matches!(left, Ok(Ok(()))) {
             let handed_over = async {
                 context.residents.emptied().await;
                 while context.counters.forwarded.load(Relaxed) > 0 {
@@ -273,10 +277,13 @@ impl Host {
     /// This host's round trip to the journal. Only a service with several hosts measures it.
     #[must_use]
     pub fn journal_distance(&self) -> Option<Duration> {
-        let door = self.catalogue_door()?;
-        let engine = &door.services().engine;
-        let own = engine.status().member;
-        engine.cluster().overview().into_iter().find(|it| it.member == own)?.journal_distance
+        self.context.journal_distance()
+    }
+
+    /// The memory that the accounts share.
+    #[must_use]
+    pub fn memory(&self) -> &MemoryPool {
+        &self.context.pool
     }
 
     /// Counts for metrics.

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use crate::context::{Context, Stage};
 use crate::link::{self, Answer, Entrance, Processes, Purpose, Request, Stream};
 use crate::residents::Visit;
+use crate::route::CONNECTION_BYTES;
 use crate::{presence, residence, route};
 
 /// What is done with a link that is accepted.
@@ -47,6 +48,17 @@ pub(crate) async fn serve(
         _ => None,
     };
 
+    let budget = match &request.purpose {
+        Purpose::Client { account, .. } => Some(context.budget_of(*account)),
+        _ => None,
+    };
+    let charge = budget.as_ref().map(|it| it.charge(budget::Purpose::Connection, CONNECTION_BYTES));
+    if matches!(charge, Some(None)) {
+        let why = "the account's clients have used up their memory on that host".to_owned();
+        return link::send(&mut stream, &Answer::Refused(why)).await;
+    }
+    let caller = request.processes.map(|processes| processes.caller);
+
     // The other host sends nothing before the answer, so a read ends only if it has given up. It
     // asks again and again while a large account loads, and those links must not pile up.
     let accepted = tokio::select! {
@@ -62,7 +74,7 @@ pub(crate) async fn serve(
 
     match accepted {
         Accepted::Done => {}
-        Accepted::Probes => presence::answer_probes(stream).await?,
+        Accepted::Probes => presence::answer_probes(context, stream, caller).await?,
         Accepted::Peer(door) => Box::pin(door.serve_peer(stream)).await,
         Accepted::Client { visit, entrance, peer } => {
             route::serve_forwarded(context, visit, &entrance, stream, peer).await;

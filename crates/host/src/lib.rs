@@ -5,17 +5,20 @@
 //! on two hosts are just a cluster, which the slots of its journal order.
 //!
 //! To follow a connection, read `route`, which finds the host that has the account, and then
-//! `residence`, which loads, moves and unloads it, and `copies`, which has other hosts load it too.
-//! `presence` notices that a host has died, `detour` publishes how far this one is from the
-//! journal, and `link` is what hosts say to each other. None of these touches a socket, a file or
-//! TLS, so that the simulation can run them. [`Running`] adds those for a real process, and `door`
-//! has its TLS.
+//! `residence`, which loads, moves and unloads it. `admission` decides whether it may be loaded,
+//! and `copies` has other hosts load it too. `presence` notices that another host has died, and
+//! `health` that this one cannot serve. `detour` publishes how far it is from the journal, `usage`
+//! what it carries, and `link` is what hosts say to each other. None of these touches a socket, a
+//! file or TLS, so that the simulation can run them. [`Running`] adds those for a real process, and
+//! `door` has its TLS.
 
+mod admission;
 mod catalogue;
 mod context;
 mod copies;
 mod detour;
 mod door;
+mod health;
 mod host;
 mod incoming;
 mod link;
@@ -31,6 +34,7 @@ mod running;
 mod service;
 mod steward;
 mod tenant;
+mod usage;
 
 pub use catalogue::{Catalogue, CatalogueError, is_catalogue, read_all as read_catalogue};
 pub use config::HostSettings as Settings;

@@ -68,7 +68,7 @@ pub(crate) struct Processes {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Purpose {
-    /// Every byte is sent back, as a sign of life.
+    /// Every byte is answered by one that says how the host is.
     Probe,
     /// A peer connection of the catalogue.
     CataloguePeer,

@@ -28,6 +28,9 @@ pub trait Members: Send + Sync + 'static {
     fn keeps_lost_entries(&self, _store: StoreName) -> bool {
         false
     }
+
+    /// See [`Site::check_disk`].
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>>;
 }
 
 impl Members for Site {
@@ -49,6 +52,10 @@ impl Members for Site {
 
     fn keeps_lost_entries(&self, store: StoreName) -> bool {
         Site::keeps_lost_entries(self, store)
+    }
+
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>> {
+        Site::check_disk(self).boxed()
     }
 }
 

@@ -20,7 +20,7 @@ const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The other hosts by name.
 #[derive(Default)]
 pub(crate) struct Neighbours {
-    /// Notifies only when a host is lost.
+    /// Notifies only when a host is lost or cut off.
     hosts: watch::Sender<BTreeMap<String, Neighbour>>,
     /// See [`Host::detour_ms`]. `None` until this host has first measured it.
     own_detour_ms: Mutex<Option<u32>>,
@@ -31,6 +31,10 @@ struct Neighbour {
     round_trips: VecDeque<Duration>,
     /// It has not answered the last probe.
     is_lost: bool,
+    /// It has shown through the catalogue that it runs, and still has not answered.
+    is_cut_off: bool,
+    /// Its last answer was that it cannot serve.
+    is_ailing: bool,
     last_alert: Option<Alert>,
 }
 
@@ -68,9 +72,11 @@ impl Neighbours {
         *self.own_detour_ms.lock() = Some(detour_ms);
     }
 
-    pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration) {
+    pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration, is_ailing: bool) {
         self.edit_quietly(host, |neighbour| {
             neighbour.is_lost = false;
+            neighbour.is_cut_off = false;
+            neighbour.is_ailing = is_ailing;
             neighbour.round_trips.push_front(round_trip);
             neighbour.round_trips.truncate(SAMPLES);
         });
@@ -80,6 +86,27 @@ impl Neighbours {
         self.hosts.send_if_modified(|hosts| {
             !std::mem::replace(&mut hosts.entry(host.name.clone()).or_default().is_lost, true)
         });
+    }
+
+    pub(crate) fn note_cut_off(&self, host: &Host) {
+        self.hosts
+            .send_modify(|hosts| hosts.entry(host.name.clone()).or_default().is_cut_off = true);
+    }
+
+    /// True if `host` runs, and this one cannot reach it.
+    pub(crate) fn is_cut_off(&self, host: &Host) -> bool {
+        self.hosts.borrow().get(&host.name).is_some_and(|it| it.is_cut_off)
+    }
+
+    /// Completes when `host` is next found to be cut off.
+    pub(crate) async fn cut_off(&self, host: &Host) {
+        let mut changes = self.hosts.subscribe();
+        while changes.changed().await.is_ok() && !self.is_cut_off(host) {}
+    }
+
+    /// True if `host` has last said that it cannot serve.
+    pub(crate) fn is_ailing(&self, host: &Host) -> bool {
+        self.hosts.borrow().get(&host.name).is_some_and(|it| it.is_ailing)
     }
 
     /// True if `host` has not answered the last probe.
@@ -137,7 +164,7 @@ mod tests {
         assert_eq!(neighbours.round_trip(&host).as_millis(), 270);
 
         for probe in [150, 900] {
-            neighbours.note_answer(&host, Duration::from_millis(probe));
+            neighbours.note_answer(&host, Duration::from_millis(probe), false);
         }
         assert_eq!(neighbours.round_trip(&host).as_millis(), 150);
     }

@@ -9,6 +9,9 @@
 //! connections, because the process has ended. A host that is far from the journal does not go by
 //! that sign for a near one, since a tunnel between the regions may be what refuses.
 //!
+//! Nor does a host that answers, and says that it cannot serve (`health`). It is set down by one
+//! that can.
+//!
 //! A wrong verdict loses nothing. The host sets itself up again and gets its accounts back. But the
 //! two moves are work, and its usual cause is a host with too much of that already. So each wrong
 //! verdict doubles the time that the same process gets to answer, or the moves could feed
@@ -20,18 +23,21 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Change, Contents, Host, Presence};
+use account::{Account, Ailment, Change, Contents, Host, Phase, Presence, placement};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
-use crate::link::{self, Purpose, Stream};
+use crate::link::{self, LinkError, Purpose, Stream};
+use crate::{health, usage};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// The time for an answer, besides the round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The same for a host that has just answered a suspicion, and so is not merely busy.
+const CUT_OFF_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long after a link was closed a refusal counts as the end of the process, and the pause
 /// between the attempts in that time.
 const DYING_TIME: Duration = Duration::from_secs(1);
@@ -74,10 +80,25 @@ pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(),
         // A process that stops must not overwrite the record of its successor, nor take back that
         // it is leaving.
         let is_allowed = match presence {
-            Presence::Up => context.stage() < Stage::Leaving,
+            Presence::Up => context.stage() < Stage::Leaving && !health::stays_down(context),
             _ => listed.is_some_and(|listed| listed.process == own.process),
         };
-        if is_allowed && listed.is_none_or(|listed| **listed != own) {
+        if !is_allowed {
+            return Ok((changes, ()));
+        }
+
+        // The load goes in the same change as the host, because the placement tells the releases
+        // apart by it.
+        let load = contents.loads.get(context.name());
+        if presence == Presence::Down {
+            changes.push(Change::Load(own.name.clone(), None));
+        } else if load.is_none_or(|load| load.process != own.process) {
+            if load.is_some() {
+                context.crash_noticed.get_or_init(Instant::now);
+            }
+            changes.push(Change::Load(own.name.clone(), Some(usage::memory_load(context))));
+        }
+        if listed.is_none_or(|listed| **listed != own) {
             changes.push(Change::Host(own));
         }
         Ok((changes, ()))
@@ -118,10 +139,13 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
         let may_rest = Instant::now() >= alert_until;
         context.may_rest.send_if_modified(|known| std::mem::replace(known, may_rest) != may_rest);
 
-        if is_doubted && publish(context, Presence::Up).await.is_ok() {
+        if is_doubted
+            && !health::stays_down(context)
+            && publish(context, Presence::Up).await.is_ok()
+        {
             tracing::warn!(
                 "this host was not listed as up, and has registered again; if this repeats, check \
-                 that the other hosts can reach its peer URL"
+                 that the other hosts can reach its peer URL, and that it reaches the database"
             );
         } else if is_doubted || context.parts.is_shared {
             drop(timeout(PROBE_INTERVAL, hosts.changed()).await);
@@ -141,7 +165,7 @@ pub(crate) async fn alert(context: &Context, host: &Host) {
 
     let is_up = |_: &Contents, listed: &Arc<Host>| listed.presence == Presence::Up;
     // If the catalogue is unavailable, that wakes them as well.
-    if set_presence(context, host, Presence::Suspected, is_up).await == Ok(true) {
+    if set_presence(context, host, Presence::Suspected, None, is_up).await == Ok(true) {
         context.neighbours.note_alert(host);
     }
 }
@@ -152,12 +176,14 @@ async fn set_presence(
     context: &Context,
     host: &Host,
     presence: Presence,
+    ailment: Option<Ailment>,
     allows: impl Fn(&Contents, &Arc<Host>) -> bool + Send + Sync,
 ) -> Result<bool, CatalogueError> {
     let plan = |contents: &Contents| {
         let listed = contents.hosts.get(&host.name);
         let listed = listed.filter(|it| it.process == host.process && allows(contents, it));
-        let change = listed.map(|listed| Change::Host(Host { presence, ..Host::clone(listed) }));
+        let change =
+            listed.map(|listed| Change::Host(Host { presence, ailment, ..Host::clone(listed) }));
         Ok((change.into_iter().collect(), listed.is_some()))
     };
     context.catalogue.change(plan).await
@@ -234,11 +260,54 @@ impl AnswerTime {
     }
 }
 
-/// Sends back what a prober sends, until it is silent.
-pub(crate) async fn answer_probes(mut stream: Stream) -> io::Result<()> {
+/// The answer to a probe, which is one byte. A host of an earlier release answers 0, and ignores
+/// what it is answered.
+#[derive(Clone, Copy)]
+struct Answer {
+    ailment: Option<Ailment>,
+    /// The prober's process is marked down in the catalogue of the host that answers.
+    is_prober_down: bool,
+}
+
+impl Answer {
+    const DATABASE: u8 = 1;
+    const DISK: u8 = 2;
+    const PROBER_DOWN: u8 = 4;
+
+    fn encode(self) -> u8 {
+        let ailment = match self.ailment {
+            None => 0,
+            Some(Ailment::Database) => Self::DATABASE,
+            Some(Ailment::Disk) => Self::DISK,
+        };
+        ailment | if self.is_prober_down { Self::PROBER_DOWN } else { 0 }
+    }
+
+    const fn decode(byte: u8) -> Self {
+        let ailment = match byte & (Self::DATABASE | Self::DISK) {
+            0 => None,
+            Self::DISK => Some(Ailment::Disk),
+            _ => Some(Ailment::Database),
+        };
+        Self { ailment, is_prober_down: byte & Self::PROBER_DOWN != 0 }
+    }
+}
+
+/// Answers the probes of the process `prober`, until it is silent.
+pub(crate) async fn answer_probes(
+    context: &Context,
+    mut stream: Stream,
+    prober: Option<u64>,
+) -> io::Result<()> {
+    let hosts = context.catalogue.subscribe_to_hosts();
+    let is_prober = |host: &&Arc<Host>| Some(host.process) == prober;
     loop {
-        let byte = timeout(ALERT_TIME, stream.read_u8()).await??;
-        stream.write_u8(byte).await?;
+        timeout(ALERT_TIME, stream.read_u8()).await??;
+        let presence = hosts.borrow().values().find(is_prober).map(|host| host.presence);
+        let is_prober_down = presence == Some(Presence::Down);
+        stream
+            .write_u8(Answer { ailment: context.health.ailment(), is_prober_down }.encode())
+            .await?;
         stream.flush().await?;
     }
 }
@@ -282,6 +351,7 @@ impl Prober {
                 self.declare(Presence::Down, runs, &error).await;
             } else if Instant::now() >= next_suspicion && self.suspect(&error).await {
                 next_suspicion = Instant::now() + SUSPICION_INTERVAL;
+                self.check_cut_off().await;
             }
             sleep(PROBE_INTERVAL).await;
         }
@@ -289,6 +359,45 @@ impl Prober {
 
     fn round_trip(&self) -> Duration {
         self.context.neighbours.round_trip(&self.host)
+    }
+
+    /// Notes that only the way between the two hosts is lost, if the other has answered a suspicion
+    /// and still takes no link.
+    async fn check_cut_off(&self) {
+        let listed = self.context.catalogue.contents().hosts.get(&self.host.name).cloned();
+        if !listed.is_some_and(|it| it.process == self.host.process && it.is_running()) {
+            return;
+        }
+
+        let limit = CUT_OFF_TIMEOUT + link::ROUND_TRIPS * self.round_trip();
+        let link = timeout(limit, self.context.link(&self.host, Purpose::Probe)).await;
+        if matches!(link, Err(_) | Ok(Err(LinkError::Unreachable(_)))) {
+            self.context.neighbours.note_cut_off(&self.host);
+        }
+    }
+
+    /// Sets down a host that has been saying since `since` that it cannot serve, if this one can.
+    async fn take_over(&self, ailment: Ailment, since: Instant) {
+        // Two answers are needed, and more from a process whose verdicts have proved wrong.
+        let health = &self.context.health;
+        let patience = PROBE_INTERVAL / 2 + (self.answer_time.now() - ANSWER_TIME);
+        if since.elapsed() < patience || !health.is_witness_of(ailment) {
+            return;
+        }
+
+        // This is asked again after the change's own read. If the database has failed for all, that
+        // read was slow, and this host is no witness any more.
+        let allows = |contents: &Contents, listed: &Arc<Host>| {
+            let is_up = contents.hosts.get(self.context.name()).is_some_and(|own| own.is_running());
+            is_up
+                && listed.is_running()
+                && health.is_witness_of(ailment)
+                && (ailment == Ailment::Database || is_replaceable(contents, listed))
+        };
+        let set = set_presence(&self.context, &self.host, Presence::Down, Some(ailment), allows);
+        if timeout(VERDICT_TIMEOUT, set).await == Ok(Ok(true)) {
+            tracing::warn!(host = self.host.name, ?ailment, "a host cannot serve, and is down");
+        }
     }
 
     /// Returns false if the catalogue is unavailable, so that the host could not be asked.
@@ -329,7 +438,7 @@ impl Prober {
             own.is_none_or(|own| own.presence != Presence::Down) && allows(listed)
         };
 
-        let set = set_presence(&self.context, &self.host, presence, allows);
+        let set = set_presence(&self.context, &self.host, presence, None, allows);
         match timeout(VERDICT_TIMEOUT, set).await {
             Ok(Ok(false)) => {}
             Ok(Ok(true)) if presence == Presence::Down => {
@@ -344,7 +453,7 @@ impl Prober {
 
     /// Exchanges a byte at each interval, and returns the error that ends that.
     async fn probe(&self, mut stream: Stream) -> io::Error {
-        let neighbours = &self.context.neighbours;
+        let mut ailing_since = None;
         loop {
             let sent = Instant::now();
             let exchange = async {
@@ -352,10 +461,24 @@ impl Prober {
                 stream.flush().await?;
                 stream.read_u8().await
             };
-            match timeout(PROBE_TIMEOUT + self.round_trip(), exchange).await {
-                Ok(Ok(_)) => neighbours.note_answer(&self.host, sent.elapsed()),
+            let answer = match timeout(PROBE_TIMEOUT + self.round_trip(), exchange).await {
+                Ok(Ok(byte)) => Answer::decode(byte),
                 Ok(Err(error)) => return error,
                 Err(late) => return late.into(),
+            };
+            self.context.neighbours.note_answer(
+                &self.host,
+                sent.elapsed(),
+                answer.ailment.is_some(),
+            );
+
+            // The catalogue of a host without the database may be out of date.
+            if answer.ailment != Some(Ailment::Database) {
+                self.context.health.hear(answer.is_prober_down);
+            }
+            match answer.ailment {
+                Some(ailment) => self.take_over(ailment, *ailing_since.get_or_insert(sent)).await,
+                None => ailing_since = None,
             }
 
             // The pause is a read, so that the end of the other process is noticed at once.
@@ -364,4 +487,14 @@ impl Prober {
             }
         }
     }
+}
+
+/// True if every account of `host` has another host that may lead it.
+fn is_replaceable(contents: &Contents, host: &Host) -> bool {
+    let has_leader = |hosts: Vec<&Arc<Host>>| hosts.first().is_some_and(|first| !first.is_observer);
+    let is_stranded = |account: &Account| {
+        has_leader(placement::hosts(contents, account))
+            && !has_leader(placement::hosts_without(contents, account, &host.name))
+    };
+    !contents.accounts().any(|account| account.phase == Phase::Active && is_stranded(account))
 }

@@ -13,20 +13,23 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::{Account, AccountId, AccountKey, Change, Contents, Throughput};
+use budget::Seat;
 use engine::Engine;
 use engine::replication::Role;
 use fairness::Share;
 use server::hosted::{Door, StoreName};
-use server::member::{MemberError, Stopped};
+use server::member::{Member, MemberError, Stopped};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
+use crate::admission::{Admission, Admitted};
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
 use crate::copies::{self, LOAD_TIMEOUT};
 use crate::link::{LinkError, Purpose};
 use crate::members::run_beside;
 use crate::residents::{Entry, Orders, ResidentState, Unavailable, Visit, Visitor};
+use crate::usage::Measurement;
 use crate::{presence, tenant};
 
 /// The first and the longest pause before a failed start or move is tried again.
@@ -52,6 +55,7 @@ pub(crate) async fn open(context: &Arc<Context>, id: AccountId) -> Result<Visit,
             match (state, entry.open_door()) {
                 (_, Some(door)) => return Ok(Visit::new(door, visitor)),
                 (ResidentState::Failed(why), _) => return Err(Unavailable::Failed(why)),
+                (ResidentState::Waiting(why), _) => return Err(Unavailable::Waiting(why)),
                 (ResidentState::Leaving, _) => break,
                 _ => drop(states.changed().await),
             }
@@ -71,16 +75,17 @@ fn arrive(context: &Arc<Context>, id: AccountId) -> Result<Visitor, Unavailable>
     if orders.hosts.is_empty() {
         return Err(Unavailable::NoHost);
     }
-    let throughput = orders.account.document.throughput;
-    Ok(context.residents.visit(id, || spawn(context, id, throughput, ResidentState::Loading)))
+    if context.has_given_up(&orders) {
+        return Err(Unavailable::Stopping);
+    }
+    Ok(visit(context, id, orders.account.document.throughput, ResidentState::Loading))
 }
 
 /// Removes the folder of an account that belongs elsewhere or is erased. It goes through the
 /// table, so that a client that arrives meanwhile waits for it.
 pub(crate) async fn evict(context: &Arc<Context>, id: AccountId) {
     let unused = Throughput { floor: 0, ceiling: None };
-    let visitor =
-        context.residents.visit(id, || spawn(context, id, unused, ResidentState::Leaving));
+    let visitor = visit(context, id, unused, ResidentState::Leaving);
     let entry = Arc::clone(&visitor.0);
     drop(visitor);
     if entry.is_leaving() {
@@ -88,16 +93,20 @@ pub(crate) async fn evict(context: &Arc<Context>, id: AccountId) {
     }
 }
 
-fn spawn(
+/// Visits an account. If it has no entry, it gets one in this `state`, and a task.
+fn visit(
     context: &Arc<Context>,
     id: AccountId,
     throughput: Throughput,
     state: ResidentState,
-) -> Arc<Entry> {
-    let entry = Arc::new(Entry::new(id, context.scheduler.share(throughput), state));
-    let residence = Residence { context: Arc::clone(context), entry: Arc::clone(&entry) };
-    tokio::spawn(residence.run());
-    entry
+) -> Visitor {
+    let budget = context.budget_of(id);
+    context.residents.visit(id, || {
+        let entry = Arc::new(Entry::new(id, context.scheduler.share(throughput), budget, state));
+        let residence = Residence { context: Arc::clone(context), entry: Arc::clone(&entry) };
+        tokio::spawn(residence.run());
+        entry
+    })
 }
 
 /// Why a member is stopped.
@@ -106,7 +115,7 @@ enum Departure {
     Idle,
     /// It serves on the host of this name now.
     Moved(String),
-    /// The account is not active or has no host, or this host is closing.
+    /// The account is not active or has no host, or this host is closing or cannot serve.
     Unwanted,
     /// It is to start again.
     Restart,
@@ -118,12 +127,23 @@ struct Turn<'a> {
     _permit: Option<SemaphorePermit<'a>>,
 }
 
-/// The message of a member that did not start or could not go on.
-struct Failure(String);
+/// A member that has started with these orders, and the room for its data.
+struct Loaded {
+    member: Member,
+    orders: Orders,
+    seat: Seat,
+}
 
-impl From<CatalogueError> for Failure {
+/// Why an account does not serve here, with the message for the operator.
+enum Obstacle {
+    /// Its member did not start or could not go on.
+    Failed(String),
+    NotAdmitted(String),
+}
+
+impl From<CatalogueError> for Obstacle {
     fn from(error: CatalogueError) -> Self {
-        Self(error.to_string())
+        Self::Failed(error.to_string())
     }
 }
 
@@ -145,19 +165,15 @@ impl Residence {
         }
 
         let mut pause = FIRST_PAUSE;
-        let mut last_failure = String::new();
+        let mut last_obstacle = String::new();
+        let mut admission = Admission::new(&self.context, &self.entry);
         while let Some(Orders { account, .. }) = self.orders() {
             let name = account.name().as_str();
-            match self.run_member(&account).await {
+            match self.run_member(&account, &mut admission).await {
                 Ok(Departure::Restart) => pause = FIRST_PAUSE,
                 Ok(departure) => return self.report(name, departure),
-                Err(Failure(error)) => {
-                    self.context.counters.failures.fetch_add(1, Relaxed);
-                    if error != last_failure {
-                        tracing::error!(account = name, error, "an account has failed");
-                        last_failure.clone_from(&error);
-                    }
-                    self.entry.state.send_replace(ResidentState::Failed(error));
+                Err(obstacle) => {
+                    self.show(name, obstacle, &mut last_obstacle);
                     if !self.wait_for_retry(pause).await {
                         return;
                     }
@@ -174,7 +190,7 @@ impl Residence {
             return None;
         }
         let orders = self.context.orders(&self.context.catalogue.contents(), self.entry.id)?;
-        (!orders.hosts.is_empty()).then_some(orders)
+        (!orders.hosts.is_empty() && !self.context.has_given_up(&orders)).then_some(orders)
     }
 
     /// Waits until the orders are no longer `known`.
@@ -185,27 +201,36 @@ impl Residence {
         }
     }
 
-    async fn run_member(&self, account: &Account) -> Result<Departure, Failure> {
-        let Some(turn) = self.await_turn().await else { return Ok(Departure::Unwanted) };
-        let Some(orders) = self.prepare(account).await? else { return Ok(Departure::Unwanted) };
-        let tenant = tenant::of_account(&self.context, &orders);
-        let account = Arc::clone(&orders.account);
-        if !account.is_founded && self.context.parts.identity.is_observer {
-            return Err(Failure(NOBODY_FOUNDS.to_owned()));
-        }
-
-        let member = tokio::select! {
+    async fn run_member(
+        &self,
+        account: &Account,
+        admission: &mut Admission<'_>,
+    ) -> Result<Departure, Obstacle> {
+        let loaded = tokio::select! {
             biased;
-            () = self.context.reached(Stage::Closing) => return Ok(Departure::Unwanted),
-            member = self.context.parts.members.start(&tenant) => member,
+            () = self.context.reached(Stage::Closing) => Ok(None),
+            () = self.given_up() => Ok(None),
+            loaded = Box::pin(self.load(account, admission)) => loaded,
         };
-        drop(turn);
-        let member = member.map_err(|error| failure(error, &account))?;
+        admission.conclude().await;
+        let Some(Loaded { member, orders, seat: _seat }) = loaded? else {
+            return Ok(Departure::Unwanted);
+        };
+        let account = Arc::clone(&orders.account);
         self.context.counters.loads.fetch_add(1, Relaxed);
+        if self.entry.loaded_memory.load(Relaxed) == 0 {
+            self.entry.loaded_memory.store(self.entry.budget.data_bytes(), Relaxed);
+        }
+        self.context.set_limit(self.entry.id, &self.entry.budget);
 
+        // These two are set for all clones of the services.
         let door = member.door();
-        // The pacer is set for all clones of the services.
-        drop(door.services().clone().with_pacer(Arc::<Share>::clone(&self.entry.share)));
+        let services = door.services().clone().with_pacer(Arc::<Share>::clone(&self.entry.share));
+        let context = Arc::downgrade(&self.context);
+        let id = self.entry.id;
+        let entrances = move || context.upgrade().map(|it| it.entrances(id)).unwrap_or_default();
+        drop(services.with_endpoints(Box::new(entrances)));
+
         *self.entry.peer_door.lock() = Some(door.clone());
         let mut ending = None;
         let serve = async {
@@ -223,8 +248,47 @@ impl Residence {
 
         match (ending, stopped.map_err(|error| failure(error, &account))?) {
             (Some(ending), _) => ending,
-            (None, Stopped::Removed) => Err(Failure("its member was removed".to_owned())),
+            (None, Stopped::Removed) => Err(Obstacle::Failed("its member was removed".to_owned())),
             (None, _) => Ok(Departure::Restart),
+        }
+    }
+
+    /// Waits until this host cannot serve, and another has the account.
+    async fn given_up(&self) {
+        self.context.health.giving_up().await;
+        let mut nudges = self.entry.nudge.subscribe();
+        while !self.context.health.has_given_up() || self.orders().is_some() {
+            drop(nudges.changed().await);
+        }
+    }
+
+    /// Starts the account's member once it is admitted. `None` if it is no longer wanted.
+    async fn load(
+        &self,
+        account: &Account,
+        admission: &mut Admission<'_>,
+    ) -> Result<Option<Loaded>, Obstacle> {
+        let Some(_far_turn) = self.await_turn().await else { return Ok(None) };
+        let Admitted { seat, turn } =
+            admission.admit(account).await.map_err(Obstacle::NotAdmitted)?;
+        let start = async {
+            let Some(orders) = self.prepare(account).await? else { return Ok(None) };
+            if !orders.account.is_founded && self.context.parts.identity.is_observer {
+                return Err(Obstacle::Failed(NOBODY_FOUNDS.to_owned()));
+            }
+            let tenant = tenant::of_account(&self.context, &orders, &self.entry.budget);
+            Ok(Some((self.context.parts.members.start(&tenant).await, orders)))
+        };
+
+        match turn.run(start).await? {
+            None => Ok(None),
+            Some((Ok(member), orders)) => Ok(Some(Loaded { member, orders, seat })),
+            Some((Err(MemberError::NoRoom), _)) => {
+                let reached = self.entry.budget.data_bytes();
+                drop(seat);
+                Err(Obstacle::NotAdmitted(admission.decline(reached).await))
+            }
+            Some((Err(error), orders)) => Err(failure(error, &orders.account)),
         }
     }
 
@@ -280,7 +344,7 @@ impl Residence {
     }
 
     /// Lets visitors in, and follows the orders until the member should stop.
-    async fn serve(&self, started: &Orders, door: Door) -> Result<Departure, Failure> {
+    async fn serve(&self, started: &Orders, door: Door) -> Result<Departure, Obstacle> {
         let Orders { account: started, defers, .. } = started;
 
         // This comes before the first client. Otherwise a journal that is lost with that client's
@@ -289,6 +353,7 @@ impl Residence {
             self.update_record(|account| account.is_founded = true).await?;
         }
         let engine = door.services().engine.clone();
+        let has_archive = door.services().archiver().is_some();
 
         // Another copy serves the clients meanwhile. They must not come here only to wait, or to
         // read less than they have seen there.
@@ -305,6 +370,10 @@ impl Residence {
             }
             engine.set_quota(Some(orders.account.document.quota_bytes));
             engine.set_auto_compaction(tenant::auto_compaction(&orders.account));
+            self.context.set_limit(self.entry.id, &self.entry.budget);
+            if has_archive {
+                self.entry.share.limit_writes(orders.account.document.quota_bytes);
+            }
             self.entry.share.set(orders.account.document.throughput);
 
             let duty = async {
@@ -319,7 +388,11 @@ impl Residence {
             tokio::select! {
                 biased;
                 () = self.orders_changed(&orders) => {}
-                () = &mut idle => return Ok(Departure::Idle),
+                () = &mut idle => {
+                    let last = Measurement::of(&self.entry, &engine);
+                    self.context.last_measurements.lock().insert(self.entry.id, last);
+                    return Ok(Departure::Idle);
+                }
                 departure = duty => return Ok(departure),
             }
         }
@@ -400,6 +473,27 @@ impl Residence {
         self.orders().as_ref().is_some_and(is_here)
     }
 
+    /// Tells visitors of an obstacle, and the log unless it was the `last` one too.
+    fn show(&self, account: &str, obstacle: Obstacle, last: &mut String) {
+        let mut is_new = |why: &String| std::mem::replace(last, why.clone()) != *why;
+        let state = match obstacle {
+            Obstacle::Failed(error) => {
+                self.context.counters.failures.fetch_add(1, Relaxed);
+                if is_new(&error) {
+                    tracing::error!(account, error, "an account has failed");
+                }
+                ResidentState::Failed(error)
+            }
+            Obstacle::NotAdmitted(why) => {
+                if is_new(&why) {
+                    tracing::warn!(account, why, "an account is not admitted");
+                }
+                ResidentState::Waiting(why)
+            }
+        };
+        self.entry.state.send_replace(state);
+    }
+
     fn report(&self, account: &str, departure: Departure) {
         let counters = &self.context.counters;
         match departure {
@@ -441,9 +535,9 @@ async fn give_up_lead(engine: &Engine) {
 }
 
 /// A single server's remedies name flags and commands that a host does not have.
-fn failure(error: MemberError, account: &Account) -> Failure {
+fn failure(error: MemberError, account: &Account) -> Obstacle {
     let restore = format!("`meridian account restore {}`", account.name());
-    Failure(match error {
+    Obstacle::Failed(match error {
         MemberError::Diverged(why) => format!(
             "{why}. If the database that has these entries cannot be recovered, run {restore}"
         ),

@@ -6,8 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use account::{Account, AccountId, Host};
+use budget::MemoryBudget;
 use fairness::Share;
 use grpc::{ByteStream, Peer};
 use parking_lot::Mutex;
@@ -26,6 +28,8 @@ pub struct Resident {
     pub connections: usize,
     /// Its share of the host.
     pub share: Arc<Share>,
+    /// Its part of the memory.
+    pub budget: Arc<MemoryBudget>,
 }
 
 /// The stages of an account's stay on a host.
@@ -33,6 +37,9 @@ pub struct Resident {
 pub enum ResidentState {
     /// Its member is starting.
     Loading,
+    /// It is not admitted, for this reason, which is no fault of its data. The next client makes
+    /// it try again.
+    Waiting(String),
     /// Its member runs.
     Serving(Door),
     /// Its member is stopping, or has stopped.
@@ -49,8 +56,10 @@ pub enum Unavailable {
     Inactive,
     /// No host of the account's regions is up.
     NoHost,
-    /// The host is shutting down.
+    /// The host is shutting down, or has given its accounts up.
     Stopping,
+    /// See [`ResidentState::Waiting`].
+    Waiting(String),
     /// See [`ResidentState::Failed`].
     Failed(String),
 }
@@ -62,7 +71,8 @@ impl fmt::Display for Unavailable {
             Self::NoHost => f.write_str(
                 "no host of the account's regions is up; start one, or change its regions",
             ),
-            Self::Stopping => f.write_str("the host is shutting down"),
+            Self::Stopping => f.write_str("the host is shutting down, or cannot serve"),
+            Self::Waiting(why) => write!(f, "the account cannot be loaded yet: {why}"),
             Self::Failed(why) => write!(f, "the account has failed: {why}"),
         }
     }
@@ -85,6 +95,10 @@ pub(crate) struct Orders {
 pub(crate) struct Entry {
     pub(crate) id: AccountId,
     pub(crate) share: Arc<Share>,
+    pub(crate) budget: Arc<MemoryBudget>,
+    /// The memory of its data when its first member here had loaded.
+    pub(crate) loaded_memory: AtomicU64,
+    pub(crate) created: Instant,
     /// Tells the task that its [`Orders`] may have changed.
     pub(crate) nudge: watch::Sender<()>,
     pub(crate) state: watch::Sender<ResidentState>,
@@ -100,10 +114,18 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(crate) fn new(id: AccountId, share: Arc<Share>, state: ResidentState) -> Self {
+    pub(crate) fn new(
+        id: AccountId,
+        share: Arc<Share>,
+        budget: Arc<MemoryBudget>,
+        state: ResidentState,
+    ) -> Self {
         Self {
             id,
             share,
+            budget,
+            loaded_memory: AtomicU64::new(0),
+            created: Instant::now(),
             nudge: watch::Sender::new(()),
             state: watch::Sender::new(state),
             visitors: watch::Sender::new(0),
@@ -124,6 +146,10 @@ impl Entry {
         let began = Instant::now();
         let mut regions = self.caught_up.subscribe();
         drop(regions.wait_for(|regions| regions.get(region).is_some_and(|at| *at > began)).await);
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        matches!(*self.state.borrow(), ResidentState::Loading)
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
@@ -249,6 +275,7 @@ impl Residents {
             state: entry.state.borrow().clone(),
             connections: *entry.clients.borrow(),
             share: Arc::clone(&entry.share),
+            budget: Arc::clone(&entry.budget),
         };
         self.all().into_iter().map(describe).collect()
     }

@@ -29,6 +29,8 @@ use crate::pass_through::pass_through;
 use crate::residence;
 use crate::residents::{Entry, Orders, Visit};
 
+/// The memory of a connection with its TLS, whether from a client or to another host.
+pub(crate) const CONNECTION_BYTES: usize = 40 << 10;
 /// How long a connection is held. gRPC's clients give up on one after 20 s, and open another.
 const HOLD_LIMIT: Duration = Duration::from_secs(30);
 /// The first and the longest pause between two attempts. A change of the hosts ends it early.
@@ -66,14 +68,21 @@ pub(crate) async fn serve_client(
     client: Stream,
     peer: Peer,
 ) {
+    let budget = context.budget_of(id);
+    let Some(mut charge) = budget.charge(budget::Purpose::Connection, CONNECTION_BYTES) else {
+        return;
+    };
+
     match Box::pin(timeout(HOLD_LIMIT, find(context, id, &peer))).await {
         Ok(Some(Destination::Here(visit))) => {
             visit.serve_client(client, peer, pending()).await;
         }
         Ok(Some(Destination::There(host, link))) => {
+            charge.force(2 * CONNECTION_BYTES);
             tokio::select! {
                 biased;
                 () = forward(context, &host, client, link) => {}
+                () = other_way_opens(context, id, &host) => {}
                 () = region_lost(context, id, &host, &peer) => {}
             }
         }
@@ -89,10 +98,9 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
     while context.stage() < Stage::Closing {
         hosts.mark_unchanged();
         let orders = context.orders(&context.catalogue.contents(), id)?;
-        // A host that defers would take the lead from one that is alive and better placed.
-        let stands_in = last_answer.elapsed() > STAND_IN_AFTER
-            && context.may_stand_in(&orders.account)
-            && !orders.defers;
+        let is_cut_off = orders.hosts.iter().all(|host| context.neighbours.is_cut_off(host));
+        let is_unreachable = is_cut_off || last_answer.elapsed() > STAND_IN_AFTER;
+        let stands_in = is_unreachable && may_stand_in(context, &orders);
 
         let attempt = async {
             if stands_in {
@@ -117,6 +125,12 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
         }
     }
     None
+}
+
+/// True if this host may serve an account whose hosts it cannot reach.
+fn may_stand_in(context: &Context, orders: &Orders) -> bool {
+    // A host that defers would take the lead from one that is alive and better placed.
+    context.may_stand_in(&orders.account) && !orders.defers && context.health.ailment().is_none()
 }
 
 async fn open_here(context: &Arc<Context>, id: AccountId) -> Result<Destination, Miss> {
@@ -205,7 +219,9 @@ async fn ask_hosts(
     }
 
     let mut miss = Miss::Unreachable;
-    for host in &hosts {
+    let is_hopeless =
+        |host: &Host| host.region == context.region() && context.neighbours.is_cut_off(host);
+    for host in hosts.iter().filter(|host| !is_hopeless(host)) {
         let entrance = entrance.clone();
         let purpose = Purpose::Client { account: orders.account.id, entrance, client: peer.into() };
         match context.link(host, purpose).await {
@@ -233,6 +249,19 @@ async fn forward(context: &Context, host: &Host, mut client: Stream, mut link: S
         biased;
         _ = pass_through(&mut client, &mut link) => {}
         () = gone => {}
+    }
+}
+
+/// Completes when `host` is cut off from this one, and the client would be served if it connected
+/// again. Its watches would otherwise stay open, and silent, until TCP gives up.
+async fn other_way_opens(context: &Context, id: AccountId, host: &Host) {
+    loop {
+        context.neighbours.cut_off(host).await;
+        let Some(orders) = context.orders(&context.catalogue.contents(), id) else { return };
+        let mut reachable = orders.hosts.iter().filter(|it| !context.neighbours.is_cut_off(it));
+        if may_stand_in(context, &orders) || reachable.any(|it| it.region == host.region) {
+            return;
+        }
     }
 }
 

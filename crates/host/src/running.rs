@@ -84,6 +84,7 @@ impl Running {
             is_shared,
             is_encrypted: config.flags.encryption_config.is_some(),
             domain: settings.domain.clone(),
+            memory_limit: site.memory_limit(),
             unload_after: settings.unload_after,
             links_per_account: incoming_links.div_ceil(2),
         });
@@ -216,5 +217,6 @@ fn identity(settings: &HostSettings) -> account::Host {
         is_drained: false,
         is_observer: config.is_observer,
         detour_ms: None,
+        ailment: None,
     }
 }

@@ -16,7 +16,7 @@ use crate::residence;
 /// others' folders as they were.
 const TIDY_DELAY: Duration = Duration::from_secs(10);
 
-/// Wakes only the accounts whose record has changed, unless the hosts have.
+/// Wakes only the accounts whose record or placement has changed, unless the hosts have.
 pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
     let mut changes = context.catalogue.subscribe();
     let mut known = Arc::new(Contents::default());
@@ -27,7 +27,11 @@ pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
             let record = |contents: &Contents| contents.account_by_id(entry.id).map(Arc::as_ptr);
             // An account that is in neither may have come and gone between the two.
             let is_same = record(&contents).is_some() && record(&contents) == record(&known);
-            if have_hosts_changed || !is_same {
+            let declined_by = |contents: &Contents| contents.footprint(entry.id).declined_by;
+            let has_new_footprint = contents.footprints.get(&entry.id).map(Arc::as_ptr)
+                != known.footprints.get(&entry.id).map(Arc::as_ptr);
+            let is_declined = has_new_footprint && declined_by(&contents) != declined_by(&known);
+            if have_hosts_changed || !is_same || is_declined {
                 entry.nudge.send_replace(());
             }
         }

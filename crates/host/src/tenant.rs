@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::{Account, AccountId};
+use budget::MemoryBudget;
 use engine::AutoCompaction;
 use server::hosted::{Founding, Keys, StoreName, Tenant};
 
@@ -22,6 +23,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         founding: Founding::Allowed,
         keys: if context.parts.is_encrypted { Keys::OfService } else { Keys::None },
         quota: None,
+        budget: None,
         auto_compaction: AutoCompaction::Periodic(CATALOGUE_HISTORY),
         backup_retention: None,
         network: network(context, None),
@@ -32,7 +34,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
     }
 }
 
-pub(crate) fn of_account(context: &Context, orders: &Orders) -> Tenant {
+pub(crate) fn of_account(context: &Context, orders: &Orders, budget: &MemoryBudget) -> Tenant {
     let account = &orders.account;
     Tenant {
         store: StoreName::Account(account.id.0),
@@ -41,6 +43,7 @@ pub(crate) fn of_account(context: &Context, orders: &Orders) -> Tenant {
         founding: if account.is_founded { Founding::Refused } else { Founding::Allowed },
         keys: keys_of(account),
         quota: Some(account.document.quota_bytes),
+        budget: Some(budget.clone()),
         auto_compaction: auto_compaction(account),
         backup_retention: account.document.retention.backup_seconds.map(Duration::from_secs),
         network: network(context, Some(account.id)),

@@ -153,7 +153,9 @@ fn loaded(resident: &Resident) -> Loaded {
     };
     let services = match &resident.state {
         host::ResidentState::Serving(door) => door.services(),
-        host::ResidentState::Loading => return without_store(ResidentState::Loading),
+        host::ResidentState::Loading | host::ResidentState::Waiting(_) => {
+            return without_store(ResidentState::Loading);
+        }
         host::ResidentState::Leaving => return without_store(ResidentState::Leaving),
         host::ResidentState::Failed(why) => {
             return Loaded { failure: Some(why.clone()), ..without_store(ResidentState::Failed) };

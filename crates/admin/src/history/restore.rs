@@ -186,7 +186,8 @@ async fn stop(claim: &Claim, account: &Account) -> Result<Account, ApiError> {
             filler: claim.filler,
             ..Account::clone(old)
         };
-        Ok((vec![Change::account(new)], Account::clone(old)))
+        // The state that comes may be far smaller or larger, and is measured anew.
+        Ok((vec![Change::account(new), Change::Footprint(old.id, None)], Account::clone(old)))
     };
     claim.api.host.catalogue().change(plan).await
 }
