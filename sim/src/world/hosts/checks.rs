@@ -19,7 +19,10 @@ use crate::world::final_checks::{LEASES_LATE, RECOVERY};
 use crate::world::server::to_time;
 use crate::world::truth::{Replayed, replay};
 use crate::world::workload::Activity;
-use crate::world::{MILLISECOND, Nanos, journal};
+use crate::world::{MILLISECOND, Nanos, SECOND, journal};
+
+/// An account that is suspected of several crashes waits for less than this.
+const LONGEST_HOLD: Nanos = 15 * 60 * SECOND;
 
 /// Marks a check that has failed, and has added its finding.
 struct Failed;
@@ -33,6 +36,7 @@ pub(super) fn run(service: &mut Service) {
 /// Heals all faults, and waits until the clients have done their last calls.
 fn recover(service: &mut Service) -> Result<(), Failed> {
     service.nemesis.heal(&mut service.machines);
+    service.is_healed = true;
     for account in &service.accounts {
         account.set_activity(Activity::Busy);
         account.workload.healed.store(true, Relaxed);
@@ -168,11 +172,15 @@ fn wait_until(
     expected: &str,
     holds: impl Fn(&Service, &Tenancy) -> bool,
 ) -> Result<(), Failed> {
-    let until = service.now() + RECOVERY;
+    let began = service.now();
+    let mut until = began + RECOVERY;
     while service.findings.is_empty() {
         let Some(late) = service.accounts.iter().find(|account| !holds(service, account)) else {
             return Ok(());
         };
+        if is_on_trial(service) && service.now() < began + LONGEST_HOLD {
+            until = service.now() + RECOVERY;
+        }
         if service.now() >= until {
             let finding = format!("not in time: {expected}; {}", describe(service, late));
             service.findings.push(finding);
@@ -180,6 +188,12 @@ fn wait_until(
         run_for(service, 50 * MILLISECOND);
     }
     Err(Failed)
+}
+
+/// True if an account may have to wait, because a host has crashed while it was loading it.
+fn is_on_trial(service: &Service) -> bool {
+    let mut hosts = service.machines.iter().filter_map(Machine::host);
+    hosts.any(|host| host.catalogue().contents().footprints.values().any(|it| it.trial.is_some()))
 }
 
 fn run_for(service: &mut Service, duration: Nanos) {

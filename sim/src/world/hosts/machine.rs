@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use account::{AccountId, Presence};
 use engine::Engine;
 use grpc::Peer;
 use host::{Host, Parts, ResidentState};
+use parking_lot::Mutex;
 use server::hosted::StoreName;
 use server::serve::VirtualListener;
 use state::Level;
@@ -39,6 +41,7 @@ pub(super) struct Machine {
     /// When the next process starts, if none runs.
     pub(super) start_at: Nanos,
     pub(super) paused_until: Nanos,
+    pub(super) bad_disk_until: Arc<AtomicU64>,
 }
 
 struct Process {
@@ -92,6 +95,7 @@ impl Machine {
             process: None,
             start_at: rng.below(2 * SECOND),
             paused_until: 0,
+            bad_disk_until: Arc::default(),
         }
     }
 
@@ -150,6 +154,8 @@ impl Machine {
             stores: self.stores.clone(),
             folders: Arc::clone(&self.folders),
             spawner: spawner.clone(),
+            bad_disk_until: Arc::clone(&self.bad_disk_until),
+            budgets: Mutex::default(),
         };
         let identity = account::Host {
             name: node.to_string(),
@@ -162,6 +168,7 @@ impl Machine {
             is_drained: false,
             is_observer: false,
             detour_ms: None,
+            ailment: None,
         };
         let host = runtime.enter(|| {
             Host::new(Parts {
@@ -171,6 +178,7 @@ impl Machine {
                 is_shared: true,
                 is_encrypted: false,
                 domain: None,
+                memory_limit: self.stores.memory.limit(),
                 unload_after: UNLOAD_AFTER,
                 links_per_account: usize::MAX,
             })

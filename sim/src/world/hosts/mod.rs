@@ -9,6 +9,7 @@
 
 mod checks;
 mod machine;
+mod memory;
 mod nemesis;
 mod service;
 mod site;

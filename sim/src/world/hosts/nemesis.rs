@@ -1,6 +1,8 @@
 //! Injects faults into hosts, their network and the database, and acts as their operator.
 
-use account::{Change, Contents};
+use std::sync::atomic::Ordering::Relaxed;
+
+use account::{AccountId, Change, Contents};
 
 use super::machine::{Loss, Machine};
 use super::site::Stores;
@@ -29,9 +31,15 @@ enum Fault {
     /// A host is drained, or gets its accounts back.
     Drain,
     ChangeCopies,
+    /// The disk of a host fails its checks.
+    BadDisk,
+    /// An account is larger or smaller at its next load.
+    Resize,
+    /// An account ends its host, and from then on every host that loads it.
+    FatalAccount,
 }
 
-const FAULTS: [(Fault, u64); 14] = [
+const FAULTS: [(Fault, u64); 16] = [
     (Fault::Crash(Loss::Process), 8),
     (Fault::Crash(Loss::Power), 6),
     (Fault::Crash(Loss::Disk), 3),
@@ -46,6 +54,8 @@ const FAULTS: [(Fault, u64); 14] = [
     (Fault::UnreliableJournal, 6),
     (Fault::Drain, 15),
     (Fault::ChangeCopies, 5),
+    (Fault::BadDisk, 5),
+    (Fault::Resize, 8),
 ];
 
 /// The action that ends a fault.
@@ -72,6 +82,10 @@ impl Nemesis {
         let share = *rng.pick(&[1000, 500, 250]);
         let mut faults = FAULTS.to_vec();
         faults.retain(|(fault, _)| matches!(fault, Fault::Drain) || rng.chance(share));
+        // It comes alone, because other faults can keep a trial from being noted.
+        if rng.chance(100) {
+            faults = vec![(Fault::FatalAccount, 1)];
+        }
         Self {
             net: net.clone(),
             stores: stores.clone(),
@@ -81,6 +95,12 @@ impl Nemesis {
             repairs: Vec::new(),
             rng,
         }
+    }
+
+    /// False if several copies of an account might not fit, or would each end a host.
+    pub(super) fn allows_copies(&self) -> bool {
+        self.stores.memory.limit().is_none()
+            && !matches!(self.faults[..], [(Fault::FatalAccount, _)])
     }
 
     /// Heals the faults that have expired, and injects a new one if it is due.
@@ -146,11 +166,31 @@ impl Nemesis {
                 let is_drained = self.rng.chance(600);
                 change(self.rng.pick(machines), move |contents| drain(contents, node, is_drained));
             }
+            Fault::BadDisk => {
+                let mut net = self.net.0.lock();
+                net.counts.bad_disks += 1;
+                let until = net.now + self.rng.between(SECOND, 25 * SECOND);
+                machines[at].bad_disk_until.store(until, Relaxed);
+            }
+            Fault::Resize => {
+                let id = self.rng.pick(accounts).id;
+                self.stores.memory.resize(id, &mut self.rng);
+            }
+            Fault::FatalAccount => self.make_fatal(&mut machines[at], accounts[0].id),
+            Fault::ChangeCopies if !self.allows_copies() => {}
             Fault::ChangeCopies => {
                 self.net.0.lock().counts.copies_changed += 1;
                 let account = self.rng.below(accounts.len() as u64) as usize;
                 accounts[account].document.copies = *self.rng.pick(&[1, 1, 2, 3]);
             }
+        }
+    }
+
+    /// Has an account end every host that loads it, beginning with this one if it serves there.
+    fn make_fatal(&mut self, machine: &mut Machine, id: AccountId) {
+        let now = self.net.0.lock().now;
+        if machine.engine(id).is_some() && self.stores.memory.make_fatal(id, now) {
+            machine.crash(Loss::Process, &mut self.rng);
         }
     }
 
@@ -222,17 +262,19 @@ impl Nemesis {
     /// Ends all faults. Drained hosts stay so.
     pub(super) fn heal(&mut self, machines: &mut [Machine]) {
         self.repair_until(Nanos::MAX);
+        self.stores.memory.heal();
         let mut net = self.net.0.lock();
         net.trace.record(JOURNAL, format_args!("all faults healed"));
         for machine in machines {
             net.machine(machine.node).dies_after = None;
             machine.paused_until = 0;
             machine.start_at = 0;
+            machine.bad_disk_until.store(0, Relaxed);
         }
     }
 }
 
-fn drain(contents: &Contents, node: Node, is_drained: bool) -> Vec<Change> {
+pub(super) fn drain(contents: &Contents, node: Node, is_drained: bool) -> Vec<Change> {
     match contents.hosts.get(&node.to_string()) {
         Some(host) if host.is_drained != is_drained => {
             vec![Change::Host(account::Host { is_drained, ..account::Host::clone(host) })]

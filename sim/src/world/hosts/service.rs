@@ -9,9 +9,9 @@ use account::AccountId;
 use parking_lot::Mutex;
 
 use super::machine::Machine;
-use super::nemesis::Nemesis;
+use super::nemesis::{Nemesis, drain};
 use super::site::Stores;
-use super::tenancy::Tenancy;
+use super::tenancy::{Tenancy, change};
 use crate::world::host::Host as Runtime;
 use crate::world::journal_message::JournalMessage;
 use crate::world::net::{self, Event, Net};
@@ -38,6 +38,7 @@ pub(super) struct Service {
     clients: Runtime,
     pub(super) accounts: Vec<Tenancy>,
     pub(super) nemesis: Nemesis,
+    pub(super) is_healed: bool,
     pub(super) findings: Vec<String>,
 }
 
@@ -52,7 +53,8 @@ impl Service {
         let state = net::State::new(Rng::new(plan.seed, 2), links, trace.clone());
         let net = Net(Arc::new(Mutex::new(state)));
         let config = ServerConfig::of(&mut rng, Deployment::Hosts, &scenario);
-        let stores = Stores::new((0..ACCOUNTS).map(|_| AccountId(rng.number())).collect());
+        let ids = (0..ACCOUNTS).map(|_| AccountId(rng.number())).collect();
+        let stores = Stores::new(ids, &mut Rng::new(plan.seed, 5));
         let machines =
             HOSTS.map(|node| Machine::new(node, &net, &stores, folder, &config, &mut rng));
 
@@ -63,10 +65,16 @@ impl Service {
             let workload = Workload::new(&net, HOSTS.into(), scenario.workload);
             Tenancy::start(number, *id, &clients, workload, rng)
         });
+        let nemesis = Nemesis::new(Rng::new(plan.seed, 3), &net, &stores);
+        let mut accounts: Vec<_> = accounts.collect();
+        if !nemesis.allows_copies() {
+            accounts.iter_mut().for_each(|account| account.document.copies = 1);
+        }
         Self {
-            accounts: accounts.collect(),
-            nemesis: Nemesis::new(Rng::new(plan.seed, 3), &net, &stores),
+            accounts,
+            nemesis,
             machines: machines.into(),
+            is_healed: false,
             findings: Vec::new(),
             net,
             stores,
@@ -107,6 +115,13 @@ impl Service {
         if now.is_multiple_of(SECOND / 2) {
             let through = self.rng.pick(&self.machines);
             self.accounts.iter().for_each(|account| account.declare(through));
+
+            // Scarce memory is enough only on all hosts together.
+            if self.is_healed && self.stores.memory.limit().is_some() {
+                for node in HOSTS {
+                    change(through, move |contents| drain(contents, node, false));
+                }
+            }
         }
     }
 

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::AccountId;
+use budget::MemoryBudget;
 use engine::replication::Joining;
 use futures::FutureExt;
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, pending, ready};
 use host::Members;
 use observe::metrics::Settings as MetricsSettings;
 use parking_lot::Mutex;
@@ -19,9 +22,11 @@ use services::{Authentication, Identity, Limits, Services};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use super::memory::Memory;
 use crate::world::capture;
 use crate::world::journal::Database;
 use crate::world::net::Net;
+use crate::world::rng::Rng;
 use crate::world::server::{CLUSTER, Spec};
 use crate::world::spawner::SimSpawner;
 
@@ -33,12 +38,14 @@ pub(super) struct Stores {
     accounts: Vec<AccountId>,
     /// In the order of the accounts, and then that of the catalogue.
     databases: Vec<Arc<Mutex<Database>>>,
+    pub(super) memory: Memory,
 }
 
 impl Stores {
-    pub(super) fn new(accounts: Vec<AccountId>) -> Self {
+    pub(super) fn new(accounts: Vec<AccountId>, rng: &mut Rng) -> Self {
+        let memory = Memory::new(&accounts, rng);
         let database = |number| Arc::new(Mutex::new(Database::numbered(number)));
-        Self { databases: (0..=accounts.len()).map(database).collect(), accounts }
+        Self { databases: (0..=accounts.len()).map(database).collect(), accounts, memory }
     }
 
     pub(super) fn accounts(&self) -> &[AccountId] {
@@ -65,10 +72,39 @@ pub(super) struct Site {
     pub(super) stores: Stores,
     pub(super) folders: Folders,
     pub(super) spawner: SimSpawner,
+    /// Until when the disk fails its checks.
+    pub(super) bad_disk_until: Arc<AtomicU64>,
+    /// The budgets of the accounts that this process has loaded.
+    pub(super) budgets: Mutex<BTreeMap<StoreName, MemoryBudget>>,
 }
 
 impl Site {
+    /// Takes the memory of an account that is being loaded, or ends the host if that is its effect.
+    async fn take_memory(&self, tenant: &Tenant) -> Result<(), MemberError> {
+        let (StoreName::Account(id), Some(budget)) = (tenant.store, &tenant.budget) else {
+            return Ok(());
+        };
+        let id = AccountId(id);
+        let now = self.spec.net.0.lock().now;
+        if self.stores.memory.ends_its_host(id, now) {
+            self.spec.net.0.lock().counts.fatal_loads += 1;
+            self.spec.net.0.lock().machine(self.spec.node).is_dead = true;
+            pending::<()>().await;
+        }
+
+        let Some(size) = self.stores.memory.size_of(id) else { return Ok(()) };
+        if !budget.admit_more(size) {
+            self.spec.net.0.lock().counts.loads_without_room += 1;
+            return Err(MemberError::NoRoom);
+        }
+        let mut budgets = self.budgets.lock();
+        budgets.insert(tenant.store, budget.clone());
+        Memory::check(budgets.values().map(MemoryBudget::data_bytes).sum());
+        Ok(())
+    }
+
     async fn open(&self, tenant: &Tenant) -> Result<Member, MemberError> {
+        self.take_memory(tenant).await?;
         let store = tenant.store;
         let spec = Spec {
             database: Arc::clone(self.stores.database(store)),
@@ -137,6 +173,11 @@ impl Members for Site {
         self.folders.lock().remove(&store);
         drop(std::fs::remove_dir_all(self.spec.folder.join(store.to_string())));
         ready(Ok(())).boxed()
+    }
+
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>> {
+        let works = self.spec.net.0.lock().now >= self.bad_disk_until.load(Relaxed);
+        ready(if works { Ok(()) } else { Err("its disk is full".to_owned()) }).boxed()
     }
 
     fn local_stores(&self) -> Vec<StoreName> {
