@@ -28,7 +28,7 @@ fn audited(when_full: &str) -> Setup {
     setup
 }
 
-async fn members(client: &mut Client) -> Vec<pb::Member> {
+pub(super) async fn members(client: &mut Client) -> Vec<pb::Member> {
     let request = pb::MemberListRequest { linearizable: true };
     let list =
         client.call::<_, pb::MemberListResponse>("/etcdserverpb.Cluster/MemberList", request);

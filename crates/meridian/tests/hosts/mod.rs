@@ -11,6 +11,8 @@ mod isolation;
 mod life;
 mod links;
 mod members;
+mod memory;
 mod mistakes;
 mod regions;
+mod sickness;
 pub(crate) mod support;

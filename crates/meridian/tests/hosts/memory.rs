@@ -1,0 +1,179 @@
+//! The memory of a host is divided among its accounts, and an account goes where there is room.
+
+use serde_json::{Value, json};
+use tonic::{Code, Status};
+use wire::authpb::Permission;
+use wire::etcdserverpb as pb;
+
+use super::commands::says;
+use super::isolation::watch_everything;
+use super::support::{Host, get};
+use crate::flags::bucket::Bucket;
+use crate::support::{Client, everything, refused, soon};
+
+const FULL: &str = "etcdserver: mvcc: database space exceeded";
+/// It leaves 32 MiB for all accounts.
+const LIMIT: &str = "--memory-limit=64MiB";
+
+/// A key of 256 KiB, which stays in memory.
+async fn put_large_key(client: &mut Client, nth: usize) -> Result<pb::PutResponse, Status> {
+    let key = format!("{nth:08}").repeat(32 << 10).into();
+    client.call("/etcdserverpb.KV/Put", pb::PutRequest { key, ..Default::default() }).await
+}
+
+/// Returns the number of large keys that the account has taken.
+async fn fill(client: &mut Client) -> usize {
+    for nth in 0..200 {
+        if let Err(status) = put_large_key(client, nth).await {
+            refused::<()>(Err(status), Code::ResourceExhausted, FULL);
+            return nth;
+        }
+    }
+    panic!("no key was refused");
+}
+
+fn quick(name: &str) -> Value {
+    json!({ "name": name, "throughput": { "floor": 1_000_000 } })
+}
+
+fn with_memory(name: &str, memory: &str) -> Value {
+    let mut document = quick(name);
+    document["memory"] = memory.into();
+    document
+}
+
+/// Waits for a finding of this check, and returns it.
+async fn finding(host: &Host, check: &str) -> Value {
+    soon(async {
+        loop {
+            let diagnosis = host.call("GET", "/v1/diagnosis", Value::Null).await;
+            let findings = diagnosis["findings"].as_array().unwrap();
+            if let Some(finding) = findings.iter().find(|finding| finding["check"] == check) {
+                return finding.clone();
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
+    let host = Host::start(&[LIMIT]);
+    let mut greedy = host.connect(&host.declare(with_memory("greedy", "4MiB")).await).await;
+    let mut quiet = host.connect(&host.create("quiet").await).await;
+
+    assert!((12..=18).contains(&fill(&mut greedy).await));
+    quiet.put("key", "value").await;
+
+    let pb::RangeRequest { key, range_end, .. } = everything();
+    let delete = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
+    let deleted: pb::DeleteRangeResponse =
+        greedy.call("/etcdserverpb.KV/DeleteRange", delete).await.unwrap();
+    let revision = deleted.header.unwrap().revision;
+    let compact = pb::CompactionRequest { revision, physical: true };
+    let _: pb::CompactionResponse = greedy.call("/etcdserverpb.KV/Compact", compact).await.unwrap();
+    soon(async { while put_large_key(&mut greedy, 0).await.is_err() {} }).await;
+}
+
+#[tokio::test]
+async fn roles_count_against_the_budget_and_a_higher_one_takes_effect_at_once() {
+    let host = Host::start(&[LIMIT]);
+    let mut client = host.connect(&host.declare(with_memory("shop", "2MiB")).await).await;
+    let add = pb::AuthRoleAddRequest { name: "role".to_owned() };
+    let _: pb::AuthRoleAddResponse = client.call("/etcdserverpb.Auth/RoleAdd", add).await.unwrap();
+
+    let mut grant = async |nth: u8| {
+        let perm = Some(Permission { key: vec![nth; 512 << 10].into(), ..Default::default() });
+        let request = pb::AuthRoleGrantPermissionRequest { name: "role".to_owned(), perm };
+        let path = "/etcdserverpb.Auth/RoleGrantPermission";
+        client.call::<_, pb::AuthRoleGrantPermissionResponse>(path, request).await
+    };
+    for nth in 1..=3 {
+        grant(nth).await.unwrap();
+    }
+    refused(grant(4).await, Code::ResourceExhausted, FULL);
+
+    host.declare(with_memory("shop", "3MiB")).await;
+    soon(async { while grant(4).await.is_err() {} }).await;
+}
+
+#[tokio::test]
+async fn leaked_streams_are_refused_and_leave_room_for_requests() {
+    let host = Host::start(&[LIMIT]);
+    let shop = host.declare(quick("shop")).await;
+    let mut client = host.connect(&shop).await;
+
+    let path = "/grpc.health.v1.Health/Watch";
+    let mut streams = Vec::new();
+    let refusal = loop {
+        match client.stream::<(), ()>(path, ()).await {
+            Ok(stream) => streams.push(stream),
+            Err(status) => break status,
+        }
+        assert!(streams.len() < 5000, "no stream was refused");
+    };
+    refused::<()>(Err(refusal), Code::ResourceExhausted, "etcdserver: too many requests");
+    assert!(streams.len() > 2000, "{}", streams.len());
+    assert_eq!(finding(&host, "account-clients").await["subject"], "account shop");
+
+    host.connect(&shop).await.put("key", "value").await;
+    watch_everything(&mut host.connect(&host.create("bank").await).await).await;
+}
+
+#[tokio::test]
+async fn an_account_that_is_large_when_it_is_first_measured_may_double() {
+    let archive = tempfile::tempdir().unwrap();
+    let archive = format!("--archive=file://{}", archive.path().display());
+    let host = Host::start(&["--memory-limit=160MiB", &archive]);
+    let mut client = host.connect(&host.declare(quick("shop")).await).await;
+    for nth in 1000..1080 {
+        put_large_key(&mut client, nth).await.unwrap();
+    }
+
+    // A branch comes with its data, as an account of an earlier release does. It has 20 MiB, and a
+    // new account could have 32.
+    says(&host, "account branch shop copy", "copy");
+    let mut copy = host.connect(&host.declare(quick("copy")).await).await;
+    assert!((70..=90).contains(&fill(&mut copy).await));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
+    let bucket = Bucket::start().await;
+    let large = Host::start_on(&bucket, &["--name=large", "--memory-limit=512MiB"]);
+    let of_big = large.declare(quick("big")).await;
+    let of_tiny = large.create("tiny").await;
+    let mut big = large.connect(&of_big).await;
+    big.put("order", "paid").await;
+    for nth in 0..136 {
+        put_large_key(&mut big, nth).await.unwrap();
+    }
+    large.connect(&of_tiny).await.put("order", "open").await;
+
+    // Whichever host the hash prefers, the account stays where it has room.
+    let small = Host::start_on(&bucket, &["--name=small", LIMIT]);
+    large.until("big", |account| account["placement"] == json!(["large"])).await;
+    let warning = finding(&large, "failover-memory").await;
+    assert!(warning["problem"].as_str().unwrap().contains("big"), "{warning}");
+
+    let large = large.stop("KILL");
+    let mut tiny = small.connect(&of_tiny).await;
+    assert_eq!(get(&mut tiny, "order").await.unwrap(), "open");
+    assert_eq!(finding(&small, "no-room").await["subject"], "account big");
+
+    let _large = large.start();
+    assert_eq!(get(&mut small.connect(&of_big).await, "order").await.unwrap(), "paid");
+}
+
+#[tokio::test]
+async fn an_unloaded_account_is_listed_with_its_size() {
+    let host = Host::start(&[]);
+    let shop = host.create("shop").await;
+    host.connect(&shop).await.put("key", &"v".repeat(5000)).await;
+
+    let host = host.stop("TERM").start();
+    let account = host.until("shop", |account| account["state"] == "unloaded").await;
+    assert_eq!(account["last_size"]["keys"], 1);
+    assert!((5000..5200).contains(&account["last_size"]["size_bytes"].as_u64().unwrap()));
+}

@@ -1,0 +1,162 @@
+//! A host that cannot serve gives up its accounts, and no client is left with it.
+
+use std::fs;
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use wire::etcdserverpb as pb;
+
+use super::isolation::watch_everything;
+use super::members::members;
+use super::support::{Credentials, Host, Setup, get};
+use crate::flags::bucket::Bucket;
+use crate::support::soon;
+
+/// Passes connections on to an address. While it is cut, it takes them and passes nothing.
+struct Relay {
+    address: SocketAddr,
+    is_cut: watch::Sender<bool>,
+}
+
+impl Relay {
+    async fn to(target: SocketAddr) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relay =
+            Self { address: listener.local_addr().unwrap(), is_cut: watch::Sender::new(false) };
+        let is_cut = relay.is_cut.subscribe();
+        tokio::spawn(async move {
+            while let Ok((caller, _)) = listener.accept().await {
+                tokio::spawn(pass_on(caller, target, is_cut.clone()));
+            }
+        });
+        relay
+    }
+
+    fn cut(&self, is_cut: bool) {
+        self.is_cut.send_replace(is_cut);
+    }
+}
+
+async fn pass_on(mut caller: TcpStream, target: SocketAddr, mut is_cut: watch::Receiver<bool>) {
+    let Ok(mut callee) = TcpStream::connect(target).await else { return };
+    tokio::select! {
+        biased;
+        _ = is_cut.wait_for(|is_cut| *is_cut) => {}
+        _ = copy_bidirectional(&mut caller, &mut callee) => return,
+    }
+    drop(is_cut.wait_for(|is_cut| !is_cut).await);
+}
+
+fn start_through(relay: &Relay, bucket: &Bucket, name: &str) -> Host {
+    let direct = bucket.address().to_string();
+    let journal = bucket.journal_flag().replace(&direct, &relay.address.to_string());
+    Host::start(&[&journal, &format!("--name={name}")])
+}
+
+/// Creates accounts until one is placed on `host`.
+async fn account_on(host: &Host, name: &str) -> (String, Credentials) {
+    for account in (0..).map(|nth| format!("a{nth}")) {
+        let credentials = host.create(&account).await;
+        if host.until(&account, |_| true).await["placement"] == json!([name]) {
+            return (account, credentials);
+        }
+    }
+    unreachable!()
+}
+
+async fn findings(host: &Host) -> String {
+    host.call("GET", "/v1/diagnosis", Value::Null).await["findings"].to_string()
+}
+
+/// Waits until the account's watch through `entrance` has been ended, and it is served there again.
+async fn is_served_again(entrance: &Host, credentials: &Credentials, fault: impl FnOnce()) {
+    let mut client = entrance.connect(credentials).await;
+    client.put("order", "paid").await;
+    let (_requests, mut events) = watch_everything(&mut client).await;
+
+    fault();
+    soon(events.message()).await.map(|_: Option<pb::WatchResponse>| ()).unwrap_err();
+    let mut client = entrance.connect(credentials).await;
+    assert_eq!(get(&mut client, "order").await.unwrap(), "paid");
+    client.put("order", "sent").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_without_the_database_forwards_its_clients_until_that_is_back() {
+    let bucket = Bucket::start().await;
+    let relay = Relay::to(bucket.address()).await;
+    let sick = start_through(&relay, &bucket, "sick");
+    let well = Host::start_on(&bucket, &["--name=well"]);
+    let (name, credentials) = account_on(&well, "sick").await;
+
+    is_served_again(&sick, &credentials, || relay.cut(true)).await;
+    well.until(&name, |account| account["placement"] == json!(["well"])).await;
+    assert!(findings(&well).await.contains("cannot reach the database"));
+
+    relay.cut(false);
+    well.until(&name, |account| account["members"]["sick"]["state"] == "serving").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_moves_if_the_database_is_gone_for_all() {
+    let bucket = Bucket::start().await;
+    let relay = Relay::to(bucket.address()).await;
+    let hosts = ["one", "two"].map(|name| start_through(&relay, &bucket, name));
+    let (name, credentials) = account_on(&hosts[0], "two").await;
+    let mut client = hosts[0].connect(&credentials).await;
+    let epoch = client.put("order", "paid").await.header.unwrap().raft_term;
+
+    relay.cut(true);
+    for host in &hosts {
+        host.process.says(&["this host cannot serve"]);
+    }
+    relay.cut(false);
+
+    let header = client.put("order", "sent").await.header.unwrap();
+    assert_eq!(header.raft_term, epoch);
+    let account = hosts[0].until(&name, |_| true).await;
+    assert_eq!(account["placement"], json!(["two"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_whose_data_directory_takes_no_write_gives_up_its_accounts() {
+    let bucket = Bucket::start().await;
+    let sick = Host::start_on(&bucket, &["--name=sick"]);
+    let well = Host::start_on(&bucket, &["--name=well"]);
+    let (name, credentials) = account_on(&well, "sick").await;
+
+    let gone = sick.setup.dir.path().join("gone");
+    let fault = || fs::rename(sick.setup.data_dir(), gone).unwrap();
+    is_served_again(&sick, &credentials, fault).await;
+    well.until(&name, |account| account["placement"] == json!(["well"])).await;
+    assert!(findings(&well).await.contains("its disk is full, fails or hangs"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_that_is_forwarded_does_not_outlast_a_cut_between_two_hosts() {
+    let bucket = Bucket::start().await;
+    let mut owner = Setup::new(&[&bucket.journal_flag(), "--name=owner"]);
+    let relay = Relay::to(owner.peer).await;
+    owner.flags.push(format!("--initial-advertise-peer-urls=https://{}", relay.address));
+    let owner = owner.start();
+    let entrance = Host::start_on(&bucket, &["--name=entrance"]);
+    let (_, credentials) = account_on(&owner, "owner").await;
+
+    is_served_again(&entrance, &credentials, || relay.cut(true)).await;
+    assert_eq!(get(&mut owner.connect(&credentials).await, "order").await.unwrap(), "sent");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_members_has_the_url_of_every_host() {
+    let bucket = Bucket::start().await;
+    let hosts = ["--name=one", "--name=two"].map(|name| Host::start_on(&bucket, &[name]));
+    let (_, credentials) = account_on(&hosts[0], "two").await;
+
+    let listed = members(&mut hosts[0].connect(&credentials).await).await;
+    let urls = [&hosts[1], &hosts[0]].map(|host| format!("https://{}", host.setup.client));
+    assert_eq!(listed.len(), 1);
+    assert_eq!(listed[0].client_ur_ls, urls);
+}
