@@ -749,6 +749,15 @@ components:
             place: {type: string, description: "A directory, or a URL without credentials."}
             archive: {type: [string, "null"]}
             is_encrypted: {type: boolean}
+        encryption:
+          description: The service's keys, and what still needs each old one. Empty without keys.
+          type: array
+          items:
+            type: object
+            required: [name, text]
+            properties:
+              name: {type: string, enum: [encryption, rotation, key, warning]}
+              text: {type: string}
         hosts: {type: array, items: {$ref: "#/components/schemas/HostRow"}}
         accounts: {type: array, items: {$ref: "#/components/schemas/AccountRow"}}
 

@@ -21,6 +21,9 @@ pub struct Diagnosis {
     pub findings: Vec<Finding>,
     /// `None` while that host has not opened the catalogue.
     pub backend: Option<Backend>,
+    /// The state of the service's keys, as that host has found it. Empty without encryption.
+    #[serde(default)]
+    pub encryption: Vec<Detail>,
     /// In the order of their names.
     pub hosts: Vec<HostRow>,
     /// In the order of their names.
@@ -58,6 +61,15 @@ pub struct Backend {
     pub archive: Option<String>,
     /// The host has an `--encryption-config`.
     pub is_encrypted: bool,
+}
+
+/// One line about encryption, as the status of a single server has it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Detail {
+    /// `encryption`, `rotation`, `key` or `warning`.
+    pub name: String,
+    /// For people.
+    pub text: String,
 }
 
 /// A host at a glance.

@@ -39,6 +39,7 @@ checks! {
     // The catalogue.
     OldCatalogue "old-catalogue" "The diagnosis rests on a catalogue that may be out of date."
     UnreadableRecord "unreadable-record" "A record of the catalogue cannot be read."
+    OldKey "old-key" "The service has a key that it does not write with."
 
     // Accounts.
     NoHost "no-host" "No host runs in the regions of an account."

@@ -90,12 +90,14 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     }
 
     let own = facts.observation(&facts.host);
+    let catalogue = own.and_then(|own| own.catalogue.as_ref());
     Diagnosis {
         verdict: verdict(findings.iter().map(|finding| finding.severity).max()),
         examined_by: facts.host.clone(),
         is_ready: own.is_some_and(|own| own.is_ready),
         findings: merge(findings),
-        backend: own.and_then(|own| Some(own.catalogue.as_ref()?.backend.clone())),
+        backend: catalogue.map(|member| member.backend.clone()),
+        encryption: catalogue.map(|member| member.encryption.clone()).unwrap_or_default(),
         hosts,
         accounts: rows,
     }
@@ -111,6 +113,16 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
         );
         let remedy = "Mend the other findings, and ask again.";
         out.about(Owner::Service, "catalogue").add(Notice, Check::OldCatalogue, problem, remedy);
+    }
+
+    let details = member.iter().flat_map(|member| &member.encryption);
+    let keys = Vec::from_iter(details.filter(|it| it.name == "key").map(|it| it.text.as_str()));
+    if !keys.is_empty() {
+        let problem =
+            format!("The service has keys that it does not write with: {}.", keys.join("; "));
+        let remedy = "Keep a key while it is needed. After that, remove it from \
+                      --encryption-config on every host.";
+        out.about(Owner::Service, "catalogue").add(Notice, Check::OldKey, problem, remedy);
     }
 }
 

@@ -15,7 +15,7 @@ use crate::api::{Api, Lack};
 use crate::error::ApiError;
 use crate::missing::{self, Missing};
 use crate::model::ResidentState;
-use crate::report::{Backend, Finding, Use};
+use crate::report::{Backend, Detail, Finding, Use};
 use crate::residents::lag_seconds;
 use crate::stranded;
 
@@ -46,6 +46,9 @@ pub(crate) struct CatalogueMember {
     /// It can make a linearizable read.
     pub(crate) is_current: bool,
     pub(crate) backend: Backend,
+    /// The service's keys encrypt only the catalogue, so this member knows all that needs them.
+    #[serde(default)]
+    pub(crate) encryption: Vec<Detail>,
     /// In the member's own words.
     pub(crate) findings: Vec<Finding>,
 }
@@ -123,7 +126,9 @@ fn catalogue_member(api: &Api, found: Diagnosis) -> CatalogueMember {
         archive: api.config.archive.as_ref().map(|archive| archive.url.to_string()),
         is_encrypted: api.host.is_encrypted(),
     };
-    CatalogueMember { is_current: summary.ready, backend, findings }
+    let details = summary.encryption.into_iter();
+    let encryption = details.map(|it| Detail { name: it.name, text: it.text }).collect();
+    CatalogueMember { is_current: summary.ready, backend, encryption, findings }
 }
 
 fn failed(Missing { id, why }: Missing) -> Loaded {

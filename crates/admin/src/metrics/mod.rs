@@ -162,6 +162,7 @@ fn catalogue(api: &Api, out: &mut Exposition) {
     out.single("meridian_catalogue_has_leader", Gauge, help, u8::from(status.leader.0 != 0));
     let help = "The size of the catalogue, with its history.";
     out.single("meridian_catalogue_size_bytes", Gauge, help, status.in_use_bytes);
+    services.metrics.encryption.expose(out);
     if let Some(archiver) = services.archiver() {
         diagnosis::expose_archive(&archiver, out);
     }

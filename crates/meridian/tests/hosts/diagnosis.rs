@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::history::with_archive;
+use super::history::{files, with_archive, with_key};
 use super::support::{Host, Setup, get};
 use crate::flags::bucket::Bucket;
 use crate::process::running::{Process, free_address};
@@ -123,6 +123,44 @@ async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_la
 
     host.declare(json!({ "name": "shop", "quota": "4MB" })).await;
     clears(&host, "quota").await;
+}
+
+/// Restarts the host with the key `new` before the one that it had.
+fn rotate(host: Host) -> Host {
+    let setup = host.stop("TERM");
+    let file = setup.dir.path().join("keys.yaml");
+    let both = "keys: [{name: new, secret: YW5vdGhlciBwYXNzd29yZA==}, ";
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("keys: [", both)).unwrap();
+    setup.start()
+}
+
+#[tokio::test]
+async fn an_old_key_may_be_destroyed_unless_a_backup_of_the_catalogue_needs_it() {
+    for (setup, words, is_needed) in [
+        (Setup::new(&[]), "may be destroyed", 0),
+        (with_archive(Setup::new(&[])), "is needed by the archive", 1),
+    ] {
+        let host = with_key(setup).start();
+        let archive = host.setup.dir.path().join("backup");
+        let has_backup =
+            || files(&archive).iter().any(|it| it.to_string_lossy().contains("checkp"));
+        eventually("a backup", || !archive.exists() || has_backup()).await;
+
+        let host = rotate(host);
+        let tells = |diagnosis: &Value| {
+            let lines = diagnosis["encryption"].as_array().unwrap().iter();
+            let mut texts = lines.map(|line| line["text"].as_str().unwrap());
+            texts.any(|text| text.starts_with("aesgcm:k#") && text.contains(words))
+        };
+        until(&host, tells).await;
+        says(&host, "status", 0, words);
+        says(&host, "doctor", 0, words);
+
+        let page = fetch(host.setup.admin, "/metrics").await;
+        let series = "meridian_encryption_key_needed{key=\"aesgcm:k#";
+        let line = page.lines().find(|line| line.starts_with(series)).expect(&page);
+        assert!(line.ends_with(&format!(" {is_needed}")), "{line}");
+    }
 }
 
 #[tokio::test]

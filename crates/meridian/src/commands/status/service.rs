@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use admin::Request;
-use admin::report::{AccountRow, Backend, Diagnosis, HostRow};
+use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
 use basics::{counted, human_size};
 use diagnosis::latency;
 use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
-use super::text::{headline, notice_names, row, styled_row};
+use super::text::{encryption_row, headline, notice_names, row, styled_row};
 use crate::commands::admin_client::AdminClient;
 use crate::commands::examination::{Report, write_findings};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
@@ -44,6 +44,7 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
     if let Some(found_backend) = &found.backend {
         accounts(&found.accounts, &mut sheet);
         backend(found_backend, &mut sheet);
+        encryption(found_backend, &found.encryption, &mut sheet);
     }
     notice_names(&notices, &mut sheet);
     sheet.finish()
@@ -145,5 +146,14 @@ fn backend(backend: &Backend, sheet: &mut Sheet) {
     };
     row("journal", &journal, sheet);
     row("backup", backend.archive.as_deref().unwrap_or("none"), sheet);
-    row("encryption", if backend.is_encrypted { "on" } else { "off" }, sheet);
+}
+
+fn encryption(backend: &Backend, details: &[Detail], sheet: &mut Sheet) {
+    // A host of an earlier release sends no details.
+    if details.is_empty() {
+        row("encryption", if backend.is_encrypted { "on" } else { "off" }, sheet);
+    }
+    for Detail { name, text } in details {
+        encryption_row(name, text, sheet);
+    }
 }

@@ -145,10 +145,13 @@ fn store(summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
         backup(summary.backup.as_ref(), now_ms, sheet);
     }
     for detail in &summary.encryption {
-        // Scripts wait for phrases such as "may be destroyed", which a line break would hide.
-        let text = without_error_numbers(&detail.text);
-        sheet.entry(&label(&detail.name, HEADING), &text, Wrap::OnTerminal);
+        encryption_row(&detail.name, &detail.text, sheet);
     }
+}
+
+pub(super) fn encryption_row(name: &str, text: &str, sheet: &mut Sheet) {
+    // Scripts wait for phrases such as "may be destroyed", which a line break would hide.
+    sheet.entry(&label(name, HEADING), &without_error_numbers(text), Wrap::OnTerminal);
 }
 
 fn went_back(view: &View<'_>, summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
