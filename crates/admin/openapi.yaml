@@ -772,6 +772,11 @@ components:
         remedy: {type: string}
         hosts: {$ref: "#/components/schemas/Texts"}
         accounts: {$ref: "#/components/schemas/Texts"}
+        caused_by_tenant:
+          description: >-
+            The account's own data or clients cause it. It is then a notice, except in the
+            diagnosis of that account.
+          type: boolean
 
     HostRow:
       type: object

@@ -23,7 +23,8 @@ test("an account with a problem is found among many, and its commands open its o
 
   const page = await open(t, url);
   const names = page.locator("[data-item]");
-  await see(page, "Needs attention", "#verdict");
+  // The quota is the tenant's matter, so only the account has a warning.
+  await see(page, "Healthy", "#verdict");
   await see(page, "Show all 121");
   assert.equal(await names.count(), 100);
   assert.equal(await names.first().textContent(), "web-shop");

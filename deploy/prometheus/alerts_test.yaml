@@ -78,6 +78,8 @@ tests:
       - {series: 'meridian_account_state{job="meridian",instance="host",account="good",state="serving"}', values: 1x30}
       - {series: 'meridian_account_state{job="meridian",instance="host",account="good",state="failed"}', values: _x28 1 stale}
       - {series: 'meridian_account_state{job="meridian",instance="host",account="bad",state="failed"}', values: 1x27 stale 1 1}
+      - {series: 'meridian_account_findings{job="meridian",instance="host",account="good",check="history",severity="warning"}', values: 1x30}
+      - {series: 'meridian_account_findings{job="meridian",instance="host",account="bad",check="quota",severity="critical"}', values: 1x30}
       - {series: 'meridian_account_size_bytes{job="meridian",instance="host",account="good"}', values: 70x30}
       - {series: 'meridian_account_size_bytes{job="meridian",instance="host",account="bad"}', values: 90x30}
       - {series: 'meridian_account_quota_bytes{job="meridian",instance="host",account="good"}', values: 100x30}
@@ -89,4 +91,8 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{instance="away"}', value: 1}
-          - {labels: '{instance="host",account="bad"}', value: 3}
+          - {labels: '{instance="host",account="bad"}', value: 4}
+      # Of these, only the failure is the operator's.
+      - expr: count by (alertname) (ALERTS{alertstate="firing", account="bad", severity!="info"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="MeridianAccountFailed"}', value: 1}]

@@ -1,5 +1,7 @@
 //! The diagnosis of a service, as the API sends it and the commands read it.
 
+use std::collections::BTreeMap;
+
 use diagnosis::Verdict;
 use serde::{Deserialize, Serialize};
 use wire::doctor::Severity;
@@ -48,6 +50,10 @@ pub struct Finding {
     pub hosts: Vec<String>,
     /// All accounts that have it.
     pub accounts: Vec<String>,
+    /// The account's own data or clients cause it. It is then a notice, except in the diagnosis
+    /// of that account.
+    #[serde(default)]
+    pub caused_by_tenant: bool,
 }
 
 /// Where a host keeps the stores. Holds no credentials.
@@ -110,6 +116,9 @@ pub struct AccountRow {
     /// That of its own findings, and of the critical ones of its hosts and the database.
     #[serde(with = "VerdictName")]
     pub verdict: Verdict,
+    /// The checks of its own findings, each with its highest severity. Only for the metrics.
+    #[serde(skip)]
+    pub(crate) checks: BTreeMap<String, Severity>,
     /// The hosts on which it is placed.
     pub hosts: Vec<String>,
     /// The regions that it declares, and then any others in which it runs.

@@ -10,6 +10,7 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 use super::check::Check;
 use super::merge::{About, Found, Owner};
 use super::observation::Loaded;
+use super::tenants::is_caused_by_tenant;
 
 /// A burst is over sooner, and delays are how a host is meant to deal with it.
 const LONG_THROTTLING_SECONDS: u64 = 5 * 60;
@@ -39,9 +40,9 @@ pub(super) fn check_records(contents: &Contents, out: &mut Found) {
 /// `now` is in Unix seconds.
 pub(super) fn check(contents: &Contents, account: &Account, now: i64, out: &mut Found) {
     if account.phase == Phase::Active {
-        let mut out = out.about(Owner::Account(account.name().as_str()), "");
-        check_placement(contents, account, &mut out);
-        check_certificates(account, now, &mut out);
+        let name = account.name().as_str();
+        check_placement(contents, account, &mut out.about(Owner::Account(name), ""));
+        check_certificates(account, now, &mut out.about(Owner::Tenant(name), ""));
     }
 }
 
@@ -179,9 +180,9 @@ pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut 
 
 /// For the account's member on `host`.
 pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: &mut Found) {
-    let owner = Owner::Account(account.name().as_str());
+    let name = account.name().as_str();
     if let Some(why) = &member.failure {
-        out.about(owner, "").add(
+        out.about(Owner::Account(name), "").add(
             Critical,
             Check::AccountFailed,
             format!("It has failed on host {host}: {why}"),
@@ -201,12 +202,15 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
             None => "Add a host, raise `throughput.floor` in its document, or slow its clients.",
         };
         let problem = format!("Its requests have been delayed for {lasted} on host {host}.");
-        out.about(owner, "").add(Warning, Check::AccountThrottled, problem, remedy);
+        // Up to its floor an account does not wait, so it asks for more than it was promised.
+        out.about(Owner::Tenant(name), "").add(Warning, Check::AccountThrottled, problem, remedy);
     }
 
     for finding in &member.findings {
         let is_whole = finding.subject == "cluster" || finding.subject.starts_with("member ");
         let part = if is_whole { "" } else { &finding.subject };
+        let is_tenants = is_caused_by_tenant(finding, member);
+        let owner = if is_tenants { Owner::Tenant(name) } else { Owner::Account(name) };
         out.about(owner, part).add(
             finding.severity,
             &finding.check,

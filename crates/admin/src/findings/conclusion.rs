@@ -87,6 +87,10 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
         rows.retain(|row| row.name == name);
         let hosts = rows.first().map_or(&[][..], |row| &row.hosts);
         findings.retain(|finding| concerns(finding, name, hosts));
+    } else {
+        for finding in findings.iter_mut().filter(|finding| finding.caused_by_tenant) {
+            finding.severity = Notice;
+        }
     }
 
     let own = facts.observation(&facts.host);
@@ -165,7 +169,13 @@ fn rate(rows: &mut [AccountRow], findings: &[Finding]) {
     }
 
     for row in rows {
-        let candidates = own.get(row.name.as_str()).into_iter().flatten().chain(&others);
+        let own = own.get(row.name.as_str()).map_or(&[][..], Vec::as_slice);
+        for finding in own {
+            let highest = row.checks.entry(finding.check.clone()).or_insert(Notice);
+            *highest = finding.severity.max(*highest);
+        }
+
+        let candidates = own.iter().chain(&others);
         let concerning = candidates.filter(|finding| concerns(finding, &row.name, &row.hosts));
         row.verdict = verdict(concerning.map(|finding| finding.severity).max());
     }
@@ -201,6 +211,7 @@ fn account_row(
         name: account.name().to_string(),
         state: views::state(&facts.contents, account, answers, &briefs),
         verdict: Verdict::Healthy,
+        checks: BTreeMap::new(),
         hosts: hosts.into_iter().collect(),
         regions: regions::describe(&facts.contents, account, &briefs, answered),
         quota_bytes: account.document.quota_bytes,

@@ -18,6 +18,8 @@ pub(super) enum Owner<'a> {
     Service,
     Host(&'a str),
     Account(&'a str),
+    /// An account whose own data or clients are the cause.
+    Tenant(&'a str),
 }
 
 /// Findings before they are merged. Each has one owner at most, and its `subject` is only the part
@@ -56,11 +58,12 @@ impl About<'_> {
             remedy: remedy.into(),
             hosts: Vec::new(),
             accounts: Vec::new(),
+            caused_by_tenant: matches!(self.owner, Owner::Tenant(_)),
         };
         match self.owner {
             Owner::Service => {}
             Owner::Host(name) => finding.hosts.push(name.to_owned()),
-            Owner::Account(name) => finding.accounts.push(name.to_owned()),
+            Owner::Account(name) | Owner::Tenant(name) => finding.accounts.push(name.to_owned()),
         }
         self.found.all.push(finding);
     }
@@ -70,7 +73,8 @@ impl About<'_> {
 pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kinds: BTreeMap<_, Vec<Finding>> = BTreeMap::new();
     for finding in findings {
-        kinds.entry((Reverse(finding.severity), finding.check.clone())).or_default().push(finding);
+        let kind = (Reverse(finding.severity), finding.caused_by_tenant, finding.check.clone());
+        kinds.entry(kind).or_default().push(finding);
     }
 
     let mut merged: Vec<Finding> = kinds.into_values().flat_map(merge_kind).collect();

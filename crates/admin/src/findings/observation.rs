@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use account::AccountId;
 use diagnosis::Asker;
+use engine::Pressure;
 use host::Resident;
 use serde::{Deserialize, Serialize};
 use wire::doctor::Diagnosis;
@@ -69,6 +70,9 @@ pub(crate) struct Loaded {
     pub(crate) lag_seconds: Option<f64>,
     /// For how long its requests have been delayed without a pause.
     pub(crate) throttled_seconds: u64,
+    /// Its keys fill the memory that it may have.
+    #[serde(default)]
+    pub(crate) has_too_many_keys: bool,
     /// In the member's own words.
     pub(crate) findings: Vec<Finding>,
 }
@@ -140,6 +144,7 @@ fn failed(Missing { id, why }: Missing) -> Loaded {
         is_leader: false,
         lag_seconds: None,
         throttled_seconds: 0,
+        has_too_many_keys: false,
         findings: Vec::new(),
     }
 }
@@ -154,6 +159,7 @@ fn loaded(resident: &Resident) -> Loaded {
         is_leader: false,
         lag_seconds: None,
         throttled_seconds: share.throttled_for.as_secs(),
+        has_too_many_keys: false,
         findings: Vec::new(),
     };
     let services = match &resident.state {
@@ -187,6 +193,7 @@ fn loaded(resident: &Resident) -> Loaded {
         usage: Some(usage),
         is_leader: status.leader == status.member,
         lag_seconds: lag_seconds(services),
+        has_too_many_keys: matches!(status.values.pressure, Pressure::TooManyKeys),
         findings: findings(found.findings),
         ..without_store(ResidentState::Serving)
     }
@@ -201,6 +208,7 @@ fn findings(found: Vec<wire::doctor::Finding>) -> Vec<Finding> {
         remedy: finding.remedy,
         hosts: Vec::new(),
         accounts: Vec::new(),
+        caused_by_tenant: false,
     };
     found.into_iter().map(convert).collect()
 }

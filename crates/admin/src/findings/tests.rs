@@ -66,6 +66,7 @@ fn load<'a>(facts: &'a mut Facts, account: &str, host: &str) -> &'a mut Loaded {
         is_leader: true,
         lag_seconds: None,
         throttled_seconds: 0,
+        has_too_many_keys: false,
         findings: Vec::new(),
     };
     let members = &mut observation(facts, host).accounts;
@@ -82,6 +83,7 @@ fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> F
         remedy: "Mend it.".to_owned(),
         hosts: Vec::new(),
         accounts: Vec::new(),
+        caused_by_tenant: false,
     }
 }
 
@@ -190,11 +192,32 @@ fn many_accounts_with_different_figures_share_a_finding_and_each_has_its_own() {
     assert_eq!(headings(&facts, None).len(), 3);
 
     fill(&mut facts, "d");
-    assert_eq!(headings(&facts, None), ["Warning quota 4 accounts (a, b, c, …)"]);
+    assert_eq!(headings(&facts, None), ["Notice quota 4 accounts (a, b, c, …)"]);
     let all = &conclude(&facts, None).findings[0];
     assert_eq!(all.problem, "For example, account a: a is full.");
     assert_eq!(all.accounts, ["a", "b", "c", "d"]);
     assert_eq!(conclude(&facts, Some("d")).findings[0].problem, "d is full.");
+}
+
+#[test]
+fn what_a_tenant_causes_is_in_the_verdict_of_its_account_and_not_of_the_service() {
+    let verdict_of_service = |check: &str, has_too_many_keys| {
+        let mut facts = service();
+        let member = load(&mut facts, "shop", "h2");
+        member.has_too_many_keys = has_too_many_keys;
+        member.findings.push(of_member(Critical, check, "cluster", "Writes fail."));
+
+        assert_eq!(conclude(&facts, Some("shop")).verdict, Verdict::Critical);
+        let service = conclude(&facts, None);
+        assert_eq!(service.accounts[0].verdict, Verdict::Critical);
+        service.verdict
+    };
+
+    assert_eq!(verdict_of_service("quota", false), Verdict::Healthy);
+    assert_eq!(verdict_of_service("memory", true), Verdict::Healthy);
+    for of_operator in ["memory", "writes", "archive-lag", "of-a-later-release"] {
+        assert_eq!(verdict_of_service(of_operator, false), Verdict::Critical, "{of_operator}");
+    }
 }
 
 #[test]
@@ -230,7 +253,7 @@ fn an_account_is_compared_with_its_document() {
 
     assert!(found(|it| load(it, "shop", "h2").throttled_seconds = 299).is_empty());
     let throttled = found(|it| load(it, "shop", "h2").throttled_seconds = 300);
-    assert_eq!(throttled, ["Warning account-throttled account shop"]);
+    assert_eq!(throttled, ["Notice account-throttled account shop"]);
     let failed = found(|it| load(it, "shop", "h2").failure = Some("no key".to_owned()));
     assert_eq!(failed, ["Critical account-failed account shop"]);
     let unreadable = found(|it| contents(it).set("accounts/shop", Some(b"?")));
@@ -271,10 +294,11 @@ fn a_trusted_certificate_that_expires_is_only_a_notice_beside_its_successor() {
         authority::issue_client(&ca, "api", Duration::from_hours(24 * days)).unwrap().certificate
     };
     let after = |days: i64, certificates: Vec<String>| {
-        found(|facts| {
-            facts.now += days * DAY;
-            declare(facts, "shop", |shop| shop.clients.certificates = certificates);
-        })
+        let mut facts = service();
+        facts.now += days * DAY;
+        declare(&mut facts, "shop", |shop| shop.clients.certificates = certificates);
+        assert_eq!(conclude(&facts, None).verdict, Verdict::Healthy);
+        headings(&facts, Some("shop"))
     };
 
     assert!(after(300, vec![issue(365)]).is_empty());

@@ -1,12 +1,13 @@
 //! The series of the accounts that a host has loaded.
 //!
 //! A member's own page has over a thousand series, which no Prometheus would take for each of a
-//! thousand accounts. So an account has only these, and no label but its name, a state and a
-//! region.
+//! thousand accounts. So an account has only these, and no label but its name and a few
+//! words from fixed lists.
 
 use std::collections::BTreeMap;
 
 use account::Contents;
+use diagnosis::severity_name;
 use observe::exposition::Exposition;
 use observe::exposition::Type::{self, Counter, Gauge};
 
@@ -113,6 +114,16 @@ pub(super) fn expose(
     out.head(name, Gauge, "The account's verdict: 0 is healthy, 1 warning and 2 critical.");
     for (row, _) in &accounts {
         out.value(name, &[("account", &row.name)], row.verdict as u8);
+    }
+
+    // An account that is not loaded can have findings too.
+    let name = "meridian_account_findings";
+    out.head(name, Gauge, "1 for each check that has found something in the account.");
+    for row in &diagnosis.accounts {
+        for (check, severity) in &row.checks {
+            let severity = severity_name(*severity);
+            out.value(name, &[("account", &row.name), ("check", check), ("severity", severity)], 1);
+        }
     }
 
     let name = "meridian_account_quota_bytes";

@@ -92,6 +92,9 @@ async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_la
 
     assert_eq!(finds(&host, "quota").await["accounts"], json!(["shop"]));
     says(&host, "doctor --account shop", 1, "Raise `quota` in the account's document");
+    says(&host, "account show shop", 0, "WARNING [quota] account shop");
+    says(&host, "doctor", 0, "NOTICE [quota] account shop");
+    says(&host, "status", 0, "warning: shop");
     says(&host, "doctor --account blog", 0, "Examined account blog. Status: healthy.");
     says(&host, "doctor --account none", 3, "there is no account none");
     says(&host, "status", 0, "1 new, 1 serving");
@@ -104,7 +107,9 @@ async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_la
 
     let page = fetch(metrics, "/metrics").await;
     for line in [
-        r#"meridian_findings{check="quota",severity="warning"} 1"#,
+        "meridian_verdict 0",
+        r#"meridian_findings{check="quota",severity="notice"} 1"#,
+        r#"meridian_account_findings{account="shop",check="quota",severity="warning"} 1"#,
         r#"meridian_account_verdict{account="shop"} 1"#,
         r#"meridian_account_quota_bytes{account="shop"} 2000000"#,
         r#"meridian_account_keys{account="shop"} 2"#,

@@ -169,10 +169,18 @@ groups:
         annotations:
           summary: "the account {{ $labels.account }} has failed on {{ $labels.instance }}"
           description: "`meridian doctor --admin URL --account {{ $labels.account }}` gives the reason."
+      # What a tenant can cause by itself pages no operator. Route these by `account` to the tenant.
+      - alert: MeridianAccountCritical
+        expr: meridian_account_findings{job="meridian", severity="critical"} > 0
+        for: 1m
+        labels: {severity: info}
+        annotations:
+          summary: "the account {{ $labels.account }} has the critical finding {{ $labels.check }}"
+          description: "`meridian account show {{ $labels.account }}` gives the cause and the remedy."
       - alert: MeridianAccountQuotaNearlyUsed
         expr: meridian_account_size_bytes{job="meridian"} / meridian_account_quota_bytes{job="meridian"} > 0.8
         for: 10m
-        labels: {severity: warning}
+        labels: {severity: info}
         annotations:
           summary: "the account {{ $labels.account }} uses {{ $value | humanizePercentage }} of its quota"
           description: "Raise `quota` or shorten `retention.history` in its document, or delete keys."

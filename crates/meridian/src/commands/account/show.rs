@@ -4,13 +4,16 @@ use account::Name;
 use admin::model::{
     AccountState, AccountView, RegionView, ResidentReport, ResidentState, StoreReport,
 };
+use admin::report::{Diagnosis, Finding};
 use admin::{Request, document};
 use basics::{counted, human_size};
 use diagnosis::latency;
 use serde_json::json;
+use wire::doctor::Severity;
 
 use super::list::region_state;
 use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::examination::write_findings;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
 
@@ -37,16 +40,36 @@ impl Task for Show {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let view: AccountView = admin.call(Request::get(format!("/v1/accounts/{}", self.name)))?;
         warn(console, &view.warnings);
-        console.result(&text(&view, admin.flags()), &json!(view));
+        let findings = findings(admin, &self.name).unwrap_or_else(|why| {
+            warn(console, &[format!("its findings are not known: {why}")]);
+            Vec::new()
+        });
+
+        let mut document = json!(view);
+        document["findings"] = json!(findings);
+        console.result(&text(&view, &findings, admin.flags()), &document);
         Ok(())
     }
 }
 
+/// The account's own warnings and critical findings. Doctor has those of its hosts too.
+fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
+    let path = format!("/v1/diagnosis?account={name}&repeated=true");
+    let Diagnosis { mut findings, .. } = admin.call(Request::get(path))?;
+    findings.retain(|it| it.severity != Severity::Notice && !it.accounts.is_empty());
+    Ok(findings)
+}
+
 /// `flags` lead the commands in the text to the same service.
-fn text(account: &AccountView, flags: &str) -> String {
+fn text(account: &AccountView, findings: &[Finding], flags: &str) -> String {
     let mut sheet = Sheet::new(Medium::of_stdout());
     let title = Cell::new(&format!("{}: ", account.name), HEADING);
     sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
+
+    if !findings.is_empty() {
+        let findings = Vec::from_iter(findings.iter().map(Finding::plain));
+        write_findings(&Vec::from_iter(&findings), Wrap::OnTerminal, &mut sheet);
+    }
 
     for section in [usage(account), identity(account, flags), document::summary(&account.document)]
     {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use admin::Request;
 use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
 use basics::{counted, human_size};
-use diagnosis::latency;
+use diagnosis::{Verdict, latency};
 use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
@@ -14,6 +14,8 @@ use crate::commands::admin_client::AdminClient;
 use crate::commands::examination::{Report, write_findings};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
+
+const NAMES_SHOWN: usize = 5;
 
 /// Prints the status, and returns true if the host that was asked is ready.
 pub(super) fn show(admin: &AdminClient, console: &mut Console<'_>) -> Result<bool, String> {
@@ -131,12 +133,27 @@ fn accounts(accounts: &[AccountRow], sheet: &mut Sheet) {
     }
     let states: Vec<_> = states.iter().map(|(state, count)| format!("{count} {state}")).collect();
     row("accounts", &states.join(", "), sheet);
+    unhealthy(accounts, sheet);
 
     let loaded = accounts.iter().filter_map(|account| account.usage);
     let size = human_size(loaded.clone().map(|usage| usage.size_bytes).sum());
     let keys = counted(loaded.clone().map(|usage| usage.keys).sum::<u64>(), "key");
     let connections = counted(loaded.map(|usage| usage.connections).sum::<u64>(), "connection");
     row("loaded", &format!("{size}, {keys}, {connections}"), sheet);
+}
+
+/// Names the accounts with problems, since those that a tenant causes are not in the verdict.
+fn unhealthy(accounts: &[AccountRow], sheet: &mut Sheet) {
+    for verdict in [Verdict::Critical, Verdict::Warning] {
+        let names = accounts.iter().filter(|it| it.verdict == verdict).map(|it| it.name.as_str());
+        let names = Vec::from_iter(names);
+        let list = match names.split_at(names.len().min(NAMES_SHOWN)) {
+            ([], _) => continue,
+            (shown, []) => shown.join(", "),
+            (shown, rest) => format!("{} and {} more", shown.join(", "), rest.len()),
+        };
+        row("", &format!("{}: {list}", verdict.name()), sheet);
+    }
 }
 
 fn backend(backend: &Backend, sheet: &mut Sheet) {

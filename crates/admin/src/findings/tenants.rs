@@ -1,0 +1,37 @@
+//! Tells what a tenant causes from what the operator must mend.
+//!
+//! A tenant can fill its quota or let its certificate expire whenever it likes. Such a finding has
+//! its full severity in the diagnosis of its account, and is a notice in that of the service. So
+//! it changes neither the service's verdict nor the series on which the operator is paged.
+
+use diagnosis::Check as OfMember;
+
+use super::observation::Loaded;
+use crate::report::Finding;
+
+/// True if the account's own data or clients cause this finding of its `member`. A check that is
+/// not listed is the operator's, so that a new one cannot go unheard.
+pub(super) fn is_caused_by_tenant(finding: &Finding, member: &Loaded) -> bool {
+    match OfMember::named(&finding.check) {
+        // The other causes are a slow or a full disk.
+        Some(OfMember::Memory) => member.has_too_many_keys,
+        // A full disk has the finding `writes` too, and a slow journal `latency` or `stalled`.
+        Some(
+            OfMember::Quota
+            | OfMember::History
+            | OfMember::Import
+            | OfMember::PrefixGrowth
+            | OfMember::LongRevisions
+            | OfMember::Overload
+            | OfMember::Logins
+            | OfMember::Snapshots
+            | OfMember::SlowReader
+            | OfMember::RequestMemory
+            | OfMember::SlowWatchers
+            | OfMember::ClientCertificate
+            | OfMember::LeaseLeak
+            | OfMember::WatchLeak,
+        ) => true,
+        _ => false,
+    }
+}
