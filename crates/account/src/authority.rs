@@ -22,6 +22,8 @@ pub const MAX_VALIDITY: Duration = Duration::from_hours(100 * 365 * 24);
 const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 /// The longest common name that RFC 5280 allows, in characters.
 const MAX_COMMON_NAME: usize = 64;
+/// The common name of an account's CA is this and its id.
+const ACCOUNT_PREFIX: &str = "Meridian account ";
 
 /// What a host uses a certificate for.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +59,12 @@ pub fn of_service() -> Result<KeyPair, AuthorityError> {
 /// # Errors
 /// No key could be generated.
 pub fn of_account(id: AccountId) -> Result<KeyPair, AuthorityError> {
-    new_authority(&format!("Meridian account {id}"))
+    new_authority(&format!("{ACCOUNT_PREFIX}{id}"))
+}
+
+/// The account whose CAs have this common name. Anybody can make a CA with such a name.
+pub(crate) fn account_named_by(common_name: &str) -> Option<AccountId> {
+    AccountId::parse(common_name.strip_prefix(ACCOUNT_PREFIX)?)
 }
 
 /// Makes a client's key and certificate. Once the account has enabled authentication, the client is

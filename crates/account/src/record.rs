@@ -10,6 +10,9 @@ use crate::document::Document;
 use crate::id::AccountId;
 use crate::name::Name;
 
+/// One revocation ends two CAs at most, and every host keeps every record in memory.
+const MAX_REVOKED: usize = 2;
+
 /// The operator's document, and what the service has added to it. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
@@ -27,6 +30,10 @@ pub struct Account {
     /// The account's own CAs, which sign the certificates of `account credentials`. The first one
     /// signs, and all are trusted.
     pub authorities: Vec<KeyPair>,
+    /// The certificates of its last revoked CAs, in PEM and the newest first. They admit nobody,
+    /// and only tell a client that was shut out from a stranger.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revoked: Vec<String>,
     /// Encrypts its journal, checkpoints and archive. `None` while the service has no key with
     /// which to protect it in the catalogue.
     pub key: Option<AccountKey>,
@@ -110,9 +117,17 @@ impl Account {
             phase: Phase::Active,
             is_founded: false,
             authorities: Vec::new(),
+            revoked: Vec::new(),
             key: None,
             filler: None,
         }
+    }
+
+    /// Revokes all of its CAs but the first `kept`.
+    pub fn revoke_authorities(&mut self, kept: usize) {
+        let revoked = self.authorities.drain(kept..).map(|authority| authority.certificate);
+        self.revoked.splice(..0, revoked);
+        self.revoked.truncate(MAX_REVOKED);
     }
 
     /// The declared name.

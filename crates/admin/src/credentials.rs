@@ -84,9 +84,10 @@ pub(crate) async fn revoke(call: Call) -> Result<Reply, ApiError> {
                     name = account.name()
                 )));
             }
-            Issued::Old => account.authorities.truncate(1),
-            Issued::All => account.authorities = vec![new_authority(&account)?],
+            Issued::Old => {}
+            Issued::All => account.authorities.insert(0, new_authority(&account)?),
         }
+        account.revoke_authorities(1);
         Ok((vec![Change::account(account.clone())], account))
     };
     let account = call.api.host.catalogue().change(plan).await?;

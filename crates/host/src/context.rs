@@ -22,6 +22,7 @@ use crate::link::{self, LinkError, Purpose, Stream};
 use crate::link_shares::LinkShares;
 use crate::members::Members;
 use crate::neighbours::Neighbours;
+use crate::refusals::Refusals;
 use crate::residents::{Orders, Residents};
 use crate::usage::Measurement;
 
@@ -67,6 +68,8 @@ pub struct Counters {
     pub failures: AtomicU64,
     /// The connections that are being forwarded to other hosts now.
     pub forwarded: AtomicU64,
+    /// The clients of accounts that were refused lately.
+    pub refusals: Refusals,
 }
 
 /// The stages of a host's process, in their order.

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::context::{Context, Stage};
 use crate::link::{self, Answer, Entrance, Processes, Purpose, Request, Stream};
+use crate::refusals::RefusalReason;
 use crate::residents::Visit;
 use crate::route::CONNECTION_BYTES;
 use crate::{presence, residence, route};
@@ -40,6 +41,7 @@ pub(crate) async fn serve(
     let _counted = match &request.purpose {
         Purpose::Client { account, .. } => match context.link_shares.take(*account) {
             None => {
+                context.counters.refusals.note(*account, RefusalReason::Connections);
                 let why = "the account has too many connections on that host".to_owned();
                 return link::send(&mut stream, &Answer::Refused(why)).await;
             }

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use rustls::pki_types::CertificateDer;
 use tls::{Certificate, Seconds, VerifyError};
 
-use super::rules::Trust;
+use super::rules::{Trust, read};
+use crate::authority;
 use crate::contents::Contents;
 use crate::id::AccountId;
 use crate::name::Name;
@@ -84,6 +85,15 @@ pub enum Refusal {
     TooManyCandidates,
     /// There is no certificate, there are too many, or one cannot be parsed.
     Malformed,
+}
+
+/// Why a certificate of an account no longer opens it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lapse {
+    /// It has expired, or is not valid yet.
+    OutOfDate,
+    /// The CA that has issued it was revoked.
+    Revoked,
 }
 
 impl Index {
@@ -202,6 +212,28 @@ impl Index {
                 issuer: parsed[0].issuer().to_string(),
             })
         })
+    }
+
+    /// Finds the account to which a refused certificate belongs, or `None` for a stranger's. What
+    /// a certificate says of itself never decides that: only a signature or a pin does.
+    #[must_use]
+    pub fn lapsed(&self, chain: &[CertificateDer<'_>], now: Seconds) -> Option<(AccountId, Lapse)> {
+        let parsed = parse(chain).ok()?;
+        let leaf = &parsed[0];
+
+        let (not_before, not_after) = leaf.validity();
+        let when_valid = now.max(not_before).min(not_after);
+        if when_valid != now
+            && let Ok(id) = self.find(chain, when_valid)
+        {
+            return Some((id, Lapse::OutOfDate));
+        }
+
+        let id = authority::account_named_by(&leaf.issuer().common_name()?)?;
+        let mut revoked = self.entries.get(&id)?.account.revoked.iter().flat_map(|pem| read(pem));
+        let is_revoked =
+            revoked.any(|der| Certificate::parse(&der).is_ok_and(|ca| leaf.is_signed_by(&ca)));
+        is_revoked.then_some((id, Lapse::Revoked))
     }
 
     fn ambiguous(&self, one: AccountId, other: AccountId) -> Refusal {

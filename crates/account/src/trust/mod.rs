@@ -8,5 +8,5 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use index::{Index, Refusal};
+pub use index::{Index, Lapse, Refusal};
 pub use rules::{ClientsError, Trust, check_clients, overlap};

@@ -201,7 +201,7 @@ impl Signer {
     }
 }
 
-fn read(text: &str) -> impl Iterator<Item = CertificateDer<'static>> + use<> {
+pub(super) fn read(text: &str) -> impl Iterator<Item = CertificateDer<'static>> + use<> {
     tls::certificates(text.as_bytes()).unwrap_or_default().all.into_iter()
 }
 

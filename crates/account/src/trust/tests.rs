@@ -231,3 +231,22 @@ fn clients_that_no_host_could_use_are_refused() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn an_expired_or_revoked_certificate_is_traced_to_its_account_and_a_forged_one_is_not() {
+    let later = now() + 2 * 86_400;
+    let mut shop = account("shop", Clients::default());
+    let own = chain(&issued_by(&shop));
+    // Its CA has the very name of the account's.
+    let forger = authority::of_account(shop.id).unwrap();
+    let forged = chain(&authority::issue_client(&forger, "root", DAY).unwrap().certificate);
+
+    assert_eq!(index([&shop]).lapsed(&own, now()), None);
+    assert_eq!(index([&shop]).lapsed(&own, later), Some((shop.id, Lapse::OutOfDate)));
+    assert_eq!(index([&shop]).lapsed(&forged, later), None);
+
+    shop.revoke_authorities(0);
+    assert!(index([&shop]).find(&own, now()).is_err());
+    assert_eq!(index([&shop]).lapsed(&own, now()), Some((shop.id, Lapse::Revoked)));
+    assert_eq!(index([&shop]).lapsed(&forged, now()), None);
+}

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use account::{Account, Contents, Document, Host, Phase, placement};
 use diagnosis::{Expiry, period};
+use host::{RefusalReason, Refused};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
@@ -176,6 +177,48 @@ pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut 
         "Mend what the reason names, and the host goes on by itself. Until then some of the data \
          remains, and the name is taken.",
     );
+}
+
+/// For the account's clients that `host` has refused.
+pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, out: &mut Found) {
+    let name = account.name().as_str();
+    let (severity, check, cause, remedy) = match refused.reason {
+        RefusalReason::Expired => (
+            Critical,
+            Check::RefusedCertificate,
+            "a client's certificate has expired, or is not valid yet",
+            format!(
+                "Give the client a new certificate, from `meridian account credentials {name}` or \
+                 from its own CA. If it has a new one, check the host's clock."
+            ),
+        ),
+        // To shut that client out may have been the purpose.
+        RefusalReason::Revoked => (
+            Warning,
+            Check::RefusedCertificate,
+            "a client's certificate was revoked",
+            format!(
+                "If that client should have access, give it a new certificate from `meridian \
+                 account credentials {name}`."
+            ),
+        ),
+        RefusalReason::Connections => (
+            Critical,
+            Check::RefusedConnections,
+            "the account has all the connections that it may have there",
+            "Find the client that leaks connections, or raise the host's limit on open files."
+                .to_owned(),
+        ),
+        RefusalReason::Other => return,
+    };
+
+    let problem = format!(
+        "Host {host} has refused {} of its connections, the last {} ago, because {cause}.",
+        refused.count,
+        period(refused.age_seconds)
+    );
+    let remedy = format!("{remedy} The host's log has the client's address.");
+    out.about(Owner::Tenant(name), "").add(severity, check, problem, remedy);
 }
 
 /// For the account's member on `host`.

@@ -53,6 +53,10 @@ checks! {
         "The requests of an account have been delayed for five minutes or more."
     TrustedCertificate "trusted-certificate"
         "A certificate or a CA in the document of an account expires soon."
+    RefusedCertificate "refused-certificate"
+        "A client of an account is refused, because its certificate has expired or was revoked."
+    RefusedConnections "refused-connections"
+        "A client of an account is refused, because the account has too many connections."
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     hosts::check(&facts.contents, &facts.answers, &mut found);
     accounts::check_records(&facts.contents, &mut found);
     check_own_catalogue(facts, &mut found);
-    check_erasures(facts, &mut found);
+    check_observed_accounts(facts, &mut found);
 
     let members = facts.members();
     let answered = facts.answered();
@@ -130,11 +130,18 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
     }
 }
 
-fn check_erasures(facts: &Facts, out: &mut Found) {
+/// What the hosts know of accounts without having loaded them.
+fn check_observed_accounts(facts: &Facts, out: &mut Found) {
     for (host, answer) in &facts.answers {
-        for (id, why) in answer.iter().flat_map(|observation| &observation.erasures) {
+        let Ok(observation) = answer else { continue };
+        for (id, why) in &observation.erasures {
             if let Some(account) = facts.contents.account_by_id(*id) {
                 accounts::check_erasure(account, host, why, out);
+            }
+        }
+        for refused in &observation.refusals {
+            if let Some(account) = facts.contents.account_by_id(refused.account) {
+                accounts::check_refusals(account, host, refused, out);
             }
         }
     }

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use account::AccountId;
 use diagnosis::Asker;
 use engine::Pressure;
-use host::Resident;
+use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use wire::doctor::Diagnosis;
 
 use crate::api::{Api, Lack};
@@ -39,6 +40,9 @@ pub(crate) struct Observation {
     /// The names of its accounts whose backup is missing or outdated.
     #[serde(default)]
     pub(crate) without_backup: Vec<String>,
+    /// The clients of any account that it has lately refused.
+    #[serde(default)]
+    pub(crate) refusals: Vec<Refused>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -101,6 +105,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         catalogue,
         accounts,
         erasures: api.obstacles.all(),
+        refusals: api.host.counters().refusals.recent(Instant::now()),
         stranded: stranded::names(api, Lack::Checkpoint),
         without_backup: stranded::names(api, Lack::Backup),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),

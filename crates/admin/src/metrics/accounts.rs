@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use account::Contents;
 use diagnosis::severity_name;
+use host::Refused;
 use observe::exposition::Exposition;
 use observe::exposition::Type::{self, Counter, Gauge};
 
@@ -140,6 +141,18 @@ pub(super) fn expose(
             if let Some(value) = member.usage.as_ref().and_then(value) {
                 out.value(name, &[("account", &row.name)], value);
             }
+        }
+    }
+}
+
+/// The host that a client reaches refuses it, wherever its account is.
+pub(super) fn expose_refusals(contents: &Contents, refusals: &[Refused], out: &mut Exposition) {
+    let name = "meridian_account_refused_connections_total";
+    out.head(name, Counter, "Connections of the account's own clients that were refused.");
+    for Refused { account, reason, count, .. } in refusals {
+        if let Some(account) = contents.account_by_id(*account) {
+            let labels = [("account", account.name().as_str()), ("reason", reason.as_str())];
+            out.value(name, &labels, *count);
         }
     }
 }

@@ -82,6 +82,7 @@ fn text(api: &Api, own: &Observation, started: Started) -> String {
     catalogue(api, &mut out);
     pool(api, &mut out);
     accounts::expose(&api.config.region, &contents, &diagnosis, &own.accounts, &mut out);
+    accounts::expose_refusals(&contents, &own.refusals, &mut out);
     process::expose(&mut out, started);
     out.finish()
 }

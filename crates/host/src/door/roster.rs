@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
 use crate::host::Host;
+use crate::refusals::RefusalReason;
 
 /// What the accounts trust, and which of them have connections through this host's door.
 pub(super) struct Roster {
@@ -129,6 +130,11 @@ impl Roster {
                 self.catch_up.was_in_vain(client, Instant::now());
             }
         }
+        if account.is_err()
+            && let Some((owner, lapse)) = self.known.read().index.lapsed(&chain, now)
+        {
+            self.host.counters().refusals.note(owner, lapse.into());
+        }
         Ok(Verdict { account: account?, chain, at: now, revision })
     }
 
@@ -138,6 +144,7 @@ impl Roster {
         let connections = connected.entry(verdict.account).or_default();
         if connections.receiver_count() >= self.share {
             drop(connected);
+            self.host.counters().refusals.note(verdict.account, RefusalReason::Connections);
             return Err(format!(
                 "the account {} has {} connections at this host, half of what it can have open; \
                  find the client that leaks them, or raise the limit on open files",

@@ -16,6 +16,7 @@ use super::support::{Host, Setup, get};
 use crate::flags::bucket::Bucket;
 use crate::process::running::{Process, free_address};
 use crate::support::{eventually, soon};
+use crate::tls::support::Leaf;
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -29,7 +30,7 @@ fn meridian(host: &Host, line: &str) -> (i32, String) {
 }
 
 #[track_caller]
-fn says(host: &Host, line: &str, code: i32, words: &str) {
+pub(super) fn says(host: &Host, line: &str, code: i32, words: &str) {
     let (actual, text) = meridian(host, line);
     assert!(actual == code && text.contains(words), "{line}: {actual}\n{text}");
 }
@@ -70,12 +71,12 @@ fn finding<'a>(diagnosis: &'a Value, check: &str) -> Option<&'a Value> {
     diagnosis["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check)
 }
 
-async fn finds(host: &Host, check: &str) -> Value {
+pub(super) async fn finds(host: &Host, check: &str) -> Value {
     let diagnosis = until(host, |diagnosis| finding(diagnosis, check).is_some()).await;
     finding(&diagnosis, check).unwrap().clone()
 }
 
-async fn clears(host: &Host, check: &str) {
+pub(super) async fn clears(host: &Host, check: &str) {
     until(host, |diagnosis| finding(diagnosis, check).is_none()).await;
 }
 
@@ -166,6 +167,34 @@ async fn an_old_key_may_be_destroyed_unless_a_backup_of_the_catalogue_needs_it()
         let line = page.lines().find(|line| line.starts_with(series)).expect(&page);
         assert!(line.ends_with(&format!(" {is_needed}")), "{line}");
     }
+}
+
+#[tokio::test]
+async fn a_client_that_is_locked_out_is_reported_for_its_account_and_a_stranger_is_not() {
+    let host = Host::start(&["--domain=etcd.test"]);
+    let shop = host.create("shop").await;
+    let stranger = shop.with(Leaf::named("root").self_signed());
+    assert!(host.page("shop.etcd.test", &stranger, "/version").await.is_err());
+    says(&host, "doctor --account shop", 0, "healthy");
+
+    host.call("POST", "/v1/accounts/shop/revoke", json!({ "issued": "all" })).await;
+    assert!(host.page("127.0.0.1", &shop, "/version").await.is_err());
+    says(&host, "doctor --account shop", 1, "certificate was revoked");
+
+    let brief = host.credentials("shop", json!({ "valid_for": "1s" })).await;
+    soon(async {
+        while host.page("127.0.0.1", &brief, "/version").await.is_ok() {
+            tokio::time::sleep(POLL).await;
+        }
+    })
+    .await;
+    says(&host, "doctor --account shop", 2, "certificate has expired");
+    says(&host, "account show shop", 0, "CRITICAL [refused-certificate] account shop");
+    says(&host, "doctor", 0, "NOTICE [refused-certificate] account shop");
+
+    let page = fetch(host.setup.admin, "/metrics").await;
+    let series = r#"meridian_account_refused_connections_total{account="shop",reason="expired"} 1"#;
+    assert!(page.contains(series) && page.contains("\nmeridian_verdict 0\n"), "{page}");
 }
 
 #[tokio::test]

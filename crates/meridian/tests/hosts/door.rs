@@ -6,6 +6,7 @@ use rustls::{HandshakeKind, ProtocolVersion};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::diagnosis::finds;
 use super::support::{Credentials, Host, Setup, get, page};
 use crate::process::running::{Process, run};
 use crate::support::soon;
@@ -224,6 +225,7 @@ async fn one_account_gets_half_of_the_connections_of_a_host() {
     let one_more = host.page(NO_NAME, &greedy, "/version").await;
     assert!(one_more.unwrap_or_default().is_empty());
     host.process.says(&["rejected connection", "the account greedy has 10 connections"]);
+    assert_eq!(finds(&host, "refused-connections").await["accounts"], json!(["greedy"]));
     assert!(opens(&host, NO_NAME, &modest).await);
 }
 
