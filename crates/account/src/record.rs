@@ -37,6 +37,9 @@ pub struct Account {
     /// Encrypts its journal, checkpoints and archive. `None` while the service has no key with
     /// which to protect it in the catalogue.
     pub key: Option<AccountKey>,
+    /// Its key came late, and its journal and checkpoints have been rewritten with it since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rewritten: bool,
     /// While it is [`Phase::Filling`], a random number of the one branch or restore that may write
     /// to its store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,6 +122,7 @@ impl Account {
             authorities: Vec::new(),
             revoked: Vec::new(),
             key: None,
+            is_rewritten: false,
             filler: None,
         }
     }
@@ -128,6 +132,12 @@ impl Account {
         let revoked = self.authorities.drain(kept..).map(|authority| authority.certificate);
         self.revoked.splice(..0, revoked);
         self.revoked.truncate(MAX_REVOKED);
+    }
+
+    /// True unless its journal and its checkpoints are known to be encrypted throughout.
+    #[must_use]
+    pub fn may_have_clear_text(&self) -> bool {
+        self.key.as_ref().is_none_or(|key| key.came_late && !self.is_rewritten)
     }
 
     /// The declared name.

@@ -1,20 +1,19 @@
 //! What all handlers share: the host, and its view of the catalogue.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, AccountId, Contents};
+use account::{Account, Contents};
 use config::Config;
 use diagnosis::Cached;
 use host::Host;
 use observe::process::Started;
-use parking_lot::Mutex;
 use server::hosted::Site;
 use tokio::io::DuplexStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 
+use crate::agenda::Agenda;
 use crate::error::ApiError;
 use crate::jobs::Jobs;
 use crate::obstacles::Obstacles;
@@ -36,8 +35,8 @@ pub(crate) struct Api {
     pub(crate) obstacles: Obstacles,
     /// The records of the accounts whose stores the last search has not found.
     pub(crate) missing: Cached<Vec<Arc<Account>>>,
-    /// Its accounts that wait to be loaded for what they lack.
-    pub(crate) stranded: Mutex<BTreeSet<(Lack, AccountId)>>,
+    /// What its accounts need, and what was left unfinished in them.
+    pub(crate) agenda: Agenda,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.
@@ -74,13 +73,6 @@ pub(crate) struct Known {
     pub(crate) contents: Arc<Contents>,
     /// Says that `contents` may be out of date, and why.
     pub(crate) warning: Option<String>,
-}
-
-/// What a stranded account lacks.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lack {
-    Checkpoint,
-    Backup,
 }
 
 impl Api {

@@ -7,6 +7,7 @@
 //! The commands use [`Request`], the answers in [`model`] and [`report`], and [`document`].
 
 mod accounts;
+mod agenda;
 mod api;
 mod apply;
 mod call;
@@ -33,7 +34,7 @@ mod request;
 mod residents;
 mod routes;
 mod serve;
-mod stranded;
+mod upkeep;
 mod views;
 
 pub use error::{ApiError, Code};

@@ -19,6 +19,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use wire::grpc::ByteStream;
 
+use crate::agenda::Agenda;
 use crate::api::{Api, Backing};
 use crate::call::Caller;
 use crate::connection::{Connection, Offer, ROOM_BYTES};
@@ -26,7 +27,7 @@ use crate::erasure;
 use crate::guard::Transport;
 use crate::jobs::Jobs;
 use crate::obstacles::Obstacles;
-use crate::stranded;
+use crate::upkeep;
 
 /// The open connections of one listener, and those from all hosts. Further ones wait.
 const MAX_CONNECTIONS: usize = 256;
@@ -83,7 +84,7 @@ impl Admin {
         std::future::pending().await
     }
 
-    /// Gives the listeners their host, serves the other hosts, and erases what is due.
+    /// Gives the listeners their host, serves the other hosts, and looks after the accounts.
     #[boxed]
     pub async fn run(&self, running: &Running) -> Infallible {
         let (sender, own_connections) = mpsc::channel(MAX_CONNECTIONS);
@@ -94,14 +95,14 @@ impl Admin {
             jobs: Jobs::default(),
             obstacles: Obstacles::default(),
             missing: Cached::default(),
-            stranded: parking_lot::Mutex::default(),
+            agenda: Agenda::default(),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });
         self.api.send_replace(Some(Arc::clone(&api)));
 
         let hosts = serve_hosts(self, &api, own_connections);
-        let (never, ..) = tokio::join!(hosts, erasure::run(&api), stranded::rescue(&api));
+        let (never, ..) = tokio::join!(hosts, erasure::run(&api), upkeep::run(&api));
         never
     }
 

@@ -43,6 +43,7 @@ pub use peers::{Answer, ArchiveProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
 pub use rules::{Expiry, check_certificate, latency, period};
 pub use verdict::{Verdict, severity_name};
+pub use went_back::last_way_back;
 use wire::doctor::Finding;
 
 /// Examines the files and the database that `config` names, without a running member. Takes ten

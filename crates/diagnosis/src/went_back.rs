@@ -3,7 +3,7 @@
 //! The archive shows where a timeline has replaced another, and has a note of the last rollback of
 //! some keys. Either counts for as long as the state before it can be had.
 
-use backup::{PartialRollback, Store};
+use backup::{Catalog, PartialRollback, Store};
 use state::{Revision, Timestamp};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -40,16 +40,24 @@ impl Rollbacks {
         // A folder is read on the thread that polls, and its volume may hang.
         let fetch = || async move {
             let runtime = Handle::current();
-            let read = move || runtime.block_on(read(&store, revision, account.as_deref()));
-            spawn_blocking(read).await.ok()?
+            let read = async move {
+                let catalog = store.catalog().await.ok()?;
+                last_way_back(&store, &catalog, revision, account.as_deref()).await
+            };
+            spawn_blocking(move || runtime.block_on(read)).await.ok()?
         };
         let max_age = |_: &_| asker.max_age(0, 30);
         Option::clone(&*self.last.get(max_age, asker.patience(), fetch).await.value?)
     }
 }
 
-/// The last way back of a store that has `revision` now.
-async fn read(store: &Store, revision: Revision, account: Option<&str>) -> Option<WentBack> {
+/// The last way back of a store that has `revision` now. `catalog` is a listing of its archive.
+pub async fn last_way_back(
+    store: &Store,
+    catalog: &Catalog,
+    revision: Revision,
+    account: Option<&str>,
+) -> Option<WentBack> {
     let command = match account {
         Some(name) => format!("meridian account rollback {name}"),
         None => "meridian rollback".to_owned(),
@@ -61,10 +69,9 @@ async fn read(store: &Store, revision: Revision, account: Option<&str>) -> Optio
         ..WentBack::default()
     };
 
-    let catalog = store.catalog().await.ok()?;
     let jump = catalog.last_jump(revision);
     let is_later = |it: &PartialRollback| jump.is_none_or(|jump| it.from >= jump.to.revision);
-    let Some(partial) = PartialRollback::last(&catalog, revision).filter(is_later) else {
+    let Some(partial) = PartialRollback::last(catalog, revision).filter(is_later) else {
         let jump = jump?;
         let undo = format!("{command} --revision {}", jump.from.revision);
         return Some(WentBack { undo, ..at(jump.to.time, jump.from.revision) });

@@ -298,10 +298,10 @@ impl Host {
         self.context.residents.describe()
     }
 
-    /// True if the account is among the [`residents`](Self::residents).
+    /// What the account's member does, if it is among the [`residents`](Self::residents).
     #[must_use]
-    pub fn has_resident(&self, id: AccountId) -> bool {
-        self.context.residents.get(id).is_some()
+    pub fn state_of(&self, id: AccountId) -> Option<ResidentState> {
+        self.context.residents.get(id).map(|entry| entry.state.borrow().clone())
     }
 
     /// The accounts that have ceased to be residents since the last call.

@@ -404,8 +404,12 @@ impl Residence {
         let mut visitors = self.entry.visitors.subscribe();
         loop {
             drop(visitors.wait_for(|count| *count == 0).await);
-            let is_visited = timeout(self.context.parts.unload_after, visitors.changed()).await;
-            if is_visited.is_err() && self.close_if_idle(engine) {
+            let is_visited = tokio::select! {
+                biased;
+                () = self.entry.dismissed.notified() => false,
+                came = timeout(self.context.parts.unload_after, visitors.changed()) => came.is_ok(),
+            };
+            if !is_visited && self.close_if_idle(engine) {
                 return;
             }
         }

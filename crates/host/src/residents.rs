@@ -104,6 +104,8 @@ pub(crate) struct Entry {
     pub(crate) state: watch::Sender<ResidentState>,
     /// The number of [`Visitor`]s. It grows only under the table's lock.
     pub(crate) visitors: watch::Sender<usize>,
+    /// Ends the wait for `--unload-after`: see [`Visit::dismiss`].
+    pub(crate) dismissed: Notify,
     /// The door for other members. Unlike that for visitors it stays open while the member stops,
     /// because its successor must connect to be handed the lead.
     pub(crate) peer_door: Mutex<Option<Door>>,
@@ -129,6 +131,7 @@ impl Entry {
             nudge: watch::Sender::new(()),
             state: watch::Sender::new(state),
             visitors: watch::Sender::new(0),
+            dismissed: Notify::new(),
             peer_door: Mutex::new(None),
             clients: watch::Sender::new(0),
             caught_up: watch::Sender::default(),
@@ -188,6 +191,13 @@ impl Visit {
     #[must_use]
     pub fn door(&self) -> &Door {
         &self.door
+    }
+
+    /// Ends the visit, and has the account unloaded at once unless it has other visitors or leases.
+    pub fn dismiss(self) {
+        if *self.visitor.0.visitors.borrow() == 1 {
+            self.visitor.0.dismissed.notify_one();
+        }
     }
 
     pub(crate) fn entry(&self) -> Arc<Entry> {

@@ -62,6 +62,11 @@ impl EncryptionStatus {
         })
     }
 
+    /// True if the member is known to write with a key, and not in clear text.
+    pub fn is_encrypting(&self) -> bool {
+        self.status.lock().as_ref().is_some_and(|it| !matches!(&*it.write_key, "" | IDENTITY))
+    }
+
     /// The bytes that the rotation still rewrites on this member; at least 1 while it does.
     pub fn bytes_to_rewrite(&self) -> u64 {
         match self.status.lock().as_ref().map(|status| &status.phase) {

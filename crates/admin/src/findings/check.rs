@@ -49,6 +49,8 @@ checks! {
     FewCopies "few-copies" "An account has fewer copies than it declares."
     AccountFailed "account-failed" "An account has stopped, could not be loaded, or has no store."
     ErasureStuck "erasure-stuck" "The erasure of an account fails, or is slow."
+    Interrupted "interrupted" "A restore, a branch or a rollback of some keys was interrupted."
+    UpkeepFailed "upkeep-failed" "An account could not be backed up, tested or encrypted."
     AccountThrottled "account-throttled"
         "The requests of an account have been delayed for five minutes or more."
     TrustedCertificate "trusted-certificate"

@@ -7,11 +7,11 @@ use account::{Account, AccountId, Contents, Host, Phase, placement};
 use diagnosis::Verdict;
 use wire::doctor::Severity::{self, Critical, Notice, Warning};
 
-use super::accounts;
 use super::check::Check;
 use super::hosts::{self, Answers, DATABASE};
 use super::merge::{Found, Owner, merge};
 use super::observation::{Loaded, Observation};
+use super::{accounts, upkeep};
 use crate::regions::{self, Answered, Member};
 use crate::report::{AccountRow, Diagnosis, Finding, HostRow, Use};
 use crate::views::{self, Hosts};
@@ -134,6 +134,7 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
 fn check_observed_accounts(facts: &Facts, out: &mut Found) {
     for (host, answer) in &facts.answers {
         let Ok(observation) = answer else { continue };
+        upkeep::check(&facts.contents, host, observation, out);
         for (id, why) in &observation.erasures {
             if let Some(account) = facts.contents.account_by_id(*id) {
                 accounts::check_erasure(account, host, why, out);

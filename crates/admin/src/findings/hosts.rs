@@ -7,8 +7,8 @@ use diagnosis::Check as MemberCheck;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::check::Check;
-use super::merge::{Found, Owner};
-use super::observation::{CatalogueMember, Observation};
+use super::merge::{About, Found, Owner};
+use super::observation::{CatalogueMember, Loaded, Observation};
 use crate::report::{Backend, Finding};
 
 /// By host: its observation, or why it has given none. A host that was not asked has no entry.
@@ -16,8 +16,6 @@ pub(super) type Answers = BTreeMap<String, Result<Observation, String>>;
 
 const CATALOGUE: &str = "catalogue";
 const NAMES_SHOWN: usize = 10;
-const NOT_LOADED: &str = "A deleted account is not loaded: undelete it until this finding is \
-                          gone, or erase it.";
 /// The subject of what an inspection of the database finds.
 pub(super) const DATABASE: &str = "database";
 
@@ -25,12 +23,10 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
     for (name, answer) in answers {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
-            check_stranded(name, &observation.stranded, out);
-            check_backups(name, &observation.without_backup, out);
         }
     }
     for host in contents.hosts.values() {
-        check_presence(host, answers.get(&host.name), out);
+        check_presence(contents, host, answers.get(&host.name), out);
     }
     check_differences(contents, answers, out);
 }
@@ -50,7 +46,12 @@ pub(super) fn state(host: &Host, answer: Option<&Result<Observation, String>>) -
     }
 }
 
-fn check_presence(host: &Host, answer: Option<&Result<Observation, String>>, out: &mut Found) {
+fn check_presence(
+    contents: &Contents,
+    host: &Host,
+    answer: Option<&Result<Observation, String>>,
+    out: &mut Found,
+) {
     let mut out = out.about(Owner::Host(&host.name), "");
     match (host.presence, answer) {
         (Presence::Down, _) => out.add(
@@ -74,51 +75,35 @@ fn check_presence(host: &Host, answer: Option<&Result<Observation, String>>, out
             "Another host cannot reach it, so it may lose its accounts in a moment.",
             "Check its processor load, and that every host can connect to its peer URL.",
         ),
-        (Presence::Up, _) if host.is_drained => out.add(
-            Notice,
-            Check::HostDrained,
-            "It is drained, so it runs only the accounts that no other host can take.",
-            "Stop it, or give it accounts again with `meridian host undrain NAME`.",
-        ),
+        (Presence::Up, Some(Ok(observation))) if host.is_drained => {
+            check_drain(contents, &observation.accounts, &mut out);
+        }
+        (Presence::Up, None) if host.is_drained => check_drain(contents, &[], &mut out),
         (Presence::Up, _) => {}
     }
 }
 
-fn check_stranded(host: &str, accounts: &[String], out: &mut Found) {
-    if !accounts.is_empty() {
-        let accounts = some_of(accounts);
-        out.about(Owner::Host(host), "").add(
-            Warning,
-            MemberCheck::SharedCheckpoint,
-            format!(
-                "The backend alone could not load these of its accounts, whose checkpoints an \
-                 earlier release has put into the archive's folder: {accounts}."
-            ),
-            format!(
-                "Keep that folder mounted as --archive, and keep the hosts' data directories. The \
-                 host loads each of these accounts, which then stores a checkpoint in the \
-                 backend. {NOT_LOADED}"
-            ),
+/// A drain is a mark in the catalogue, so it goes on whatever becomes of the command.
+fn check_drain(contents: &Contents, members: &[Loaded], out: &mut About<'_>) {
+    let running = members.iter().filter(|member| member.failure.is_none());
+    let left = running.filter_map(|it| Some(contents.account_by_id(it.id)?.name().to_string()));
+    let left = Vec::from_iter(left);
+    if left.is_empty() {
+        return out.add(
+            Notice,
+            Check::HostDrained,
+            "It is drained, so it runs only the accounts that no other host can take.",
+            "Stop it, or give it accounts again with `meridian host undrain NAME`.",
         );
     }
-}
 
-fn check_backups(host: &str, accounts: &[String], out: &mut Found) {
-    if !accounts.is_empty() {
-        let accounts = some_of(accounts);
-        out.about(Owner::Host(host), "").add(
-            Warning,
-            MemberCheck::Backup,
-            format!(
-                "The backup of these of its accounts is missing, outdated or perhaps a drill's: \
-                 {accounts}."
-            ),
-            format!(
-                "The host loads each of these accounts, which then writes a backup. If the list \
-                 does not shrink, mend what the other findings name. {NOT_LOADED}"
-            ),
-        );
-    }
+    out.add(
+        Notice,
+        Check::HostDrained,
+        format!("Its drain has not ended, because it still runs {}.", some_of(&left)),
+        "The accounts move by themselves, and `meridian host drain NAME` waits for that. If one \
+         stays, no other host can take it, and this host's log says why.",
+    );
 }
 
 /// The first few names, and the number of the others.

@@ -2,9 +2,9 @@
 //!
 //! Each host looks at itself and at the accounts that it has loaded (`observation.rs`). The host
 //! that was asked collects those observations, and `conclusion.rs` turns them and the catalogue
-//! into the answer without I/O: `hosts.rs` and `accounts.rs` have the rules, and `merge.rs` states
-//! once what many share. `tenants.rs` keeps what a tenant causes out of the service's verdict.
-//! Nothing here loads an account, or needs the database to answer.
+//! into the answer without I/O: `hosts.rs`, `accounts.rs` and `upkeep.rs` have the rules, and
+//! `merge.rs` states once what many share. `tenants.rs` keeps what a tenant causes out of the
+//! service's verdict. Nothing here loads an account, or needs the database to answer.
 
 mod accounts;
 mod check;
@@ -13,6 +13,7 @@ mod hosts;
 mod merge;
 mod observation;
 mod tenants;
+mod upkeep;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use account::AccountId;
 use diagnosis::Asker;
@@ -13,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use wire::doctor::Diagnosis;
 
-use crate::api::{Api, Lack};
+use crate::agenda::{Interruption, Task};
+use crate::api::Api;
 use crate::error::ApiError;
 use crate::missing::{self, Missing};
 use crate::model::ResidentState;
 use crate::report::{Backend, Detail, Finding, Use};
 use crate::residents::lag_seconds;
-use crate::stranded;
 
 /// One host at one moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +41,18 @@ pub(crate) struct Observation {
     /// The names of its accounts whose backup is missing or outdated.
     #[serde(default)]
     pub(crate) without_backup: Vec<String>,
+    /// The names of its accounts that have clear text, although the service has a key.
+    #[serde(default)]
+    pub(crate) unencrypted: Vec<String>,
+    /// The names of its accounts that have waited a whole interval for their restore test.
+    #[serde(default)]
+    pub(crate) untested: Vec<String>,
+    /// Why it could not look after each of these accounts.
+    #[serde(default)]
+    pub(crate) upkeep_failures: BTreeMap<AccountId, String>,
+    /// What was left unfinished in its accounts.
+    #[serde(default)]
+    pub(crate) interruptions: BTreeMap<AccountId, Interruption>,
     /// The clients of any account that it has lately refused.
     #[serde(default)]
     pub(crate) refusals: Vec<Refused>,
@@ -100,14 +113,29 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     // A client may have come during the examination, and an account has one member on a host.
     missing.retain(|it| accounts.iter().all(|member| member.id != it.id));
     accounts.extend(missing.into_iter().map(failed));
+
+    let contents = api.host.catalogue().contents();
+    let name = |id| Some(contents.account_by_id(id)?.name());
+    let due = |task, least| {
+        api.agenda.due(task, least).into_iter().filter_map(name).map(ToString::to_string).collect()
+    };
+    let test_interval = api.config.archive.as_ref().and_then(|archive| archive.proof_interval);
+
+    // The archive's note of a rollback reads the same while that is under way.
+    let mut interruptions = api.agenda.interruptions();
+    interruptions.retain(|id, _| name(*id).is_some_and(|it| !api.jobs.lock().contains_key(it)));
     Ok(Observation {
         is_ready,
         catalogue,
         accounts,
         erasures: api.obstacles.all(),
         refusals: api.host.counters().refusals.recent(Instant::now()),
-        stranded: stranded::names(api, Lack::Checkpoint),
-        without_backup: stranded::names(api, Lack::Backup),
+        stranded: due(Task::Checkpoint, Duration::ZERO),
+        without_backup: due(Task::Backup, Duration::ZERO),
+        unencrypted: due(Task::Encryption, Duration::ZERO),
+        untested: due(Task::RestoreTest, test_interval.unwrap_or_default()),
+        upkeep_failures: api.agenda.failures(),
+        interruptions,
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, AccountId, Change, Contents, Document, Host, Presence, authority};
+use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
 use diagnosis::Verdict;
 use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
 use super::observation::{CatalogueMember, Loaded, Observation};
+use crate::agenda::Interruption;
 use crate::model::ResidentState;
 use crate::report::{Finding, Use};
 
@@ -112,14 +113,42 @@ fn each_state_of_a_host_has_one_finding() {
 }
 
 #[test]
-fn accounts_that_lack_a_backup_or_a_checkpoint_are_reported_by_their_host() {
-    let mut facts = service();
-    observation(&mut facts, "h2").without_backup = (1..=12).map(|n| format!("a{n}")).collect();
-    assert_eq!(headings(&facts, None), ["Warning backup host h2"]);
-    assert!(conclude(&facts, None).findings[0].problem.ends_with("a9, a10 and 2 more."));
+fn what_an_account_waits_for_is_the_operators_to_know() {
+    let shop = || vec!["shop".to_owned()];
+    let found = found(|facts| {
+        let id = facts.contents.account("shop").unwrap().id;
+        let h2 = observation(facts, "h2");
+        h2.stranded = shop();
+        h2.without_backup = shop();
+        h2.unencrypted = shop();
+        h2.untested = shop();
+        h2.upkeep_failures.insert(id, "it fits on no host".to_owned());
+    });
+    let checks = ["archive-proof", "backup", "encryption", "shared-checkpoint", "upkeep-failed"];
+    assert_eq!(found, checks.map(|check| format!("Warning {check} account shop")));
+}
 
-    let stranded = found(|it| observation(it, "h2").stranded = vec!["shop".to_owned()]);
-    assert_eq!(stranded, ["Warning shared-checkpoint host h2"]);
+#[test]
+fn an_interrupted_restore_is_reported_until_another_takes_over() {
+    let with_filler = |filler| {
+        found(|facts| {
+            let shop = Account::clone(facts.contents.account("shop").unwrap());
+            let interruption = Interruption::Filling { filler: Some(1) };
+            observation(facts, "h2").interruptions.insert(shop.id, interruption);
+            let filling = Account { phase: Phase::Filling, filler: Some(filler), ..shop };
+            contents(facts).apply(&Change::account(filling));
+        })
+    };
+    assert_eq!(with_filler(1), ["Critical interrupted account shop"]);
+    assert!(with_filler(2).is_empty());
+}
+
+#[test]
+fn a_drain_that_has_not_ended_names_the_accounts_that_are_left() {
+    let mut facts = service();
+    host(&mut facts, "h2").is_drained = true;
+    load(&mut facts, "shop", "h2");
+    assert!(conclude(&facts, None).findings[0].problem.ends_with("still runs shop."));
 }
 
 #[test]

@@ -110,6 +110,12 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         self.api.jobs.lock().remove(&self.account);
+
+        // The job may have ended an operation that was interrupted, or have left one.
+        if let Some(account) = self.api.host.catalogue().contents().account(self.account.as_str()) {
+            self.api.agenda.set_interruption(account.id, None);
+            self.api.agenda.look_again(account.id);
+        }
     }
 }
 

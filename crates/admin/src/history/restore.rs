@@ -51,7 +51,7 @@ pub(crate) async fn restore(call: Call) -> Result<Reply, ApiError> {
     }
 
     let journal = if body.discard_journal { UseOfJournal::Discard } else { UseOfJournal::Compare };
-    let has_failed = matches!(state_of(&call.api, &account), Some(ResidentState::Failed(_)));
+    let has_failed = matches!(call.api.host.state_of(account.id), Some(ResidentState::Failed(_)));
     let is_known_to_fail = has_failed || account.phase == Phase::Filling;
     let options = RestoreOptions { selection, journal, is_known_to_fail };
 
@@ -76,10 +76,6 @@ const fn unchanged(name: String, outcome: Outcome) -> Restore {
     Restore { name, outcome, changes: None, warnings: Vec::new() }
 }
 
-fn state_of(api: &Api, account: &Account) -> Option<ResidentState> {
-    api.host.residents().into_iter().find(|it| it.id == account.id).map(|it| it.state)
-}
-
 fn check_phase(account: &Account) -> Result<(), ApiError> {
     let was_interrupted = account.phase == Phase::Filling && account.is_founded;
     if was_interrupted { Ok(()) } else { common::require_active(account) }
@@ -88,7 +84,7 @@ fn check_phase(account: &Account) -> Result<(), ApiError> {
 /// True if the account is loaded here and its journal has all that it has applied. One that is not
 /// loaded is left so: on a journal that has lost entries it would begin a timeline without them.
 async fn serves(api: &Api, account: &Account) -> bool {
-    let Some(ResidentState::Serving(door)) = state_of(api, account) else { return false };
+    let Some(ResidentState::Serving(door)) = api.host.state_of(account.id) else { return false };
     door.services().engine.linearizable_view().await.is_ok()
 }
 

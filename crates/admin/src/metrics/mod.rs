@@ -9,6 +9,7 @@ mod probes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use account::{Contents, Phase};
 use diagnosis::Asker;
@@ -18,6 +19,7 @@ use observe::exposition::Exposition;
 use observe::exposition::Type::{Counter, Gauge};
 use observe::process::{self, Started};
 
+use crate::agenda::Task;
 use crate::api::{Api, Backing};
 use crate::call::Reply;
 use crate::error::ApiError;
@@ -109,6 +111,12 @@ fn host(api: &Api, own: &Observation, out: &mut Exposition) {
     let states = own.accounts.iter().map(|member| member.state.as_str());
     let all = ["loading", "serving", "leaving", "failed"];
     tally("meridian_host_accounts", help, &all, states, out);
+
+    let name = "meridian_host_upkeep_accounts";
+    out.head(name, Gauge, "The accounts that wait to be loaded for a task, or are loaded for it.");
+    for task in Task::ALL {
+        out.value(name, &[("task", task.as_str())], api.agenda.due(task, Duration::ZERO).len());
+    }
 
     let counters = api.host.counters();
     for (name, help, counter) in [

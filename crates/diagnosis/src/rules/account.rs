@@ -54,7 +54,7 @@ const fn remedy(check: Check) -> Option<&'static str> {
         Check::ArchiveLag | Check::ArchiveProof => {
             "Check the hosts' --archive. The host logs the error, and tries again by itself."
         }
-        Check::Rotation => "It goes on by itself while the account is loaded.",
+        Check::Rotation => "It goes on by itself, and the host keeps the account loaded for that.",
         _ => return None,
     })
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tonic::Code;
 use wire::etcdserverpb as pb;
 
+use super::diagnosis::{clears, finds};
 use super::isolation::enable_authentication;
 use super::support::{Credentials, Host, Setup, get};
 use crate::flags::bucket::Bucket;
@@ -60,7 +61,7 @@ pub(super) async fn failure_of(host: &Host, name: &str, account: &Credentials) -
     }
 }
 
-fn files_with(folder: &Path, text: &str) -> Vec<PathBuf> {
+pub(super) fn files_with(folder: &Path, text: &str) -> Vec<PathBuf> {
     let has_it = |path: &PathBuf| {
         let bytes = fs::read(path).unwrap_or_default();
         bytes.windows(text.len()).any(|window| window == text.as_bytes())
@@ -298,7 +299,9 @@ async fn either_host_rolls_back_and_branches_and_an_unfinished_branch_is_repeate
     let unfinished = hosts[1].until("copy", |copy| copy["state"] == "filling").await;
 
     bucket.deny(None);
+    assert_eq!(finds(&hosts[1], "interrupted").await["accounts"], json!(["copy"]));
     post(&hosts[1], "shop/branch", json!({ "name": "copy" })).await;
+    clears(&hosts[1], "interrupted").await;
     assert_eq!(id_of(&hosts[1], "copy").await, unfinished["id"]);
     assert_eq!(read(&hosts[0], &hosts[0].credentials("copy", json!({})).await).await, "good");
 }

@@ -1,14 +1,21 @@
-//! A host keeps the backups of accounts whole although no client loads them.
+//! A host backs accounts up, tests and encrypts them although no client loads them.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
-use serde_json::Value;
+use backup::{PartialFlags, PartialRollback};
+use encryption::Encryption;
+use journal::FolderObjects;
+use serde_json::{Value, json};
+use state::{Revision, Timestamp};
 
-use super::diagnosis::until;
-use super::history::{copy_over, create_archived, files, id_of, post, put, with_archive};
+use super::diagnosis::{clears, finds, says, until};
+use super::history::{
+    copy_over, create_archived, files, files_with, id_of, post, put, with_archive, with_key,
+};
 use super::support::{Host, Setup};
 use crate::flags::bucket::Bucket;
 use crate::support::eventually;
@@ -76,7 +83,7 @@ async fn a_deleted_account_without_a_backup_is_reported_until_it_has_one() {
 
     let host = setup.start();
     let diagnosis = until(&host, lacks_backups).await;
-    assert!(diagnosis.to_string().contains(": shop."), "{diagnosis}");
+    assert!(diagnosis.to_string().contains("undelete it"), "{diagnosis}");
 
     post(&host, "shop/undelete", Value::Null).await;
     until(&host, |diagnosis| !lacks_backups(diagnosis)).await;
@@ -128,4 +135,68 @@ async fn an_account_that_was_unloaded_while_the_archive_was_away_is_backed_up_af
     fs::rename(away, archive).unwrap();
 
     eventually("the backup to catch up", || has_revision(&backup, revision)).await;
+}
+
+/// The object in `backup` whose name has this part.
+fn note(backup: &Path, part: &str) -> Option<PathBuf> {
+    files(backup).into_iter().find(|it| it.file_name().unwrap().to_string_lossy().contains(part))
+}
+
+#[tokio::test]
+async fn the_backup_of_an_idle_account_is_tested_and_the_account_unloaded_again() {
+    let host =
+        with_archive(Setup::new(&["--archive-proof-interval=0", "--unload-after=1h"])).start();
+    create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    let mut setup = host.stop("TERM");
+    assert_eq!(note(&backup, "proof-"), None);
+
+    setup.flags[0] = "--archive-proof-interval=2s".to_owned();
+    let host = setup.start();
+    eventually("a restore test", || note(&backup, "proof-").is_some()).await;
+    host.process.says(&["unloaded an idle account"]);
+}
+
+#[tokio::test]
+async fn an_idle_account_is_encrypted_when_the_service_gets_a_key() {
+    const SECRET: &str = "a-known-value";
+    let host = Host::start(&[]);
+    let shop = host.create("shop").await;
+    put(&host, &shop, SECRET).await;
+    let folder = host.setup.data_dir().join("accounts");
+    let setup = host.stop("TERM");
+    assert!(!files_with(&folder, SECRET).is_empty());
+
+    let host = with_key(setup).start();
+    host.until("shop", |it| it["is_encrypted"] == true && it["state"] == "unloaded").await;
+    assert!(files_with(&folder, SECRET).is_empty());
+    clears(&host, "encryption").await;
+}
+
+#[tokio::test]
+async fn a_rollback_of_some_keys_that_was_interrupted_is_reported_until_it_is_finished() {
+    let host = with_archive(Setup::new(&[])).start();
+    let shop = create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    let good = put(&host, &shop, "good").await;
+    let from = put(&host, &shop, "mistake").await;
+    let setup = host.stop("TERM");
+
+    // This is all that a rollback leaves if its host dies before the first write.
+    let folder = Arc::new(FolderObjects::at(backup));
+    let store = backup::Store::new(folder, Encryption::default());
+    let flags = PartialFlags {
+        keys: " --prefix k".to_owned(),
+        finish: format!(" --revision {good} --prefix k"),
+    };
+    let begun = PartialRollback { time: Timestamp(1), is_finished: false, from: Revision(from) };
+    begun.write(&store, &flags).await.unwrap();
+
+    let host = setup.start();
+    finds(&host, "interrupted").await;
+    let finish = format!("`meridian account rollback shop --revision {good} --prefix k`");
+    says(&host, "account show shop", 0, &finish);
+
+    post(&host, "shop/rollback", json!({ "to": { "revision": good }, "prefix": "k" })).await;
+    clears(&host, "interrupted").await;
 }

@@ -1,8 +1,7 @@
 //! Compares a store with its backup, without loading it.
 
-use backup::{Catalog, Link, Point, Store};
+use backup::{Catalog, Link};
 use boxed::boxed;
-use encryption::Encryption;
 use journal::file::{ReadOnlyDisk, Survey};
 use journal::{Journal, JournalError, Slot};
 use tokio::task::spawn_blocking;
@@ -17,17 +16,6 @@ impl Site {
     #[boxed]
     pub async fn catalogue_backups(&self) -> Option<Catalog> {
         self.catalogue_archive()?.catalog().await.ok()
-    }
-
-    /// The entries with which a restore of an account could end. `None` if its archive cannot be
-    /// listed.
-    #[boxed]
-    pub async fn ends_of_backup(&self, store: StoreName) -> Option<Vec<Point>> {
-        let config = self.store_config(store);
-        let backups = self.clients(store).backups(&config.archive.as_ref()?.url, &config).ok()?;
-        let archive = Store::new(backups, Encryption::default());
-        let archive = archive.of_service(&self.catalogue_archive()?.store);
-        Some(archive.catalog().await.ok()?.last_entries())
     }
 
     /// True if the store's journal ends with one of `entries`, or is empty.

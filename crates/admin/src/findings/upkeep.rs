@@ -1,0 +1,105 @@
+//! Rules for the agenda of a host: what its accounts wait for, and what was left unfinished.
+
+use account::{Account, Contents, Phase};
+use diagnosis::Check as MemberCheck;
+use wire::doctor::Severity::{Critical, Warning};
+
+use super::check::Check;
+use super::merge::{Found, Owner};
+use super::observation::Observation;
+use crate::agenda::Interruption;
+
+const IN_TURN: &str = "Its host loads such accounts one at a time, and does that by itself. If \
+                       this lasts, mend what the other findings name.";
+const DELETED: &str = "A deleted account is not loaded: undelete it until this finding is gone, or \
+                       erase it.";
+
+pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, out: &mut Found) {
+    check_due(contents, observation, out);
+
+    for (id, why) in &observation.upkeep_failures {
+        // An account that has failed has a finding with the same cause.
+        let has_failed = observation.accounts.iter().any(|it| it.id == *id && it.failure.is_some());
+        let Some(account) = contents.account_by_id(*id).filter(|_| !has_failed) else { continue };
+        out.about(Owner::Account(account.name().as_str()), "").add(
+            Warning,
+            Check::UpkeepFailed,
+            format!("Host {host} could not back it up, test it or encrypt it: {why}"),
+            "Mend what the reason names; the host's log has the details. The host tries again \
+             within an hour.",
+        );
+    }
+
+    for (id, interruption) in &observation.interruptions {
+        if let Some(account) = contents.account_by_id(*id) {
+            check_interruption(account, interruption, out);
+        }
+    }
+}
+
+fn check_due(contents: &Contents, observation: &Observation, out: &mut Found) {
+    let mut report = |names: &[String], check: MemberCheck, problem: &str, advice: &str| {
+        for account in names.iter().filter_map(|name| contents.account(name)) {
+            let remedy = if account.phase == Phase::Active { IN_TURN } else { DELETED };
+            let mut out = out.about(Owner::Account(account.name().as_str()), "");
+            out.add(Warning, check, problem, format!("{remedy}{advice}"));
+        }
+    };
+
+    report(
+        &observation.stranded,
+        MemberCheck::SharedCheckpoint,
+        "The backend alone could not load it, because an earlier release has put its checkpoints \
+         into the archive's folder.",
+        " Keep that folder mounted as --archive meanwhile, and keep the hosts' data directories.",
+    );
+    report(
+        &observation.without_backup,
+        MemberCheck::Backup,
+        "Its backup is missing, outdated or perhaps a drill's.",
+        "",
+    );
+    report(
+        &observation.unencrypted,
+        MemberCheck::Encryption,
+        "It may still have data in clear text, from before the service had a key.",
+        "",
+    );
+    report(
+        &observation.untested,
+        MemberCheck::ArchiveProof,
+        "The restore test of its backup is overdue by a whole --archive-proof-interval.",
+        " If the host cannot test all of its accounts in that time, raise the interval.",
+    );
+}
+
+fn check_interruption(account: &Account, interruption: &Interruption, out: &mut Found) {
+    let name = account.name().as_str();
+    let mut out = out.about(Owner::Account(name), "");
+    match interruption {
+        // Another job may have taken over since the host looked.
+        Interruption::Filling { filler }
+            if account.phase != Phase::Filling || account.filler != *filler => {}
+        Interruption::Filling { .. } if account.is_founded => out.add(
+            Critical,
+            Check::Interrupted,
+            "Its restore was interrupted. It stays stopped, since its store may be half replaced.",
+            format!("Run `meridian account restore {name}` again."),
+        ),
+        Interruption::Filling { .. } => out.add(
+            Warning,
+            Check::Interrupted,
+            "The branch that was to fill it was interrupted, so it does not serve.",
+            format!(
+                "Run the same `meridian account branch` again, or `meridian account delete {name}`."
+            ),
+        ),
+        Interruption::Rollback { finish, undo } if account.phase == Phase::Active => out.add(
+            Warning,
+            Check::Interrupted,
+            "A rollback of some of its keys was interrupted, so only a part of them has gone back.",
+            format!("Finish it with `{finish}`, or undo it with `{undo}`."),
+        ),
+        Interruption::Rollback { .. } | Interruption::Other => {}
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads what the archive says of an account.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use account::Account;
+use backup::{Catalog, Store};
+use server::hosted::StoreName;
+use state::Timestamp;
+
+use crate::agenda::Interruption;
+use crate::api::Api;
+
+/// One listing of an account's archive.
+pub(super) struct Backups {
+    account: Arc<Account>,
+    store: Store,
+    pub(super) catalog: Catalog,
+}
+
+impl Backups {
+    /// `None` if the archive cannot be listed.
+    pub(super) async fn list(api: &Api, account: Arc<Account>) -> Option<Self> {
+        let keys = host::keys_of(&account);
+        let store =
+            api.site.stopped(StoreName::Account(account.id.0), &keys).ok()?.archive().ok()?;
+        let catalog = store.catalog().await.ok()?;
+        Some(Self { account, store, catalog })
+    }
+
+    /// When a timeline with which a restore could end has last passed its test.
+    fn tested_at(&self) -> Option<Timestamp> {
+        let proof = self.catalog.proof(now())?;
+        let ends = self.catalog.last_entries();
+        ends.iter().any(|end| end.timeline == proof.timeline).then_some(proof.time)
+    }
+
+    /// The time left until the next restore test. The first is due one interval after the account
+    /// was created.
+    pub(super) fn until_test(&self, interval: Duration) -> Duration {
+        let created = self.account.created.saturating_mul(1000);
+        let last = self.tested_at().map_or(created, |time| time.0);
+        interval.saturating_sub(Duration::from_millis(now().0.saturating_sub(last)))
+    }
+
+    /// The last rollback, if it was one of some keys and has not written all of them.
+    pub(super) async fn unfinished_rollback(&self) -> Option<Interruption> {
+        let revision = self.catalog.highest_revision()?;
+        let name = Some(self.account.name().as_str());
+        let last = diagnosis::last_way_back(&self.store, &self.catalog, revision, name).await?;
+        let is_unfinished = !last.finish.is_empty();
+        is_unfinished.then_some(Interruption::Rollback { finish: last.finish, undo: last.undo })
+    }
+}
+
+fn now() -> Timestamp {
+    Timestamp(diagnosis::now_ms().unsigned_abs())
+}

@@ -1,0 +1,22 @@
+//! Looks after the accounts that no client loads.
+//!
+//! A member that runs backs its store up, tests that backup and encrypts old data by itself. An
+//! account that nobody uses has no member. So `survey.rs` finds out what each account of this host
+//! needs, without loading any, and notes that in the agenda. `turn.rs` loads those accounts one at
+//! a time, and keeps each until its member has done the work.
+//!
+//! A deleted account can still be brought back, so it is surveyed too. No member may run for it.
+
+mod backups;
+mod survey;
+mod turn;
+
+use std::convert::Infallible;
+
+use crate::api::Api;
+
+/// Runs on every host, until it is dropped.
+pub(crate) async fn run(api: &Api) -> Infallible {
+    api.host.ready().await;
+    tokio::join!(survey::run(api), turn::run(api)).0
+}

@@ -1,0 +1,144 @@
+//! Loads the accounts on the agenda one at a time, and waits for their members to do the work.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use account::{Account, AccountId, Change, Contents, Phase};
+use host::{CatalogueError, Unavailable};
+use server::hosted::StoreName;
+use services::Services;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::backups::Backups;
+use crate::agenda::{Ending, Task, Turn};
+use crate::api::Api;
+
+/// The shortest and the longest pause between two looks at a member's progress.
+const SHORTEST_POLL: Duration = Duration::from_millis(200);
+const LONGEST_POLL: Duration = Duration::from_secs(10);
+/// A member replaces a backup that has failed two tests, so the third can still succeed.
+const MAX_FAILED_TESTS: u64 = 3;
+
+pub(super) async fn run(api: &Api) -> Infallible {
+    let mut changes = api.host.catalogue().subscribe();
+    loop {
+        let contents = changes.borrow_and_update().clone();
+        let is_active = |id| contents.account_by_id(id).is_some_and(|it| it.phase == Phase::Active);
+        match api.agenda.begin(Instant::now(), is_active) {
+            Ok(turn) => {
+                let ending = take(api, &turn).await;
+                if let (Ending::Failed(error), Some(account)) =
+                    (&ending, contents.account_by_id(turn.account))
+                {
+                    let account = account.name().as_str();
+                    tracing::warn!(account, error, "cannot look after an account; will retry");
+                }
+                api.agenda.end(&turn, ending, Instant::now());
+            }
+            Err(next) => tokio::select! {
+                Ok(()) = changes.changed() => {}
+                () = api.agenda.wants_turn.notified() => {}
+                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
+            },
+        }
+    }
+}
+
+async fn take(api: &Api, turn: &Turn) -> Ending {
+    let was_loaded = api.host.state_of(turn.account).is_some();
+    let visit = match timeout(turn.limit, api.host.open(turn.account)).await {
+        Ok(Ok(visit)) => visit,
+        Err(_) | Ok(Err(Unavailable::Inactive | Unavailable::Stopping)) => {
+            return Ending::OutOfTime;
+        }
+        Ok(Err(why)) => return Ending::Failed(format!("it cannot be loaded: {why}")),
+    };
+
+    let services = visit.door().services();
+    let ending = timeout(turn.limit, await_tasks(api, turn, services)).await.unwrap_or_else(|_| {
+        let error = services.archiver().and_then(|archiver| archiver.last_error());
+        error.map_or(Ending::OutOfTime, Ending::Failed)
+    });
+
+    // Otherwise it would stay for --unload-after, and hundreds could be in memory at once.
+    if !was_loaded {
+        visit.dismiss();
+    }
+    ending
+}
+
+async fn await_tasks(api: &Api, turn: &Turn, services: &Services) -> Ending {
+    let engine = &services.engine;
+    if turn.tasks.contains(&Task::Backup) {
+        // This entry also shows that the account has gone on beside an abandoned timeline.
+        drop(engine.commit_nothing().await);
+    }
+    let goal = Goal { api, id: turn.account, services, slot: engine.status().applied.0 };
+    let failed_tests = || services.archiver().map_or(0, |it| it.stats().proof_failures);
+    let failed_before = failed_tests();
+
+    let began = Instant::now();
+    for task in &turn.tasks {
+        while !goal.is_reached(*task).await {
+            // The account is moving, or was deleted or rolled back.
+            if engine.stopping() {
+                return Ending::OutOfTime;
+            }
+            if *task == Task::RestoreTest && failed_tests() >= failed_before + MAX_FAILED_TESTS {
+                return Ending::Failed("its backup has failed the restore test".to_owned());
+            }
+            sleep((began.elapsed() / 4).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
+        }
+        api.agenda.set(turn.account, *task, false);
+    }
+    Ending::Done
+}
+
+/// What a turn waits for. It reads the backend and the archive rather than the member, because
+/// the leader that does the work may be on another host.
+struct Goal<'a> {
+    api: &'a Api,
+    id: AccountId,
+    services: &'a Services,
+    /// The slot that the backup must have.
+    slot: u64,
+}
+
+impl Goal<'_> {
+    async fn is_reached(&self, task: Task) -> bool {
+        let Self { api, id, .. } = *self;
+        match task {
+            Task::Checkpoint => {
+                matches!(api.site.is_whole_in_backend(StoreName::Account(id.0)).await, Ok(true))
+            }
+            Task::Backup => self.backups().await.is_some_and(|backups| {
+                backups.catalog.last_entries().iter().any(|end| end.link.slot.0 >= self.slot)
+            }),
+            Task::Encryption => {
+                let status = &self.services.metrics.encryption;
+                let is_rewritten = status.is_encrypting() && status.rotating().is_none();
+                is_rewritten && mark_as_rewritten(api, id).await.is_ok()
+            }
+            Task::RestoreTest => {
+                let interval = api.config.archive.as_ref().and_then(|it| it.proof_interval);
+                let Some(interval) = interval else { return true };
+                self.backups().await.is_some_and(|it| !it.until_test(interval).is_zero())
+            }
+        }
+    }
+
+    async fn backups(&self) -> Option<Backups> {
+        let account = self.api.host.catalogue().contents().account_by_id(self.id).cloned()?;
+        Backups::list(self.api, account).await
+    }
+}
+
+/// Nothing else could tell, without loading the account, that its clear text is gone.
+async fn mark_as_rewritten(api: &Api, id: AccountId) -> Result<(), CatalogueError> {
+    let plan = |contents: &Contents| {
+        let account = contents.account_by_id(id).filter(|it| it.phase == Phase::Active);
+        let marked = account.map(|it| Account { is_rewritten: true, ..Account::clone(it) });
+        Ok((Vec::from_iter(marked.map(Change::account)), ()))
+    };
+    api.host.catalogue().change(plan).await
+}
