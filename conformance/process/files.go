@@ -1,8 +1,11 @@
 package process
 
 import (
+	"errors"
 	"os"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // foldersKept bounds the space that a judge takes if it starts hundreds of servers.
@@ -21,6 +24,17 @@ func TempDir() string {
 		return memory
 	}
 	return os.TempDir()
+}
+
+// DiskDir holds the data directories that must not be in memory.
+func DiskDir() (string, error) {
+	for _, dir := range []string{os.TempDir(), "/var/tmp"} {
+		var fs unix.Statfs_t
+		if unix.Statfs(dir, &fs) == nil && fs.Type != unix.TMPFS_MAGIC {
+			return dir, nil
+		}
+	}
+	return "", errors.New("neither TMPDIR nor /var/tmp is on a disk; set TMPDIR to a folder that is")
 }
 
 // Discard removes a folder of logs or data, whose path must not be used again. With KEEP_FILES in the environment the latest
