@@ -25,18 +25,24 @@ type Admin string
 
 // Document declares an account. What is left out has its default.
 type Document struct {
-	Name      string    `json:"name"`
-	Clients   Clients   `json:"clients,omitzero"`
-	Quota     string    `json:"quota,omitzero"`
-	Copies    int       `json:"copies,omitzero"`
-	Regions   []string  `json:"regions,omitzero"`
-	Retention Retention `json:"retention,omitzero"`
+	Name       string     `json:"name"`
+	Clients    Clients    `json:"clients,omitzero"`
+	Quota      string     `json:"quota,omitzero"`
+	Copies     int        `json:"copies,omitzero"`
+	Throughput Throughput `json:"throughput,omitzero"`
+	Regions    []string   `json:"regions,omitzero"`
+	Retention  Retention  `json:"retention,omitzero"`
 }
 
 // Clients are those that an account trusts beside the ones that the service issues.
 type Clients struct {
 	CA    string   `json:"ca"`
 	Names []string `json:"names,omitzero"`
+}
+
+// Throughput is an account's share of its host, in units a second.
+type Throughput struct {
+	Floor int `json:"floor,omitzero"`
 }
 
 // Retention says how long an account's past is kept.
@@ -82,6 +88,11 @@ func (c Credentials) Config() (*tls.Config, error) {
 	}
 	pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}, err
+}
+
+// Ready fails unless the host is ready.
+func (a Admin) Ready(ctx context.Context) error {
+	return a.call(ctx, http.MethodGet, "/readyz", nil, nil)
 }
 
 // Apply creates or changes an account.

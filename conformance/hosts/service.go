@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"conformance/must"
@@ -42,9 +42,15 @@ type Host struct {
 	// Endpoint is host:port of the client listener.
 	Endpoint string
 	Admin    Admin
-	Process  *process.Process
+	// Data is the data directory.
+	Data string
+	// Cap, if set, holds the host from its next start on.
+	Cap     *process.Cap
+	Process *process.Process
 
 	spec process.Spec
+	// launched is Process for other goroutines.
+	launched atomic.Pointer[process.Process]
 }
 
 const (
@@ -86,9 +92,10 @@ func (s *Service) Add(args ...string) (*Host, error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("h%d", len(s.Hosts)+1)
-	h := &Host{Name: name, Endpoint: fmt.Sprintf("127.0.0.1:%d", ports[0]), Admin: Admin(fmt.Sprintf("http://127.0.0.1:%d", ports[1]))}
+	h := &Host{Name: name, Endpoint: fmt.Sprintf("127.0.0.1:%d", ports[0]), Admin: Admin(fmt.Sprintf("http://127.0.0.1:%d", ports[1])),
+		Data: filepath.Join(s.Dir, name)}
 
-	flags := []string{"host", "--name=" + name, "--data-dir=" + filepath.Join(s.Dir, name),
+	flags := []string{"host", "--name=" + name, "--data-dir=" + h.Data,
 		"--listen-client-urls=https://" + h.Endpoint, "--listen-admin-urls=" + string(h.Admin)}
 	if s.options.Journal != nil {
 		peer := fmt.Sprintf("127.0.0.1:%d", ports[2])
@@ -168,12 +175,26 @@ func (s *Service) command(ctx context.Context, words ...string) error {
 }
 
 // Start runs the process and waits until it is ready.
-func (h *Host) Start(ctx context.Context) (err error) {
-	if h.Process, err = process.Start(h.spec); err != nil {
+func (h *Host) Start(ctx context.Context) error {
+	if err := h.Launch(); err != nil {
 		return err
 	}
 	return h.Admin.AwaitReady(ctx, h.Process)
 }
+
+// Launch runs the process without waiting for it to be ready.
+func (h *Host) Launch() (err error) {
+	spec := h.spec
+	if h.Cap != nil {
+		spec = h.Cap.Around(spec)
+	}
+	h.Process, err = process.Start(spec)
+	h.launched.Store(h.Process)
+	return err
+}
+
+// Launched is the newest process, or nil. Unlike the field, it may be read while another goroutine starts the host.
+func (h *Host) Launched() *process.Process { return h.launched.Load() }
 
 // Become names the program of the next start.
 func (h *Host) Become(binary string) { h.spec.Binary = binary }
@@ -184,7 +205,7 @@ func (h *Host) Stop() error { return h.Process.Stop(process.Patient(stopLimit)) 
 // AwaitReady waits until the host that serves this API is ready.
 func (a Admin) AwaitReady(ctx context.Context, host *process.Process) error {
 	return process.Await(ctx, startLimit, host.Name+" to be ready", func(ctx context.Context) (bool, string) {
-		err := a.call(ctx, http.MethodGet, "/readyz", nil, nil)
+		err := a.Ready(ctx)
 		return err == nil, fmt.Sprint(err)
 	}, host)
 }
