@@ -43,6 +43,8 @@ type Options struct {
 	Clock string
 	// Disk is the size of each member's data directory, a file system of its own; part of a larger one if zero.
 	Disk int64
+	// Mount, if set, is called with each member's data directory before its first start. The caller unmounts what it puts there.
+	Mount func(dir string) error
 }
 
 // Cluster is the members of one cluster.
@@ -126,6 +128,9 @@ func (c *Cluster) newMember(name string) (m *Member, err error) {
 	m.Server = must.Get(NewServer(options))
 	if c.options.Disk != 0 {
 		must.Do(MountMemory(m.Data(), c.options.Disk))
+	}
+	if c.options.Mount != nil {
+		must.Do(c.options.Mount(m.Data()))
 	}
 	return m, nil
 }

@@ -34,8 +34,7 @@ func (w *proxies) all() []*Proxy {
 // layProxies starts the proxies of a member and returns the journal's address as it shall use it.
 func (m *Member) layProxies() (journal string, err error) {
 	defer must.Return(&err)
-	m.proxies.peers = must.Get(NewProxy(m.Peer()))
-	m.proxies.peers.caller = m.cluster.named
+	m.proxies.peers = must.Get(NewProxyWithCallers(m.Peer(), m.cluster.named))
 	if !m.cluster.options.Proxies {
 		return m.cluster.options.Journal, nil
 	}

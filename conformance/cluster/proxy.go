@@ -61,7 +61,10 @@ func (p *pair) close() {
 }
 
 // NewProxy listens on a free port of loopback.
-func NewProxy(target string) (*Proxy, error) {
+func NewProxy(target string) (*Proxy, error) { return NewProxyWithCallers(target, nil) }
+
+// NewProxyWithCallers is NewProxy with a function that names the caller of a connection, so that Set can cut off some callers.
+func NewProxyWithCallers(target string, caller func(accepted net.Conn) string) (*Proxy, error) {
 	ports, err := process.FreePorts(1)
 	if err != nil {
 		return nil, err
@@ -70,7 +73,7 @@ func NewProxy(target string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: listener, target: target, by: map[string]Cut{}, pairs: map[*pair]bool{}}
+	p := &Proxy{listener: listener, target: target, caller: caller, by: map[string]Cut{}, pairs: map[*pair]bool{}}
 	go p.accept()
 	return p, nil
 }

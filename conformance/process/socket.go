@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -83,13 +84,24 @@ func (q socketQuery) ask() (answer socketAnswer, err error) {
 
 // Holds tells whether the process has the socket open. It may be asked of nil.
 func (p *Process) Holds(socket Socket) bool {
-	if socket == "" || !p.Alive() {
-		return false
+	return socket != "" && slices.Contains(p.Sockets(), socket)
+}
+
+// Sockets are those that the process has open. It may be asked of nil.
+func (p *Process) Sockets() (sockets []Socket) {
+	if !p.Alive() {
+		return nil
 	}
 	found, err := procfs.NewProc(p.PID())
 	if err != nil {
-		return false
+		return nil
 	}
-	open, err := found.FileDescriptorTargets()
-	return err == nil && slices.Contains(open, string(socket))
+	// A process that has just ended has none.
+	open, _ := found.FileDescriptorTargets()
+	for _, target := range open {
+		if strings.HasPrefix(target, "socket:") {
+			sockets = append(sockets, Socket(target))
+		}
+	}
+	return sockets
 }
