@@ -36,6 +36,7 @@ import (
 	"conformance/services"
 	"conformance/sick"
 	"conformance/snapshot"
+	"conformance/storm"
 	"conformance/survivors"
 )
 
@@ -81,6 +82,8 @@ var areas = []area{
 	{"greedy", "10 min", "1 min", "tenants grow in every way that the API has; their host stays under its cap, and a neighbour sees no error (as root)", nil, nil, greedy.Main},
 	{"sick-hosts", "6 min", "3 min", "the clients of a host without its database, its disk or another host are served again within twice a plain cluster's time (as root)",
 		with(database), nil, sick.Main},
+	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.99 % succeed within 5 s (as root)",
+		with(database, apiServer), nil, storm.Main},
 	{"controller", "2 min", "1 min", "an Account resource gives a Secret on which an API server runs; drift, renewal, deletion policies, outages, kill -9",
 		with(apiServer+" kubectl", database, "controller/build.sh"), with(apiServer + " kube-controller-manager"), controller.Main},
 	{"regions", "5 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
