@@ -52,7 +52,8 @@ type Proxy struct {
 // pair is one connection of a caller and ours behind it.
 type pair struct {
 	from, to net.Conn
-	caller   string
+	// caller is asked only while a rule names callers, because finding one takes milliseconds.
+	caller func() string
 }
 
 func (p *pair) close() {
@@ -108,16 +109,19 @@ func (p *Proxy) Set(how Cut, callers ...string) {
 	}
 }
 
-func rule(all Cut, by map[string]Cut, caller string) Cut {
-	if how, ok := by[caller]; ok {
+func rule(all Cut, by map[string]Cut, caller func() string) Cut {
+	if len(by) == 0 {
+		return all
+	}
+	if how, ok := by[caller()]; ok {
 		return how
 	}
 	return all
 }
 
-func (p *Proxy) stateLocked(caller string) Cut { return rule(p.how, p.by, caller) }
+func (p *Proxy) stateLocked(caller func() string) Cut { return rule(p.how, p.by, caller) }
 
-func (p *Proxy) state(caller string) Cut {
+func (p *Proxy) state(caller func() string) Cut {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.stateLocked(caller)
@@ -135,9 +139,9 @@ func (p *Proxy) accept() {
 
 func (p *Proxy) serve(from net.Conn) {
 	defer from.Close()
-	one := &pair{from: from}
+	one := &pair{from: from, caller: func() string { return "" }}
 	if p.caller != nil {
-		one.caller = p.caller(from)
+		one.caller = sync.OnceValue(func() string { return p.caller(from) })
 	}
 	if p.state(one.caller) == Refused {
 		return

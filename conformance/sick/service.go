@@ -85,8 +85,8 @@ func (s *Service) keep(proxy *cluster.Proxy) *cluster.Proxy {
 	return proxy
 }
 
-// callerOf names the host that has made a connection. Hosts make hundreds at once in a failover, and a search of their open files for
-// each would delay it, so one search serves all that have waited for it.
+// callerOf names the host that has made a connection. A partition asks that of hundreds at once, so one search of the hosts' open
+// files serves all that it has found.
 func (s *Service) callerOf(accepted net.Conn) string {
 	socket := process.CallerOf(accepted)
 	s.mu.Lock()
