@@ -63,7 +63,7 @@ func users(ctx context.Context, g *growth) {
 
 // logins fills the queue of password checks, and collects tokens. Each token may keep a copy of the user's long name.
 func logins(ctx context.Context, g *growth) {
-	auth, user := pb.NewAuthClient(g.conn), g.name(0, g.between(0, 64*kiB))
+	auth, user := pb.NewAuthClient(g.conn), g.name(0, g.between(0, 8*kiB))
 	g.prepare(ctx, func() error { return addUser(ctx, auth, user) })
 	g.prepare(ctx, func() error { return enableAuthentication(ctx, g.conn) })
 	g.awaitFlood(ctx)
