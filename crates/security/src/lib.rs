@@ -14,6 +14,7 @@ mod credentials;
 mod error;
 mod files;
 mod material;
+mod password_check;
 mod passwords;
 #[cfg(test)]
 mod passwords_tests;

@@ -1,5 +1,9 @@
 //! Hashes and verifies passwords with bcrypt. It is deliberately slow (about 0.1 s), so it runs on
 //! a few low-priority threads behind a [`FairQueue`]. Passwords are never logged.
+//!
+//! The accounts of a host share the threads, and each has a queue of its own. The jobs at the front
+//! of these queues take turns on the threads, one step at a time. So neither the number of an
+//! account's logins nor the cost of its hashes holds up another account for more than a step.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,12 +11,12 @@ use std::sync::Arc;
 use std::thread;
 
 use bcrypt::Version;
+use tokio::sync::Semaphore;
 use wire::grpc::{Code, Status};
 
-use super::queue::{FairQueue, Full, Limits, ThreadPermit};
+use super::password_check::{MAX_BYTES, PasswordCheck, Progress};
+use super::queue::{FairQueue, Full, Limits, ThreadPermit, acquire};
 
-/// bcrypt's input limit.
-const MAX_BYTES: usize = 72;
 /// etcd's error for a longer password.
 const TOO_LONG: Status = Status::fixed(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
 /// One address can queue about ten seconds of CPU time at the default cost.
@@ -41,6 +45,8 @@ impl fmt::Debug for Password {
 pub struct Passwords {
     cost: u32,
     queue: Arc<FairQueue>,
+    /// One permit for each thread, shared by all queues, and granted in the order of arrival.
+    threads: Arc<Semaphore>,
 }
 
 impl Passwords {
@@ -52,7 +58,17 @@ impl Passwords {
     }
 
     pub(super) fn on_threads(cost: u32, threads: usize, limits: Limits) -> Self {
-        Self { cost, queue: FairQueue::new(threads, limits) }
+        Self {
+            cost,
+            queue: FairQueue::new(threads, limits),
+            threads: Arc::new(Semaphore::new(threads)),
+        }
+    }
+
+    /// Shares the threads of `self`, and has a queue of its own. Each account of a host gets one.
+    #[must_use]
+    pub fn with_own_queue(&self) -> Self {
+        Self { queue: self.queue.sibling(), ..self.clone() }
     }
 
     #[cfg(test)]
@@ -79,7 +95,8 @@ impl Passwords {
         .await?
     }
 
-    /// Verifies a password. A malformed hash matches no password.
+    /// Verifies a password. A malformed hash matches no password. Dropping the future ends the
+    /// work after its present step.
     ///
     /// # Errors
     /// The queue is full.
@@ -89,24 +106,44 @@ impl Passwords {
         password: Password,
         hash: impl AsRef<[u8]> + Send + 'static,
     ) -> Result<bool, Status> {
-        self.work(caller, move || {
-            let hash = std::str::from_utf8(hash.as_ref()).unwrap_or_default();
-            bcrypt::verify(&password.0, hash).unwrap_or(false)
-        })
-        .await
+        let Some(mut check) = PasswordCheck::new(&password.0, hash.as_ref()) else {
+            return Ok(false);
+        };
+
+        let permit = self.enter(caller).await?;
+        loop {
+            match self.run(Arc::clone(&permit), move || check.step()).await? {
+                Progress::Unfinished(rest) => check = rest,
+                Progress::Finished { matches } => return Ok(matches),
+            }
+        }
     }
 
-    /// Runs `work` on a new thread after acquiring a permit. The thread holds the permit, so
-    /// canceling the future cannot exceed the thread limit.
+    /// Runs a job that has one step.
     pub(super) async fn work<T: Send + 'static>(
         &self,
         caller: Option<IpAddr>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
-        let permit = self.queue.take(caller).await.map_err(busy)?;
+        self.run(self.enter(caller).await?, work).await
+    }
+
+    /// Waits until a job is at the front of the queue.
+    async fn enter(&self, caller: Option<IpAddr>) -> Result<Arc<ThreadPermit>, Status> {
+        self.queue.take(caller).await.map(Arc::new).map_err(busy)
+    }
+
+    /// Runs `work` on a new thread when its turn has come. The thread holds the permits, so
+    /// canceling the future cannot exceed the thread limit.
+    async fn run<T: Send + 'static>(
+        &self,
+        permit: Arc<ThreadPermit>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        let turn = acquire(Arc::clone(&self.threads)).await;
         let (sender, receiver) = tokio::sync::oneshot::channel();
         let run = move || {
-            let _permit: ThreadPermit = permit;
+            let _permits = (turn, permit);
             // Best effort: hashing also works at normal priority.
             rustix::process::nice(NICE).ok();
             sender.send(work()).ok();

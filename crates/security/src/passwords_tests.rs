@@ -118,3 +118,32 @@ async fn debug_output_hides_passwords() {
     assert!(!format!("{passwords:?}").contains("hunter"));
     assert!(waiting.await.is_ok());
 }
+
+#[tokio::test]
+async fn a_hash_of_several_steps_is_verified() {
+    let hash = bcrypt::hash_with_salt("secret", 11, [7; 16]).unwrap().to_string();
+    assert_eq!(cheap().check(None, password("secret"), hash.clone()).await, Ok(true));
+    assert_eq!(cheap().check(None, password("Secret"), hash).await, Ok(false));
+}
+
+#[tokio::test]
+async fn an_account_with_a_full_queue_of_costly_hashes_holds_up_no_other() {
+    let host = Passwords::on_threads(4, 1, Limits { per_address: 4, total: 4 });
+    let greedy = host.with_own_queue();
+    let other = host.with_own_queue();
+
+    // Each of these would take more than a day.
+    let costly = || greedy.check(None, password("x"), format!("$2a$31${}", ".".repeat(53)));
+    let mut flood = Box::pin(join_all((0..4).map(|_| costly())));
+    assert!(futures::poll!(&mut flood).is_pending());
+    assert_eq!(costly().await.unwrap_err().code, Code::ResourceExhausted);
+
+    let (text, hash) = FROM_GO[1];
+    tokio::select! {
+        _ = flood => panic!("the costly checks have ended"),
+        checked = other.check(None, password(text), hash) => assert_eq!(checked, Ok(true)),
+    }
+
+    // They were canceled, and so give their own account's queue free too.
+    assert_eq!(greedy.check(None, password(text), hash).await, Ok(true));
+}

@@ -68,6 +68,11 @@ impl FairQueue {
         Arc::new(Self { threads: semaphore, count: threads, limits, queues })
     }
 
+    /// An empty queue with the same limits.
+    pub(super) fn sibling(&self) -> Arc<Self> {
+        Self::new(self.count, self.limits)
+    }
+
     /// Waits for a thread. Dropping the future leaves the queue.
     pub(super) async fn take(
         self: &Arc<Self>,
@@ -118,7 +123,7 @@ impl Drop for Waiting {
 }
 
 /// Cannot fail: these semaphores are never closed.
-async fn acquire(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
+pub(super) async fn acquire(semaphore: Arc<Semaphore>) -> OwnedSemaphorePermit {
     match semaphore.acquire_owned().await {
         Ok(permit) => permit,
         Err(_) => std::future::pending().await,

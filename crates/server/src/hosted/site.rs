@@ -54,7 +54,7 @@ struct Shared {
     clients: Clients,
     readers: Readers,
     trails: Trails,
-    /// One queue for all accounts, so that their logins together cannot take every core.
+    /// The threads for all accounts, so that their logins together cannot take every core.
     passwords: Passwords,
     /// The disk space that lets accounts delete and compact when the disk is full.
     reserve: Reserve,
@@ -200,7 +200,7 @@ impl Site {
         let authentication = Authentication {
             tokens: Tokens::open(&config.auth_token)
                 .map_err(|error| StartError(error.to_string()))?,
-            passwords: self.0.passwords.clone(),
+            passwords: self.0.passwords.with_own_queue(),
             certificates: true,
         };
         let hosting = Hosting {
