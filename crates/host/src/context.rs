@@ -19,11 +19,11 @@ use crate::admission::Loads;
 use crate::catalogue::Catalogue;
 use crate::health::Health;
 use crate::link::{self, LinkError, Purpose, Stream};
-use crate::link_shares::LinkShares;
 use crate::members::Members;
 use crate::neighbours::Neighbours;
 use crate::refusals::Refusals;
 use crate::residents::{Orders, Residents};
+use crate::shares::Shares;
 use crate::usage::Measurement;
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
@@ -51,8 +51,8 @@ pub struct Parts {
     pub memory_limit: Option<u64>,
     /// How long an account stays loaded without a connection.
     pub unload_after: Duration,
-    /// The most connections of one account that other hosts may forward to this one.
-    pub links_per_account: usize,
+    /// The most links that other hosts can have open to this one.
+    pub incoming_links: usize,
 }
 
 /// Counts since the host's start, for metrics.
@@ -88,7 +88,7 @@ pub(crate) struct Context {
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) neighbours: Arc<Neighbours>,
     pub(crate) residents: Residents,
-    pub(crate) link_shares: LinkShares,
+    pub(crate) link_shares: Shares,
     pub(crate) scheduler: Scheduler,
     pub(crate) counters: Counters,
     pub(crate) stage: watch::Sender<Stage>,
@@ -118,7 +118,7 @@ impl Context {
             budgets: Mutex::default(),
             last_measurements: Mutex::default(),
             crash_noticed: OnceLock::new(),
-            link_shares: LinkShares::new(parts.links_per_account),
+            link_shares: Shares::new(parts.incoming_links),
             parts,
             catalogue: Arc::default(),
             neighbours: Arc::default(),

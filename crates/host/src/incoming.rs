@@ -38,27 +38,33 @@ pub(crate) async fn serve(
     let request = link::request(&mut stream).await?;
 
     // A link counts from here on, because it may wait long for its account to load.
-    let _counted = match &request.purpose {
-        Purpose::Client { account, .. } => match context.link_shares.take(*account) {
-            None => {
-                context.counters.refusals.note(*account, RefusalReason::Connections);
-                let why = "the account has too many connections on that host".to_owned();
-                return link::send(&mut stream, &Answer::Refused(why)).await;
-            }
-            counted => counted,
-        },
-        _ => None,
+    let Purpose::Client { account, .. } = request.purpose else {
+        let _reserved = context.link_shares.reserve();
+        return Box::pin(answer(context, admin, stream, request)).await;
     };
 
-    let budget = match &request.purpose {
-        Purpose::Client { account, .. } => Some(context.budget_of(*account)),
-        _ => None,
-    };
-    let charge = budget.as_ref().map(|it| it.charge(budget::Purpose::Connection, CONNECTION_BYTES));
-    if matches!(charge, Some(None)) {
-        let why = "the account's clients have used up their memory on that host".to_owned();
+    // Each entrance limits only the connections that it has itself. Those of several entrances
+    // together could take all links of this host.
+    let budget = context.budget_of(account);
+    let charge = budget.charge(budget::Purpose::Connection, CONNECTION_BYTES);
+    let Some(place) = charge.as_ref().and_then(|_| context.link_shares.take(account).ok()) else {
+        context.counters.refusals.note(account, RefusalReason::Connections);
+        let why = "the account has too many connections on that host".to_owned();
         return link::send(&mut stream, &Answer::Refused(why)).await;
+    };
+    tokio::select! {
+        biased;
+        () = place.evicted() => Ok(()),
+        served = Box::pin(answer(context, admin, stream, request)) => served,
     }
+}
+
+async fn answer(
+    context: &Arc<Context>,
+    admin: &mpsc::Sender<Stream>,
+    mut stream: Stream,
+    request: Request,
+) -> io::Result<()> {
     let caller = request.processes.map(|processes| processes.caller);
 
     // The other host sends nothing before the answer, so a read ends only if it has given up. It

@@ -86,7 +86,7 @@ impl Running {
             domain: settings.domain.clone(),
             memory_limit: site.memory_limit(),
             unload_after: settings.unload_after,
-            links_per_account: incoming_links.div_ceil(2),
+            incoming_links,
         });
         links.attach(&host);
         let door = ClientDoor::new(host.clone(), &settings, files, clients);

@@ -23,6 +23,7 @@ use super::certificate::{self, Renewed};
 use super::handshakes::Handshakes;
 use super::roster::{Pass, Roster, Verdict};
 use crate::host::Host;
+use crate::shares::{Place, Shares};
 
 /// Half of the cores are left to the clients that are connected already.
 const CORES_PER_THREAD: usize = 2;
@@ -65,8 +66,7 @@ impl ClientDoor {
             None => OwnCertificate::Issued(Renewed::new()),
         };
 
-        // One account must not be able to take every connection.
-        let roster = Arc::new(Roster::new(host.clone(), connections.div_ceil(2)));
+        let roster = Arc::new(Roster::new(host.clone(), Shares::new(connections)));
         let handshakes = Handshakes::start("client-tls", CORES_PER_THREAD)?;
         Ok(Self { host, roster, builder, certificate, names: own_names(settings), handshakes })
     }
@@ -86,7 +86,8 @@ impl ClientDoor {
     async fn serve(self: Arc<Self>, caller: Caller) {
         let door = Arc::clone(&self);
         let admission = Box::pin(async move { door.admit(caller).await });
-        let Some((connection, pass)) = self.handshakes.run(admission).await.flatten() else {
+        let Some((connection, (pass, place))) = self.handshakes.run(admission).await.flatten()
+        else {
             return;
         };
         let Connection { stream, peer, permit } = connection;
@@ -95,12 +96,13 @@ impl ClientDoor {
         tokio::select! {
             biased;
             () = self.roster.withdrawn(pass) => {}
+            () = place.evicted() => {}
             () = self.host.serve_client(account, stream, peer) => {}
         }
         drop(permit);
     }
 
-    async fn admit(&self, caller: Caller) -> Option<(Connection, Pass)> {
+    async fn admit(&self, caller: Caller) -> Option<(Connection, (Pass, Place))> {
         let certificate = match self.own_certificate() {
             Ok(certificate) => certificate,
             Err(why) => {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::catch_up::CatchUp;
 use crate::host::Host;
 use crate::refusals::RefusalReason;
+use crate::shares::{Place, Shares};
 
 /// What the accounts trust, and which of them have connections through this host's door.
 pub(super) struct Roster {
@@ -22,8 +23,7 @@ pub(super) struct Roster {
     known: RwLock<Known>,
     /// Tells the connections of an account that its trust has changed. Each holds one receiver.
     connected: Mutex<HashMap<AccountId, watch::Sender<()>>>,
-    /// The most connections of one account.
-    share: usize,
+    shares: Shares,
     catch_up: CatchUp,
     /// The host's main runtime. Handshakes have another.
     runtime: Handle,
@@ -53,12 +53,12 @@ pub(super) struct Pass {
 }
 
 impl Roster {
-    pub(super) fn new(host: Host, share: usize) -> Self {
+    pub(super) fn new(host: Host, shares: Shares) -> Self {
         Self {
             host,
             known: RwLock::default(),
             connected: Mutex::default(),
-            share,
+            shares,
             catch_up: CatchUp::new(),
             runtime: Handle::current(),
         }
@@ -139,27 +139,19 @@ impl Roster {
     }
 
     /// Counts a connection whose handshake has succeeded. The error is for the log.
-    pub(super) fn enter(&self, verdict: Verdict) -> Result<Pass, String> {
-        let mut connected = self.connected.lock();
-        let connections = connected.entry(verdict.account).or_default();
-        if connections.receiver_count() >= self.share {
-            drop(connected);
-            self.host.counters().refusals.note(verdict.account, RefusalReason::Connections);
-            return Err(format!(
-                "the account {} has {} connections at this host, half of what it can have open; \
-                 find the client that leaks them, or raise the limit on open files",
-                self.name_of(verdict.account),
-                self.share
-            ));
-        }
-        let mut changes = connections.subscribe();
-        drop(connected);
+    pub(super) fn enter(&self, verdict: Verdict) -> Result<(Pass, Place), String> {
+        let account = verdict.account;
+        let place = self.shares.take(account).inspect_err(|_| {
+            self.host.counters().refusals.note(account, RefusalReason::Connections);
+        });
+        let place = place.map_err(|why| format!("the account {} {why}", self.name_of(account)))?;
+        let mut changes = self.connected.lock().entry(account).or_default().subscribe();
 
         // A change between the verdict and the subscription has notified nobody.
         if self.known.read().contents.revision != verdict.revision {
             changes.mark_changed();
         }
-        Ok(Pass { verdict, changes })
+        Ok((Pass { verdict, changes }, place))
     }
 
     /// Completes when the account no longer trusts the certificate of `pass`, or is not active.

@@ -180,7 +180,7 @@ impl Machine {
                 domain: None,
                 memory_limit: self.stores.memory.limit(),
                 unload_after: UNLOAD_AFTER,
-                links_per_account: usize::MAX,
+                incoming_links: usize::MAX,
             })
         });
 
