@@ -223,6 +223,11 @@ fn admin_tls(
         flags.path(name).ok_or_else(|| format!("--listen-admin-urls {} needs {FILES}", secure.url))
     };
     let names = flags.list("admin-allowed-cn");
+    if flags.is_set("admin-allowed-cn") && names.iter().all(String::is_empty) {
+        let refusal = "--admin-allowed-cn is empty: name the administrators, or remove the flag \
+                       to admit every certificate of --admin-trusted-ca-file";
+        return Err(refusal.to_owned());
+    }
     Ok(Some(Tls {
         side: Side::Admin,
         cert_file: file("admin-cert-file")?,
@@ -334,6 +339,9 @@ mod tests {
     fn an_admin_url_with_tls_demands_a_certificate() {
         let line = "--listen-admin-urls https://0.0.0.0:1 --admin-cert-file c --admin-key-file k";
         assert!(parse(line, &[]).unwrap_err().contains("--admin-trusted-ca-file"));
+
+        let empty = format!("{line} --admin-trusted-ca-file ca --admin-allowed-cn=");
+        assert!(parse(&empty, &[]).unwrap_err().contains("--admin-allowed-cn is empty"));
 
         let line = format!("{line} --admin-trusted-ca-file ca --admin-allowed-cn me");
         let tls = parse(&line, &[]).unwrap().admin_tls.unwrap();
