@@ -8,11 +8,8 @@ use account::{
 };
 
 use crate::api::Api;
+use crate::document::MAX_ACCOUNTS;
 use crate::error::ApiError;
-
-/// Every host keeps every record in memory, and a list has them all in one answer. Deleted accounts
-/// count until they are erased.
-const MAX_ACCOUNTS: usize = 10_000;
 
 /// Unix seconds.
 pub(crate) fn now() -> u64 {

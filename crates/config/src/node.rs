@@ -14,6 +14,8 @@ use crate::error::ConfigError;
 const MAX_VALUES: usize = 100_000;
 /// The same for all documents of [`parse_all`] together.
 const MAX_VALUES_OF_ALL: usize = 2_000_000;
+/// The most text that anchors and aliases may copy. Without them the file's size limits the text.
+const MAX_COPIED_MIB: usize = 32;
 
 /// A value of a YAML or JSON document.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,11 +68,16 @@ pub struct Root {
 /// Reads every document of a text that is Meridian's own and not etcd's; an error names its line.
 ///
 /// `<<` has YAML's meaning here: it adds only the keys that a map does not have. So a key that
-/// stands twice in the result was written twice.
-pub fn parse_all(text: &str) -> Result<Vec<Root>, ConfigError> {
+/// stands twice in the result was written twice. A number is refused if YAML reads it otherwise
+/// than people do, and empty documents are left out.
+///
+/// Each document is an item or a list of items. Reading stops at the first one beyond `max_items`,
+/// with the error `too_many`.
+pub fn parse_all(text: &str, max_items: usize, too_many: &str) -> Result<Vec<Root>, ConfigError> {
     let mut tree = TreeBuilder::new(Merging::MissingKeys, MAX_VALUES_OF_ALL);
     let mut roots = Vec::new();
     let mut first_line = None;
+    let mut items = 0;
     for next in Parser::new_from_str_with_options(text, options()) {
         let (event, span) = next.map_err(|error| describe_error(text, &error))?;
         let line = span.start.line() as u64;
@@ -78,15 +85,45 @@ pub fn parse_all(text: &str) -> Result<Vec<Root>, ConfigError> {
             Event::StreamStart | Event::DocumentStart(..) => {}
             Event::DocumentEnd => {
                 let node = tree.root.take().unwrap_or(Node::Null);
-                roots.push(Root { line: first_line.take().unwrap_or(line), node });
+                let line = first_line.take().unwrap_or(line);
+                items += match &node {
+                    Node::Null => continue,
+                    Node::List(list) => list.len(),
+                    _ => 1,
+                };
+                roots.push(Root { line, node });
             }
             event => {
                 first_line.get_or_insert(line);
-                tree.take(event, line).map_err(|why| format!("line {line}: {why}"))?;
+                let taken = check_spelling(&event).and_then(|()| tree.take(event, line));
+                taken.map_err(|why| format!("line {line}: {why}"))?;
             }
+        }
+        if items + tree.items_of_open_root() > max_items {
+            return Err(format!("line {line}: {too_many}").into());
         }
     }
     Ok(roots)
+}
+
+/// Refuses `0100`, which YAML reads as 64, and `1.000`, which it reads as 1.
+fn check_spelling(event: &Event<'_>) -> Result<(), String> {
+    let Event::Scalar(text, style, _, tag) = event else { return Ok(()) };
+    let reading = match value(text, *style, tag.as_deref()) {
+        Node::Int(number) => number.to_string(),
+        Node::Float(number) => number.to_string(),
+        _ => return Ok(()),
+    };
+
+    let digits = text.trim_start_matches(['+', '-']).replace('_', "");
+    let fault = match digits.as_bytes() {
+        [b'0', b'0'..=b'9', ..] => "leading zeros",
+        [b'1'..=b'9', .., b'.', b'0'..=b'9', b'0'..=b'9', b'0'..=b'9'] => "separators",
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "{text:.32} would be read as {reading}: write a number without {fault}, or a text in quotes"
+    ))
 }
 
 fn options() -> Options {
@@ -107,6 +144,18 @@ impl Node {
         1 + match self {
             Self::List(items) => items.iter().map(Self::size).sum(),
             Self::Map(entries) => entries.iter().map(|entry| entry.value.size()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Counts the bytes of all keys and strings in this node.
+    fn text_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::List(items) => items.iter().map(Self::text_bytes).sum(),
+            Self::Map(entries) => {
+                entries.iter().map(|entry| entry.key.len() + entry.value.text_bytes()).sum()
+            }
             _ => 0,
         }
     }
@@ -165,6 +214,8 @@ struct TreeBuilder {
     open: Vec<Container>,
     anchors: HashMap<usize, Node>,
     size: usize,
+    /// The text that anchors and aliases have copied.
+    copied_bytes: usize,
 }
 
 /// What `<<` adds to a map.
@@ -197,7 +248,23 @@ struct Key {
 
 impl TreeBuilder {
     fn new(merging: Merging, max_size: usize) -> Self {
-        Self { merging, max_size, root: None, open: Vec::new(), anchors: HashMap::new(), size: 0 }
+        Self {
+            merging,
+            max_size,
+            root: None,
+            open: Vec::new(),
+            anchors: HashMap::new(),
+            size: 0,
+            copied_bytes: 0,
+        }
+    }
+
+    /// The items so far of a list that is the whole document.
+    fn items_of_open_root(&self) -> usize {
+        match self.open.first() {
+            Some(Container { content: Content::List(items), .. }) => items.len(),
+            _ => 0,
+        }
     }
 
     fn take(&mut self, event: Event<'_>, line: u64) -> Result<(), String> {
@@ -205,7 +272,7 @@ impl TreeBuilder {
             Event::Scalar(text, style, anchor, tag) => {
                 let node = value(&text, style, tag.as_deref());
                 if anchor != 0 {
-                    self.anchors.insert(anchor, node.clone());
+                    self.anchors.insert(anchor, copy(&node, &mut self.copied_bytes)?);
                 }
                 if let Some(key) = self.awaited_key() {
                     let merges = text == "<<" && style == ScalarStyle::Plain;
@@ -215,8 +282,8 @@ impl TreeBuilder {
                 self.put(node)
             }
             Event::Alias(anchor) => {
-                let node = self.anchors.get(&anchor).cloned();
-                let node = node.ok_or("recursive alias")?;
+                let node = self.anchors.get(&anchor).ok_or("recursive alias")?;
+                let node = copy(node, &mut self.copied_bytes)?;
                 if let Some(key) = self.awaited_key() {
                     let name = to_text(&node)?;
                     *key = Some(Key { name, line, merges: false });
@@ -254,7 +321,7 @@ impl TreeBuilder {
             Content::Map(entries, _) => Node::Map(with_missing_keys(entries, offered)),
         };
         if anchor != 0 {
-            self.anchors.insert(anchor, node.clone());
+            self.anchors.insert(anchor, copy(&node, &mut self.copied_bytes)?);
         }
         self.put(node)
     }
@@ -263,7 +330,10 @@ impl TreeBuilder {
     fn put(&mut self, node: Node) -> Result<(), String> {
         self.size += node.size();
         if self.size > self.max_size {
-            return Err(format!("more than {} values", self.max_size));
+            return Err(format!(
+                "more than {} values: split the file, or use fewer aliases",
+                self.max_size
+            ));
         }
         let Some(Container { content, offered, .. }) = self.open.last_mut() else {
             self.root = Some(node);
@@ -284,6 +354,18 @@ impl TreeBuilder {
         }
         Ok(())
     }
+}
+
+/// Clones `node` for an anchor or an alias, if the limit allows it.
+fn copy(node: &Node, copied_bytes: &mut usize) -> Result<Node, String> {
+    *copied_bytes += node.text_bytes();
+    if *copied_bytes > MAX_COPIED_MIB << 20 {
+        return Err(format!(
+            "anchors and aliases repeat more than {MAX_COPIED_MIB} MiB of text: split the file, \
+             or use fewer of them"
+        ));
+    }
+    Ok(node.clone())
 }
 
 /// Applies a `<<` merge. Earlier maps take precedence.
@@ -379,7 +461,8 @@ mod tests {
 
     #[test]
     fn all_documents_are_read_and_a_merge_adds_only_missing_keys() {
-        let roots = parse_all("# first\na\n---\nb: 1\n<<: [{b: 2, c: 3}, {c: 4}]\n").unwrap();
+        let yaml = "# first\na\n---\nb: 1\n<<: [{b: 2, c: 3}, {c: 4}]\n---\n";
+        let roots = parse_all(yaml, 2, "too many").unwrap();
         let merged = Node::Map(vec![entry("b", 4, Node::Int(1)), entry("c", 5, Node::Int(3))]);
         assert_eq!(roots, [Root { line: 2, node: text("a") }, Root { line: 4, node: merged }]);
     }
@@ -407,5 +490,28 @@ mod tests {
             bomb += &format!("a{at}: &a{at} [{}]\n", [before.as_str(); 10].join(", "));
         }
         assert!(Node::parse(&bomb).unwrap_err().contains("more than 100000 values"));
+    }
+
+    #[test]
+    fn aliases_of_a_long_text_are_refused_as_values_and_as_keys() {
+        let long = "x".repeat(100_000);
+        for (anchored, alias) in
+            [(&*long, "*a,"), (&*long, "{*a : 1},"), (&*format!("{{? {long} : 1}}"), "*a,")]
+        {
+            let yaml = format!("a: &a {anchored}\nb: [{}]", alias.repeat(400));
+            let error = Node::parse(&yaml).map(drop).unwrap_err();
+            assert!(error.starts_with("line 2: anchors and aliases repeat more than"), "{error}");
+            assert!(parse_all(&yaml, 1, "too many").is_err());
+        }
+    }
+
+    #[test]
+    fn reading_stops_at_the_first_item_too_many() {
+        // The mistake at the end is never reached.
+        for yaml in ["- a\n- b\n- c\n- d\n- [", "- a\n- b\n---\nc\n---\nd\n---\n["] {
+            let error = parse_all(yaml, 2, "too many").unwrap_err().to_string();
+            assert!(error.ends_with(": too many"), "{error}");
+        }
+        assert!(parse_all("- [a, b, c]\n- d", 2, "too many").is_ok());
     }
 }

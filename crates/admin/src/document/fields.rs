@@ -141,12 +141,27 @@ impl<'a> Field<'a> {
 
     /// A size in bytes.
     pub(super) fn size(&self) -> Result<u64, DocumentError> {
-        config::parse_size(&self.scalar()?).map_err(|why| self.error(why))
+        config::parse_size(&self.amount()?).map_err(|why| self.error(why))
     }
 
     /// A duration in seconds.
     pub(super) fn seconds(&self) -> Result<u64, DocumentError> {
-        units::seconds(&self.scalar()?).map_err(|why| self.error(why))
+        units::seconds(&self.amount()?).map_err(|why| self.error(why))
+    }
+
+    /// A number with a unit. Nobody ends three decimals with a zero, so `1.000d` is meant as a
+    /// thousand days, and would be read as one.
+    fn amount(&self) -> Result<String, DocumentError> {
+        let text = self.scalar()?;
+        let number = text.trim().split(|it: char| it != '.' && !it.is_ascii_digit()).next();
+        if let [b'1'..=b'9', .., b'.', _, _, b'0'] = number.unwrap_or_default().as_bytes() {
+            return Err(self.error(format!(
+                "the point in {} may separate thousands or decimals: write the number without \
+                 separators, and without zeros after its decimals",
+                quoted(&text)
+            )));
+        }
+        Ok(text)
     }
 
     fn scalar(&self) -> Result<String, DocumentError> {

@@ -14,6 +14,7 @@ mod written;
 
 pub use self::changes::{FieldChange, changes, summary};
 pub use self::fields::DocumentError;
+pub(crate) use self::read::MAX_ACCOUNTS;
 pub use self::read::{Files, Located, read, read_all};
 pub(crate) use self::units::seconds;
 pub use self::written::{Written, WrittenRetention};

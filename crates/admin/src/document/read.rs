@@ -13,6 +13,12 @@ use super::units::size_text;
 const FIELDS: [&str; 7] =
     ["name", "clients", "quota", "throughput", "copies", "regions", "retention"];
 
+/// The most of a service. Every host keeps every record in memory, and a list has them all in one
+/// answer. Deleted accounts count until they are erased.
+pub(crate) const MAX_ACCOUNTS: usize = 10_000;
+/// No request could carry more. Many documents can name one file, so their size is no limit.
+const MAX_PEM_MIB: usize = 16;
+
 /// A smaller quota is a number whose unit was forgotten.
 const MIN_QUOTA: u64 = 64 << 10;
 const MAX_QUOTA: u64 = 100 << 40;
@@ -46,13 +52,18 @@ pub struct Located {
 /// Reads the accounts of a text: documents between lines of `---`, each of which is an account or
 /// a list of accounts.
 pub fn read_all(text: &str, files: Files<'_>) -> Read<Vec<Located>> {
-    let roots = node::parse_all(text).map_err(|why| DocumentError::at(0, why))?;
+    let too_many = format!(
+        "there are more than {MAX_ACCOUNTS} accounts, which is the most that a service can have: \
+         declare the others in a second service"
+    );
+    let roots = node::parse_all(text, MAX_ACCOUNTS, &too_many);
+    let roots = roots.map_err(|why| DocumentError::at(0, why))?;
 
     let mut all = Vec::new();
+    let mut pem_bytes = 0;
     let mut lines: HashMap<Name, u64> = HashMap::new();
     for root in &roots {
         let nodes = match &root.node {
-            Node::Null => &[],
             Node::List(items) => items.as_slice(),
             single => std::slice::from_ref(single),
         };
@@ -63,6 +74,15 @@ pub fn read_all(text: &str, files: Files<'_>) -> Read<Vec<Located>> {
                 return Err(DocumentError::at(
                     located.line,
                     format!("the account {name} is already in line {first}: rename or remove one"),
+                ));
+            }
+
+            let Clients { certificates, ca, .. } = &located.document.clients;
+            pem_bytes += certificates.iter().chain(ca).map(String::len).sum::<usize>();
+            if pem_bytes > MAX_PEM_MIB << 20 {
+                return Err(DocumentError::at(
+                    located.line,
+                    format!("the certificates exceed {MAX_PEM_MIB} MiB: apply the file in parts"),
                 ));
             }
             all.push(located);

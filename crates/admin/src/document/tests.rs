@@ -48,7 +48,12 @@ fn a_mistake_is_refused_with_its_line_and_a_remedy() {
         ("copies: 1\ncopies: 2", "line 3: copies is already in line 2"),
         ("---\nname: a", "line 3: the account a is already in line 1"),
         ("---\nquota: 1GiB", "line 3: this account has no name"),
-        ("---\nname: 010", "line 3: name: this is read as a number"),
+        ("---\nname: 10", "line 3: name: this is read as a number"),
+        ("throughput: {ceiling: 0100}", "line 2: 0100 would be read as 64: write a number"),
+        ("throughput: {ceiling: 1.000}", "line 2: 1.000 would be read as 1: write a number"),
+        ("copies: !!int '010'", "line 2: 010 would be read as 8"),
+        ("quota: 1.500MiB", "line 2: quota: the point in \"1.500MiB\" may separate"),
+        ("retention: {deleted: 1.000d}", "line 2: retention.deleted: the point in"),
         ("---\nname: Shop", "line 3: name: \"Shop\" cannot be the name"),
         ("---\nname:b", "line 3: expected fields"),
         ("---\naccounts:\n- name: b", "line 3: remove \"accounts:\""),
@@ -112,4 +117,31 @@ fn what_is_written_is_read_back_the_same() {
     let changed = changes(&Written::from(&plain), &Written::from(&document));
     assert_eq!(changed.len(), 11);
     assert_eq!(changed[10].to_string(), "retention.deleted: 7d -> 2h");
+}
+
+#[test]
+fn numbers_that_have_one_reading_are_taken() {
+    for ceiling in ["1000", "1_000", "1e3", "1000.0", "'1000'"] {
+        let text = format!("name: a\nquota: 1.125GiB\nthroughput: {{ceiling: {ceiling}}}");
+        assert_eq!(documents(&text)[0].throughput.ceiling, Some(1000), "{ceiling}");
+    }
+}
+
+#[test]
+fn more_accounts_than_a_service_can_have_are_refused_before_the_rest_is_read() {
+    let accounts: Vec<_> = (0..10_002).map(|number| format!("- name: a{number}\n")).collect();
+    let error = read_all(&(accounts.concat() + "- ["), Files::Refused).unwrap_err();
+    assert!(error.to_string().contains("more than 10000 accounts"), "{error}");
+}
+
+#[test]
+fn one_file_of_certificates_is_not_repeated_without_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let ca = |id| authority::of_account(AccountId(id)).unwrap().certificate;
+    fs::write(folder.path().join("ca.pem"), (1..=8).map(ca).collect::<String>()).unwrap();
+
+    let account = |number| format!("- {{name: a{number}, clients: {{ca_file: ca.pem}}}}\n");
+    let text: String = (0..10_000).map(account).collect();
+    let error = read_all(&text, Files::In(folder.path())).map(drop).unwrap_err();
+    assert!(error.to_string().contains("the certificates exceed 16 MiB"), "{error}");
 }
