@@ -480,12 +480,17 @@ components:
               items: {type: string}
             ca: {type: [string, "null"], description: One or more CAs in PEM.}
             names:
-              description: If not empty, the common names that certificates from the CA may have.
+              description: >-
+                The common names that certificates from the CA may have. Without the field, any. An
+                empty list, or the removal of the field, is refused if it would newly admit any.
               type: array
               maxItems: 64
               items: {type: string}
+            unrestricted:
+              description: Confirms that every certificate of the CA is admitted. It is not stored.
+              type: boolean
             of:
-              description: Another account, whose clients may use this one too.
+              description: Another account, which must exist, whose clients may use this one too.
               type: [string, "null"]
         quota: {type: string, default: 2GiB, description: A size from 64KiB to 100TiB.}
         throughput:

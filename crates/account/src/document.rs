@@ -50,6 +50,14 @@ pub struct Clients {
     pub of: Option<Name>,
 }
 
+impl Clients {
+    /// True if every client certificate of `ca` is trusted, whatever its common name.
+    #[must_use]
+    pub fn admits_whole_ca(&self) -> bool {
+        self.ca.is_some() && self.names.is_empty()
+    }
+}
+
 /// Bounds on the rate of an account, in small requests a second. Large ones count as several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Throughput {

@@ -19,6 +19,7 @@ mod erasure;
 mod error;
 mod findings;
 mod guard;
+mod guests;
 pub mod history;
 mod hosts;
 mod jobs;

@@ -18,7 +18,7 @@ use serde::de::IgnoredAny;
 
 use self::planner::{Existing, Planner, Step};
 use crate::call::{Call, Reply};
-use crate::document::{self, Files};
+use crate::document::{self, Files, Located};
 use crate::error::ApiError;
 use crate::model::{Action, Plan, PlannedAccount};
 
@@ -41,11 +41,11 @@ pub(crate) async fn create(call: Call) -> Result<Reply, ApiError> {
 /// `PUT /v1/accounts/{name}`
 pub(crate) async fn put(call: Call) -> Result<Reply, ApiError> {
     let document = single_document(&call).await?;
-    if document.name.as_str() != call.name() {
+    let name = &document.document.name;
+    if name.as_str() != call.name() {
         return Err(ApiError::invalid(format!(
-            "the document is that of {}: use the same name in the path; an account cannot be \
-             renamed",
-            document.name
+            "the document is that of {name}: use the same name in the path; an account cannot be \
+             renamed"
         )));
     }
     let existing = call.expected_id()?.map_or(Existing::Changed, Existing::Required);
@@ -57,14 +57,14 @@ fn reply_for_one(plan: &Plan) -> Reply {
     Reply::json(plan).with_status(if is_created { StatusCode::CREATED } else { StatusCode::OK })
 }
 
-async fn single_document(call: &Call) -> Result<Document, ApiError> {
-    match <[Document; 1]>::try_from(documents(call).await?) {
+async fn single_document(call: &Call) -> Result<Located, ApiError> {
+    match <[Located; 1]>::try_from(documents(call).await?) {
         Ok([document]) => Ok(document),
         Err(_) => Err(ApiError::invalid("send one document here, or a list to /v1/apply")),
     }
 }
 
-async fn documents(call: &Call) -> Result<Vec<Document>, ApiError> {
+async fn documents(call: &Call) -> Result<Vec<Located>, ApiError> {
     // The reader takes YAML too, whose aliases can blow a small body up.
     call.json::<IgnoredAny>()?;
 
@@ -73,19 +73,20 @@ async fn documents(call: &Call) -> Result<Vec<Document>, ApiError> {
         let all = document::read_all(&String::from_utf8_lossy(&body), Files::Refused);
         all.map_err(|why| ApiError::invalid(why.to_string()))
     });
-    Ok(read.await?.into_iter().map(|located| located.document).collect())
+    read.await
 }
 
 async fn carry_out(
     call: &Call,
-    documents: Vec<Document>,
+    request: Vec<Located>,
     existing: Existing,
 ) -> Result<Plan, ApiError> {
     let dry_run = call.switch("dry_run")?;
     let contents = call.api.fresh().await?;
-    let warnings = warnings::of(&call.api, &contents, &documents);
+    let warnings = warnings::of(&call.api, &contents, &request);
 
-    let mut planner = Planner::new(Arc::clone(&call.api), existing);
+    let mut planner = Planner::new(Arc::clone(&call.api), existing, &request);
+    let documents: Vec<Document> = request.into_iter().map(|located| located.document).collect();
     let planned = off_the_runtime(move || {
         let steps = planner.plan(&contents, &documents)?;
         let accounts: Vec<PlannedAccount> = steps.iter().map(Step::describe).collect();

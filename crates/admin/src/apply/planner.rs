@@ -1,6 +1,6 @@
 //! Works out what documents change in the catalogue, and refuses what the service cannot do.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use account::{Account, AccountId, Clients, Contents, Document, Name, trust};
@@ -8,8 +8,9 @@ use account::{Account, AccountId, Clients, Contents, Document, Name, trust};
 use super::neighbours::Neighbours;
 use crate::accounts::{check_count, check_not_deleted, check_vacancy, find_expected, new_account};
 use crate::api::Api;
-use crate::document;
+use crate::document::{self, Located, NoNames};
 use crate::error::ApiError;
+use crate::guests;
 use crate::model::{Action, PlannedAccount};
 
 /// What happens to an account that exists already.
@@ -35,11 +36,22 @@ pub(super) struct Planner {
     /// The records of new accounts, with their keys.
     made: HashMap<Name, Account>,
     neighbours: Neighbours,
+    /// How each document of the request says that it has no `clients.names`.
+    no_names: HashMap<Name, NoNames>,
+    /// Each `clients.of` that the request changes, by the account that has it.
+    invited: HashMap<Name, Option<Name>>,
 }
 
 impl Planner {
-    pub(super) fn new(api: Arc<Api>, existing: Existing) -> Self {
-        Self { api, existing, made: HashMap::new(), neighbours: Neighbours::default() }
+    pub(super) fn new(api: Arc<Api>, existing: Existing, request: &[Located]) -> Self {
+        Self {
+            api,
+            existing,
+            made: HashMap::new(),
+            neighbours: Neighbours::default(),
+            no_names: request.iter().map(|it| (it.document.name.clone(), it.no_names)).collect(),
+            invited: HashMap::new(),
+        }
     }
 
     /// One step for each of `documents`, which have different names.
@@ -59,8 +71,31 @@ impl Planner {
             let step = self.step(contents, document);
             steps.push(step.map_err(|error| about(&document.name, error))?);
         }
+        self.check_guests(contents, &steps)?;
         self.check_trust(contents, &steps)?;
         Ok(steps)
+    }
+
+    /// The first plan covers the whole request. So when a batch is planned, `made` and `invited`
+    /// also have what the other batches do.
+    fn check_guests(&mut self, contents: &Contents, steps: &[Step]) -> Result<(), ApiError> {
+        for step in steps.iter().filter(|step| step.changes_guests()) {
+            let name = step.new.name();
+            guests::check_target(contents, &step.new.document, |it| self.made.contains_key(it))
+                .map_err(|error| about(name, error))?;
+            self.invited.insert(name.clone(), step.new.document.clients.of.clone());
+        }
+
+        let created = steps.iter().filter(|step| step.old.is_none());
+        let created: HashSet<&Name> = created.map(|step| step.new.name()).collect();
+        let accounts = contents.accounts().map(|account| &**account);
+        let unaware = accounts.filter(|account| !self.invites(account));
+        guests::check_unclaimed(unaware, |name| created.contains(name))
+    }
+
+    /// True if `account` has a `clients.of` that an earlier batch of this request has written.
+    fn invites(&self, account: &Account) -> bool {
+        self.invited.get(account.name()) == Some(&account.document.clients.of)
     }
 
     fn step(&mut self, contents: &Contents, document: &Document) -> Result<Step, ApiError> {
@@ -72,6 +107,8 @@ impl Planner {
         if old.is_none_or(|old| old.document.regions != document.regions) {
             check_regions(contents, document)?;
         }
+        let old_clients = old.map(|old| &old.document.clients);
+        check_names(old_clients, document, self.no_names[&document.name])?;
 
         if let Some(old) = old
             && self.existing != Existing::Refused
@@ -142,6 +179,11 @@ impl Step {
         PlannedAccount { name: name.to_string(), action: self.action(), changes }
     }
 
+    fn changes_guests(&self) -> bool {
+        let old = self.old.as_ref().and_then(|old| old.document.clients.of.as_ref());
+        old != self.new.document.clients.of.as_ref()
+    }
+
     /// True if the account existed, and had other `clients`.
     pub(super) fn replaces_clients(&self) -> bool {
         self.old.as_ref().is_some_and(|old| old.document.clients != self.new.document.clients)
@@ -156,6 +198,28 @@ impl Step {
 
 fn about(name: &Name, error: ApiError) -> ApiError {
     ApiError { account: Some(name.to_string()), ..error }
+}
+
+/// Refuses to open an account to a whole CA by a list that has become empty. Many programs leave an
+/// empty list out, so a list that has vanished counts as one.
+///
+/// An account that is open to its CA may stay so: the API shows its document with an empty list,
+/// and takes that back.
+fn check_names(old: Option<&Clients>, new: &Document, no_names: NoNames) -> Result<(), ApiError> {
+    if !new.clients.admits_whole_ca() || old.is_some_and(Clients::admits_whole_ca) {
+        return Ok(());
+    }
+
+    let had_names = old.is_some_and(|old| !old.names.is_empty());
+    match no_names {
+        NoNames::Intended => Ok(()),
+        NoNames::Omitted if !had_names => Ok(()),
+        NoNames::Omitted | NoNames::Empty => Err(ApiError::conflict(format!(
+            "with no name in clients.names, every certificate of the CA would open the account \
+             {}: to admit none, remove the CA too; to admit all, set clients.unrestricted to true",
+            new.name
+        ))),
+    }
 }
 
 /// A mistyped region would take a serving account off all hosts, and with only observers it could

@@ -7,14 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use account::{Account, Contents, Document, Name, placement};
 
 use crate::api::Api;
+use crate::document::{Located, NoNames};
 
 /// Each warning stands once, however many accounts it concerns.
-pub(super) fn of(api: &Api, contents: &Contents, documents: &[Document]) -> Vec<String> {
+pub(super) fn of(api: &Api, contents: &Contents, request: &[Located]) -> Vec<String> {
     let mut concerned: BTreeMap<String, Vec<&Name>> = BTreeMap::new();
-    let declared = documents.iter().map(|document| &document.name).collect();
-    for document in documents {
-        let of_guests = of_guests(contents, &declared, document);
-        for warning in of_one(api, contents, document).into_iter().chain(of_guests) {
+    let declared = request.iter().map(|located| &located.document.name).collect();
+    for Located { document, no_names, .. } in request {
+        let of_clients = [of_guests(contents, &declared, document), of_names(document, *no_names)];
+        for warning in
+            of_one(api, contents, document).into_iter().chain(of_clients.into_iter().flatten())
+        {
             concerned.entry(warning).or_default().push(&document.name);
         }
     }
@@ -26,7 +29,14 @@ pub(super) fn of(api: &Api, contents: &Contents, documents: &[Document]) -> Vec<
     concerned.into_iter().map(describe).collect()
 }
 
-/// A mistyped name would admit nobody now, and later whoever gets that name.
+/// The planner lets this pass only for an account that is open to its CA already.
+fn of_names(document: &Document, no_names: NoNames) -> Option<String> {
+    let warning = "clients.names is empty, and every certificate of the CA is admitted: list the \
+                   names, or set clients.unrestricted to true";
+    (document.clients.admits_whole_ca() && no_names == NoNames::Empty).then(|| warning.to_owned())
+}
+
+/// The field stays when the account that it names is erased.
 fn of_guests(
     contents: &Contents,
     declared: &BTreeSet<&Name>,
@@ -35,7 +45,7 @@ fn of_guests(
     let other = document.clients.of.as_ref()?;
     let exists = declared.contains(other) || contents.account(other.as_str()).is_some();
     (!exists)
-        .then(|| format!("there is no account {other}; the clients of a later one would get in"))
+        .then(|| format!("there is no account {other}: remove clients.of, which blocks that name"))
 }
 
 fn of_one(api: &Api, contents: &Contents, document: &Document) -> Vec<String> {

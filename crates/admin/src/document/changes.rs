@@ -40,11 +40,13 @@ pub fn changes(old: &Written, new: &Written) -> Vec<FieldChange> {
 /// Every field but the name, with its value in a line. Certificates have subject and fingerprint.
 #[must_use]
 pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
-    let Written { name: _, clients, quota, throughput, copies, regions, retention } = document;
+    let Written { name: _, clients, quota, throughput, copies, regions, retention } =
+        document;
+    let names = if clients.admits_whole_ca() { "any".into() } else { list(&clients.names) };
     vec![
         ("clients.certificates", list(&describe(&clients.certificates.concat()))),
         ("clients.ca", list(&describe(clients.ca.as_deref().unwrap_or_default()))),
-        ("clients.names", list(&clients.names)),
+        ("clients.names", names),
         ("clients.of", clients.of.as_ref().map_or(NONE.into(), ToString::to_string)),
         ("quota", quota.clone()),
         ("throughput.floor", throughput.floor.to_string()),

@@ -56,9 +56,15 @@ pub(super) struct Section<'a> {
 impl<'a> Section<'a> {
     /// `None` if the key is absent or null, which both mean the default.
     pub(super) fn get(&self, key: &str) -> Option<Field<'a>> {
+        self.get_even_if_null(key).filter(|field| *field.value != Node::Null)
+    }
+
+    /// Like [`Self::get`], where the default grants more than a value would. A null is what an
+    /// unset variable of a template leaves, or the removal of a list's last line.
+    pub(super) fn get_even_if_null(&self, key: &str) -> Option<Field<'a>> {
         let entry = self.entries.iter().find(|entry| entry.key == key)?;
         let path = if self.path.is_empty() { key.into() } else { format!("{}.{key}", self.path) };
-        (entry.value != Node::Null).then_some(Field { path, line: entry.line, value: &entry.value })
+        Some(Field { path, line: entry.line, value: &entry.value })
     }
 }
 
@@ -130,6 +136,14 @@ impl<'a> Field<'a> {
             Node::List(_) | Node::Map(_) => return Err(self.error("expected a single text")),
         };
         Err(self.error(format!("this is read as {reading}: write a text in quotes")))
+    }
+
+    /// True or false.
+    pub(super) fn switch(&self) -> Result<bool, DocumentError> {
+        match self.value {
+            Node::Bool(value) => Ok(*value),
+            _ => Err(self.error("write true or false, without quotes")),
+        }
     }
 
     /// A whole number from `least` to `most`.

@@ -5,10 +5,12 @@ use std::path::Path;
 
 use account::{Clients, Document, Name, Retention, Throughput};
 use config::node::{self, Node};
+use serde_json::Value;
 
 use super::certificates;
-use super::fields::{DocumentError, Field, quoted};
+use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
+use super::written::{NoNames, Written};
 
 const FIELDS: [&str; 7] =
     ["name", "clients", "quota", "throughput", "copies", "regions", "retention"];
@@ -18,6 +20,9 @@ const FIELDS: [&str; 7] =
 pub(crate) const MAX_ACCOUNTS: usize = 10_000;
 /// No request could carry more. Many documents can name one file, so their size is no limit.
 const MAX_PEM_MIB: usize = 16;
+
+const CLIENT_FIELDS: [&str; 7] =
+    ["certificates", "certificate_files", "ca", "ca_file", "names", "unrestricted", "of"];
 
 /// A smaller quota is a number whose unit was forgotten.
 const MIN_QUOTA: u64 = 64 << 10;
@@ -47,6 +52,16 @@ pub struct Located {
     pub document: Document,
     /// The line of its name.
     pub line: u64,
+    /// It counts only if the document has a CA and no names.
+    pub no_names: NoNames,
+}
+
+impl Located {
+    /// The JSON from which the API reads the same.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        Written::from(&self.document).to_json(self.no_names)
+    }
 }
 
 /// Reads the accounts of a text: documents between lines of `---`, each of which is an account or
@@ -105,8 +120,11 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     let name = name.ok_or_else(|| root.error("this account has no name: add \"name: NAME\""))?;
     let mut document = Document::new(name.text()?.parse().map_err(|why| name.error(why))?);
 
+    let mut no_names = NoNames::Omitted;
     if let Some(field) = fields.get("clients") {
-        document.clients = clients(&field, files)?;
+        let section = field.section(&CLIENT_FIELDS)?;
+        document.clients = clients(&field, &section, files)?;
+        no_names = why_no_names(&section, &document.clients)?;
         if document.clients.of.as_ref() == Some(&document.name) {
             return Err(field.error("\"of\" names this account itself: name another, or remove it"));
         }
@@ -126,12 +144,23 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     if let Some(field) = fields.get("retention") {
         document.retention = retention(&field, document.retention)?;
     }
-    Ok(Located { document, line: name.line() })
+    Ok(Located { document, line: name.line(), no_names })
 }
 
-fn clients(field: &Field<'_>, files: Files<'_>) -> Read<Clients> {
-    let known = ["certificates", "certificate_files", "ca", "ca_file", "names", "of"];
-    let fields = field.section(&known)?;
+fn why_no_names(fields: &Section<'_>, clients: &Clients) -> Read<NoNames> {
+    if let Some(field) = fields.get("unrestricted")
+        && field.switch()?
+    {
+        if !clients.admits_whole_ca() {
+            return Err(field.error("this admits all of a CA: give that CA, and no names"));
+        }
+        return Ok(NoNames::Intended);
+    }
+    let is_written = fields.get_even_if_null("names").is_some();
+    Ok(if is_written { NoNames::Empty } else { NoNames::Omitted })
+}
+
+fn clients(field: &Field<'_>, fields: &Section<'_>, files: Files<'_>) -> Read<Clients> {
     let items = |key| fields.get(key).map_or(Ok(Vec::new()), |it| it.items(MAX_CERTIFICATES));
     let mut clients = Clients::default();
 

@@ -54,6 +54,7 @@ fn a_mistake_is_refused_with_its_line_and_a_remedy() {
         ("copies: !!int '010'", "line 2: 010 would be read as 8"),
         ("quota: 1.500MiB", "line 2: quota: the point in \"1.500MiB\" may separate"),
         ("retention: {deleted: 1.000d}", "line 2: retention.deleted: the point in"),
+        ("clients: {unrestricted: true}", "line 2: clients.unrestricted: this admits all"),
         ("---\nname: Shop", "line 3: name: \"Shop\" cannot be the name"),
         ("---\nname:b", "line 3: expected fields"),
         ("---\naccounts:\n- name: b", "line 3: remove \"accounts:\""),
@@ -132,6 +133,21 @@ fn more_accounts_than_a_service_can_have_are_refused_before_the_rest_is_read() {
     let accounts: Vec<_> = (0..10_002).map(|number| format!("- name: a{number}\n")).collect();
     let error = read_all(&(accounts.concat() + "- ["), Files::Refused).unwrap_err();
     assert!(error.to_string().contains("more than 10000 accounts"), "{error}");
+}
+
+#[test]
+fn the_way_in_which_names_are_missing_reaches_the_service() {
+    let ca = serde_json::json!(authority::of_account(AccountId(2)).unwrap().certificate);
+    for (rest, expected) in [
+        ("", NoNames::Omitted),
+        ("names: []", NoNames::Empty),
+        ("names:", NoNames::Empty),
+        ("unrestricted: true", NoNames::Intended),
+    ] {
+        let text = format!("name: a\nclients:\n  ca: {ca}\n  {rest}");
+        let sent = read_all(&text, Files::Refused).unwrap()[0].to_json().to_string();
+        assert_eq!(read_all(&sent, Files::Refused).unwrap()[0].no_names, expected, "{rest}");
+    }
 }
 
 #[test]

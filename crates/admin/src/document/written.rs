@@ -2,7 +2,7 @@
 
 use account::{Clients, Document, Throughput};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::units::{duration_text, size_text};
 
@@ -24,6 +24,18 @@ pub struct Written {
     pub regions: Vec<String>,
     /// How long the past is kept.
     pub retention: WrittenRetention,
+}
+
+/// How a document comes to have no `clients.names`, which admits every certificate of its CA.
+/// Whether that is meant depends on what the account admits now, so the service decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoNames {
+    /// The field is left out.
+    Omitted,
+    /// The field is an empty list, or null.
+    Empty,
+    /// It has `clients.unrestricted: true`.
+    Intended,
 }
 
 /// [`account::Retention`] as durations with units.
@@ -57,6 +69,22 @@ impl From<&Document> for Written {
 }
 
 impl Written {
+    /// The document as JSON, in which a CA without names is written as `no_names` says.
+    #[must_use]
+    pub fn to_json(&self, no_names: NoNames) -> Value {
+        let mut document = json!(self);
+        if self.clients.admits_whole_ca()
+            && let Some(clients) = document["clients"].as_object_mut()
+        {
+            match no_names {
+                NoNames::Omitted => drop(clients.remove("names")),
+                NoNames::Empty => {}
+                NoNames::Intended => drop(clients.insert("unrestricted".into(), true.into())),
+            }
+        }
+        document
+    }
+
     /// The document as YAML, without the fields that are empty.
     ///
     /// The operator's own texts are written as in JSON, which YAML includes. Without quotes, the

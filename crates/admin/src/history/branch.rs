@@ -19,6 +19,7 @@ use crate::accounts::{check_vacancy, find, new_account};
 use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
+use crate::guests;
 
 /// How long a branch waits until the archive has the source's present state, and how often it
 /// looks.
@@ -76,7 +77,11 @@ const fn is_unfinished(account: &Account) -> bool {
 fn unfinished_or_vacant(contents: &Contents, name: &Name) -> Result<Option<Account>, ApiError> {
     match contents.account(name.as_str()) {
         Some(account) if is_unfinished(account) => Ok(Some(Account::clone(account))),
-        _ => check_vacancy(contents, name).map(|()| None),
+        _ => {
+            check_vacancy(contents, name)?;
+            guests::check_unclaimed(contents.accounts().map(|it| &**it), |it| it == name)?;
+            Ok(None)
+        }
     }
 }
 

@@ -89,16 +89,15 @@ async fn a_guest_opens_an_account_by_its_name_and_only_while_its_own_account_tru
 }
 
 #[tokio::test]
-async fn the_clients_of_an_account_that_does_not_exist_get_a_warning() {
-    let host = Host::start(&["--domain=etcd.test"]);
-    let documents = json!([
-        { "name": "leases", "clients": { "of": "prod" } },
-        { "name": "events", "clients": { "of": "prdo" } },
-        { "name": "prod" },
-    ]);
-    let plan = host.call("POST", "/v1/apply", documents).await;
-    let warning = "events: there is no account prdo; the clients of a later one would get in";
-    assert_eq!(plan["warnings"], json!([warning]));
+async fn the_clients_of_an_account_that_does_not_exist_are_refused() {
+    let host = Host::start(&[]);
+    let documents =
+        |target| json!([{"name": "leases", "clients": {"of": target}}, {"name": "prod"}]);
+    let (status, error) = host.try_call("POST", "/v1/apply", documents("prdo")).await;
+    assert_eq!((status, &error["account"]), (409, &json!("leases")), "{error}");
+
+    let plan = host.call("POST", "/v1/apply", documents("prod")).await;
+    assert_eq!(plan["warnings"], json!([]));
 }
 
 #[tokio::test]

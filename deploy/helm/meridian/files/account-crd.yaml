@@ -121,6 +121,11 @@ spec:
                       type: array
                       items:
                         type: string
+                    unrestricted:
+                      description: >-
+                        Confirms that every certificate of those CAs is admitted. Without it, the
+                        service refuses a list of names that has become empty or has been dropped.
+                      type: boolean
                     of:
                       description: Another account, whose clients may use this one too.
                       type: string

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use admin::document::{self, Files, Written};
+use admin::document::{self, Files};
 use admin::model::{Action, Plan};
 use admin::{ApiError, Request};
 use basics::without_controls;
 use clap::ValueHint;
-use serde_json::json;
+use serde_json::{Value, json};
 use text::Cause;
 
 use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
@@ -45,7 +45,7 @@ pub(super) struct Apply {
 /// The documents of all files.
 #[derive(Default)]
 struct Declared {
-    documents: Vec<Written>,
+    documents: Vec<Value>,
     /// The file and line of each account.
     places: HashMap<String, String>,
 }
@@ -91,7 +91,7 @@ impl Declared {
                     "{place}: the account {name} is already in {first}: rename or remove one"
                 ));
             }
-            self.documents.push((&located.document).into());
+            self.documents.push(located.to_json());
         }
         Ok(())
     }

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use account::{Document, Name};
+use account::Name;
 use admin::Request;
-use admin::document::{self, Files, Written};
+use admin::document::{self, Files, Located};
 use admin::model::Plan;
 use clap::ValueHint;
 use config::node::{Entry, Node};
@@ -75,8 +75,8 @@ pub(super) struct Create {
 
 impl Task for Create {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let written = Written::from(&self.document()?);
-        let plan: Plan = admin.call(Request::post("/v1/accounts").json(&written))?;
+        let document = self.document()?.to_json();
+        let plan: Plan = admin.call(Request::post("/v1/accounts").json(&document))?;
 
         warn(console, &plan.warnings);
         let name = &self.name;
@@ -92,14 +92,16 @@ impl Task for Create {
 
 impl Create {
     /// The flags go through the reader of files, so that both have the same rules.
-    fn document(&self) -> Result<Document, String> {
+    fn document(&self) -> Result<Located, String> {
         let text = |value: &Option<String>| value.clone().map_or(Node::Null, Node::Text);
         let list = |values: &[String]| Node::List(values.iter().cloned().map(Node::Text).collect());
-        let clients = [
+        let mut clients = vec![
             ("certificate_files", list(&self.client_cert)),
             ("ca_file", text(&self.client_ca)),
-            ("names", list(&self.client_names)),
         ];
+        if !self.client_names.is_empty() {
+            clients.push(("names", list(&self.client_names)));
+        }
         let retention = [
             ("history", text(&self.history_retention)),
             ("backup", text(&self.backup_retention)),
@@ -115,15 +117,14 @@ impl Create {
             ("retention", map(retention)),
         ]);
 
-        match document::read(&root, 0, Files::In(Path::new(""))) {
-            Ok(located) => Ok(located.document),
-            Err(error) => Err(format!("{}: {}", flag_of(&error.field), error.problem)),
-        }
+        document::read(&root, 0, Files::In(Path::new("")))
+            .map_err(|error| format!("{}: {}", flag_of(&error.field), error.problem))
     }
 }
 
-fn map<const N: usize>(fields: [(&str, Node); N]) -> Node {
-    Node::Map(fields.map(|(key, value)| Entry { key: key.into(), line: 0, value }).into())
+fn map(fields: impl IntoIterator<Item = (&'static str, Node)>) -> Node {
+    let entry = |(key, value): (&str, Node)| Entry { key: key.into(), line: 0, value };
+    Node::Map(fields.into_iter().map(entry).collect())
 }
 
 fn flag_of(field: &str) -> String {

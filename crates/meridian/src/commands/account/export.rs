@@ -2,9 +2,8 @@
 
 use account::Name;
 use admin::Request;
-use admin::document::Written;
+use admin::document::{NoNames, Written};
 use admin::model::{AccountList, AccountState, AccountView};
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::output::Console;
@@ -44,7 +43,8 @@ impl Task for Export {
         }
 
         let yaml: Vec<String> = documents.iter().map(Written::to_yaml).collect();
-        console.result(&yaml.join("\n---\n"), &json!(documents));
+        let json = documents.iter().map(|document| document.to_json(NoNames::Omitted));
+        console.result(&yaml.join("\n---\n"), &json.collect());
         Ok(())
     }
 }
