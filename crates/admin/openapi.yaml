@@ -84,7 +84,8 @@ paths:
     delete:
       operationId: deleteAccount
       summary: Stop serving an account, and erase it after its retention
-      description: Idempotent. The account is gone once GET answers 404.
+      description: >-
+        Idempotent. The account is gone once GET answers 404. A protected one gets 409.
       parameters:
         - name: erase
           in: query
@@ -462,7 +463,9 @@ components:
         account: {type: string, description: The account whose document is refused.}
 
     Document:
-      description: What an operator declares. In an answer, every field but clients.of is filled in.
+      description: >-
+        What an operator declares. In an answer, every field is filled in, except clients.of
+        and protected if they are not set, and clients.unrestricted.
       type: object
       additionalProperties: false
       required: [name]
@@ -514,6 +517,7 @@ components:
             history: {type: string, default: 1h, description: With 0 only clients compact.}
             backup: {type: [string, "null"], description: Null is the hosts' --archive-retention.}
             deleted: {type: string, default: 7d}
+        protected: {type: boolean, default: false, description: The account cannot be deleted.}
 
     Plan:
       type: object

@@ -103,6 +103,20 @@ impl Admin {
         Ok(plan.warnings)
     }
 
+    /// Changes nothing else, and nothing at all unless a protected account has this name and id.
+    pub(crate) async fn lift_protection(&self, name: &str, id: &str) -> Result<(), AdminError> {
+        let path = format!("/v1/accounts/{name}");
+        let shown = unless_missing(self.call::<Value>(Method::GET, &path, &Value::Null).await)?;
+        let Some(shown) = shown.filter(|it| it["id"] == id && it["document"]["protected"] == true)
+        else {
+            return Ok(());
+        };
+
+        let mut document = shown["document"].clone();
+        document["protected"] = false.into();
+        self.call::<IgnoredAny>(Method::PUT, &format!("{path}?id={id}"), &document).await.map(drop)
+    }
+
     pub(crate) async fn issue(
         &self,
         account: &View,

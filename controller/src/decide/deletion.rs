@@ -3,6 +3,7 @@
 use kube::ResourceExt;
 
 use super::identity;
+use super::problem::{Problem, Reason};
 use crate::resource::{Account, DeletionPolicy};
 
 const FINALIZER: &str = "meridian.internal/account";
@@ -28,6 +29,28 @@ pub(crate) fn disposal(account: &Account) -> Option<Disposal> {
         (DeletionPolicy::Delete, Some(id)) => Disposal::Delete { id },
         (DeletionPolicy::Erase, Some(id)) => Disposal::Erase { id },
     })
+}
+
+/// What the resource says about its account's protection, when the account is to go.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Protection {
+    /// The service decides.
+    Unstated,
+    /// The service may not know yet, because a resource that is being deleted is not synced.
+    Lifted,
+}
+
+/// Refuses for a resource that is protected, even if it was deleted before the service heard that.
+pub(crate) fn protection(account: &Account) -> Result<Protection, Problem> {
+    match account.spec.document.get("protected").and_then(serde_json::Value::as_bool) {
+        None => Ok(Protection::Unstated),
+        Some(false) => Ok(Protection::Lifted),
+        Some(true) => Err(Problem::new(
+            Reason::Refused,
+            "the account is protected from deletion: set spec.protected to false, or keep the \
+             account with the deletionPolicy Retain",
+        )),
+    }
 }
 
 /// The finalizers of a resource that lives. With `Retain` ours is not among them, so that the
@@ -88,6 +111,18 @@ mod tests {
         let mut released = deleted(DeletionPolicy::Erase);
         released.metadata.finalizers = Some(vec!["other".into()]);
         assert_eq!(disposal(&released), Some(Disposal::Nothing));
+    }
+
+    #[test]
+    fn only_an_explicit_false_lifts_a_protection() {
+        let mut account = deleted(DeletionPolicy::Erase);
+        assert_eq!(protection(&account), Ok(Protection::Unstated));
+
+        account.spec.document.insert("protected".into(), true.into());
+        assert_eq!(protection(&account).unwrap_err().reason, Reason::Refused);
+
+        account.spec.document.insert("protected".into(), false.into());
+        assert_eq!(protection(&account), Ok(Protection::Lifted));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Context, describe, secret};
 use crate::admin::View;
 use crate::decide::claim::{self, Ruling};
-use crate::decide::deletion::{self, Disposal};
+use crate::decide::deletion::{self, Disposal, Protection};
 use crate::decide::problem::{Problem, Reason};
 use crate::decide::record::{RECORD, Record};
 use crate::decide::secret::Valid;
@@ -188,6 +188,12 @@ impl Pass<'_> {
     async fn dispose(&self, disposal: Disposal) -> Result<(), Problem> {
         let admin = &self.context.admin;
         let account = self.account.name();
+
+        if let Disposal::Delete { id } | Disposal::Erase { id } = &disposal
+            && deletion::protection(&self.account)? == Protection::Lifted
+        {
+            admin.lift_protection(account, id).await?;
+        }
 
         match disposal {
             Disposal::Nothing => {}

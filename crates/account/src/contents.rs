@@ -19,6 +19,7 @@ const HOSTS: &str = "hosts/";
 const ERASED: &str = "erased/";
 const FOOTPRINTS: &str = "footprints/";
 const LOADS: &str = "loads/";
+const PROTECTED: &str = "protected/";
 
 /// What belongs to the service as a whole. The first host writes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +53,7 @@ pub struct Contents {
     accounts: BTreeMap<Name, Arc<Account>>,
     by_id: BTreeMap<AccountId, Arc<Account>>,
     erased: Arc<BTreeSet<AccountId>>,
+    protected: Arc<BTreeSet<AccountId>>,
 }
 
 /// One write to the catalogue.
@@ -66,6 +68,14 @@ pub enum Change {
     /// Notes for good that an account was erased. The mere lack of a record does not show that: the
     /// catalogue may have been restored to a time before the account was created.
     Erased(AccountId),
+    /// Sets or lifts an account's protection. Write the account with it, so that a deletion that
+    /// was planned meanwhile is planned again.
+    Protection {
+        /// The account.
+        id: AccountId,
+        /// What its document says.
+        is_protected: bool,
+    },
     /// Creates or replaces a host.
     Host(Host),
     /// Forgets a host.
@@ -128,6 +138,7 @@ impl Contents {
             Change::Erased(id) => self.erased.contains(id),
             Change::Load(name, _) => self.loads.contains_key(name),
             Change::Footprint(id, _) => self.footprints.contains_key(id),
+            Change::Protection { id, .. } => self.protected.contains(id),
             Change::Host(Host { name, .. }) | Change::RemoveHost(name) => {
                 self.hosts.contains_key(name)
             }
@@ -147,6 +158,9 @@ impl Contents {
     /// Takes in that `key` now has `value`, or was deleted. A key of a kind that this program does
     /// not know is ignored, so that a later release can add some.
     pub fn set(&mut self, key: &str, value: Option<&[u8]>) {
+        if let Some(id) = key.strip_prefix(PROTECTED).and_then(AccountId::parse) {
+            return self.set_protection(id, value.is_some());
+        }
         self.remove(key);
         let Some(value) = value else { return };
         if let Err(error) = self.insert(key, value) {
@@ -159,6 +173,25 @@ impl Contents {
     /// Makes a change as the store would.
     pub fn apply(&mut self, change: &Change) {
         self.set(&change.key(), change.value().as_deref());
+    }
+
+    fn set_protection(&mut self, id: AccountId, is_protected: bool) {
+        let protected = Arc::make_mut(&mut self.protected);
+        if is_protected {
+            protected.insert(id);
+        } else {
+            protected.remove(&id);
+        }
+        if let Some(account) = self.by_id.get(&id) {
+            self.insert_account(Account::clone(account));
+        }
+    }
+
+    fn insert_account(&mut self, mut account: Account) {
+        account.document.is_protected = self.protected.contains(&account.id);
+        let account = Arc::new(account);
+        self.by_id.insert(account.id, Arc::clone(&account));
+        self.accounts.insert(account.name().clone(), account);
     }
 
     fn remove(&mut self, key: &str) {
@@ -191,9 +224,7 @@ impl Contents {
         } else if let Some(id) = key.strip_prefix(ERASED).and_then(AccountId::parse) {
             Arc::make_mut(&mut self.erased).insert(id);
         } else if key.starts_with(ACCOUNTS) {
-            let account: Arc<Account> = serde_json::from_slice(value)?;
-            self.by_id.insert(account.id, Arc::clone(&account));
-            self.accounts.insert(account.name().clone(), account);
+            self.insert_account(serde_json::from_slice(value)?);
         }
         Ok(())
     }
@@ -216,6 +247,7 @@ impl Change {
             Self::Erased(id) => format!("{ERASED}{id}"),
             Self::Load(name, _) => format!("{LOADS}{name}"),
             Self::Footprint(id, _) => format!("{FOOTPRINTS}{id}"),
+            Self::Protection { id, .. } => format!("{PROTECTED}{id}"),
             Self::Host(Host { name, .. }) | Self::RemoveHost(name) => format!("{HOSTS}{name}"),
         }
     }
@@ -229,7 +261,8 @@ impl Change {
             Self::Host(host) => serde_json::to_vec(host),
             Self::Load(_, load) => serde_json::to_vec(load.as_ref()?),
             Self::Footprint(_, footprint) => serde_json::to_vec(footprint.as_ref()?),
-            Self::Erased(_) => Ok(b"{}".to_vec()),
+            Self::Erased(_) | Self::Protection { is_protected: true, .. } => Ok(b"{}".to_vec()),
+            Self::Protection { is_protected: false, .. } => return None,
             Self::RemoveAccount(_) | Self::RemoveHost(_) => return None,
         };
         Some(json.expect("records have only strings as keys"))
@@ -258,6 +291,20 @@ mod tests {
         assert_eq!(account.phase, Phase::Deleted { at: 8, erase_at: 68 });
         let written = Change::account(Account::clone(account)).value().unwrap();
         assert_eq!(String::from_utf8(written).unwrap(), STORED.replace(['\n', ' '], ""));
+    }
+
+    #[test]
+    fn a_protection_outlasts_a_record_that_is_written_without_it() {
+        let id = AccountId(255);
+        let mut contents = Contents::default();
+        for is_protected in [true, false, true] {
+            contents.apply(&Change::Protection { id, is_protected });
+            contents.set("accounts/shop", Some(STORED.as_bytes()));
+            assert_eq!(contents.account("shop").unwrap().document.is_protected, is_protected);
+        }
+
+        contents.set("protected/00000000000000ff", None);
+        assert!(!contents.account_by_id(id).unwrap().document.is_protected);
     }
 
     #[test]

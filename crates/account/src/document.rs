@@ -33,6 +33,11 @@ pub struct Document {
     pub regions: Vec<String>,
     /// How long the past is kept.
     pub retention: Retention,
+    /// The account cannot be deleted. This is stored under a key of its own, by
+    /// [`Change::Protection`](crate::Change::Protection), because a host that does not know a field
+    /// drops it whenever it writes the account's record.
+    #[serde(skip)]
+    pub is_protected: bool,
 }
 
 /// Client certificates of the operator's own.
@@ -95,6 +100,7 @@ impl Document {
                 backup_seconds: None,
                 deleted_seconds: 7 * DAY,
             },
+            is_protected: false,
         }
     }
 }

@@ -10,10 +10,27 @@ use crate::views;
 /// `DELETE /v1/accounts/{name}`
 pub(crate) async fn delete(call: Call) -> Result<Reply, ApiError> {
     if call.switch("erase")? {
-        return set_phase(&call, |_| Ok(Phase::Erasing)).await;
+        return set_phase(&call, |account| check_unprotected(account).map(|()| Phase::Erasing))
+            .await;
     }
+    set_phase(&call, |account| check_unprotected(account).and_then(|()| deleted(account))).await
+}
 
-    set_phase(&call, |account| match account.phase {
+/// An erasure that has begun cannot be stopped, so to ask for it again is no mistake.
+fn check_unprotected(account: &Account) -> Result<(), ApiError> {
+    if !account.document.is_protected || account.phase == Phase::Erasing {
+        return Ok(());
+    }
+    Err(ApiError::conflict(format!(
+        "the account {} is protected from deletion: first apply its document with \
+         'protected: false'",
+        account.name()
+    )))
+}
+
+/// The phase after a deletion that keeps the data.
+fn deleted(account: &Account) -> Result<Phase, ApiError> {
+    match account.phase {
         Phase::Active => {
             let at = now();
             let erase_at = at.saturating_add(account.document.retention.deleted_seconds);
@@ -28,8 +45,7 @@ pub(crate) async fn delete(call: Call) -> Result<Reply, ApiError> {
             name = account.name()
         ))),
         Phase::Deleted { .. } | Phase::Erasing => Ok(account.phase.clone()),
-    })
-    .await
+    }
 }
 
 /// `POST /v1/accounts/{name}/undelete`

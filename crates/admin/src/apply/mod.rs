@@ -23,7 +23,7 @@ use crate::error::ApiError;
 use crate::model::{Action, Plan, PlannedAccount};
 
 /// Below the default limits of a transaction: 128 operations and 1.5 MiB.
-const BATCH_ACCOUNTS: usize = 100;
+const BATCH_CHANGES: usize = 100;
 const BATCH_BYTES: usize = 512 << 10;
 
 /// `POST /v1/apply`
@@ -125,17 +125,21 @@ fn batches(mut steps: Vec<Step>) -> Vec<Vec<Document>> {
 
     let mut batches: Vec<Vec<Document>> = Vec::new();
     let mut bytes = 0;
+    let mut changes = 0;
     for step in steps {
         let document = step.new.document.clone();
+        let count = step.changes().len();
         let size = Change::account(step.new).value().unwrap_or_default().len();
         match batches.last_mut() {
-            Some(batch) if batch.len() < BATCH_ACCOUNTS && bytes + size <= BATCH_BYTES => {
+            Some(batch) if changes + count <= BATCH_CHANGES && bytes + size <= BATCH_BYTES => {
                 batch.push(document);
                 bytes += size;
+                changes += count;
             }
             _ => {
                 batches.push(vec![document]);
                 bytes = size;
+                changes = count;
             }
         }
     }
@@ -150,8 +154,7 @@ async fn write(
 ) -> Result<Vec<PlannedAccount>, ApiError> {
     let plan = |contents: &Contents| {
         let steps = planner.plan(contents, batch)?;
-        let changing = steps.iter().filter(|step| step.action() != Action::Keep);
-        let changes = changing.map(|step| Change::account(step.new.clone())).collect();
+        let changes = steps.iter().flat_map(Step::changes).collect();
         Ok::<_, ApiError>((changes, steps))
     };
     let steps = call.api.host.catalogue().change(plan).await?;

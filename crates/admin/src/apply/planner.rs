@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use account::{Account, AccountId, Clients, Contents, Document, Name, trust};
+use account::{Account, AccountId, Change, Clients, Contents, Document, Name, trust};
 
 use super::neighbours::Neighbours;
 use crate::accounts::{check_count, check_not_deleted, check_vacancy, find_expected, new_account};
@@ -177,6 +177,20 @@ impl Step {
             document::changes(&old.into(), &(&self.new.document).into())
         };
         PlannedAccount { name: name.to_string(), action: self.action(), changes }
+    }
+
+    /// What it writes to the catalogue.
+    pub(super) fn changes(&self) -> Vec<Change> {
+        if self.action() == Action::Keep {
+            return Vec::new();
+        }
+
+        let mut changes = vec![Change::account(self.new.clone())];
+        let is_protected = self.new.document.is_protected;
+        if is_protected != self.old.as_ref().is_some_and(|old| old.document.is_protected) {
+            changes.push(Change::Protection { id: self.new.id, is_protected });
+        }
+        changes
     }
 
     fn changes_guests(&self) -> bool {

@@ -40,7 +40,7 @@ pub fn changes(old: &Written, new: &Written) -> Vec<FieldChange> {
 /// Every field but the name, with its value in a line. Certificates have subject and fingerprint.
 #[must_use]
 pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
-    let Written { name: _, clients, quota, throughput, copies, regions, retention } =
+    let Written { name: _, clients, quota, throughput, copies, regions, retention, protected } =
         document;
     let names = if clients.admits_whole_ca() { "any".into() } else { list(&clients.names) };
     vec![
@@ -56,6 +56,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         ("retention.history", retention.history.clone()),
         ("retention.backup", retention.backup.as_deref().unwrap_or("as the hosts").into()),
         ("retention.deleted", retention.deleted.clone()),
+        ("protected", protected.to_string()),
     ]
 }
 

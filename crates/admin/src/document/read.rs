@@ -12,8 +12,8 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-const FIELDS: [&str; 7] =
-    ["name", "clients", "quota", "throughput", "copies", "regions", "retention"];
+const FIELDS: [&str; 8] =
+    ["name", "clients", "quota", "throughput", "copies", "regions", "retention", "protected"];
 
 /// The most of a service. Every host keeps every record in memory, and a list has them all in one
 /// answer. Deleted accounts count until they are erased.
@@ -143,6 +143,9 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     }
     if let Some(field) = fields.get("retention") {
         document.retention = retention(&field, document.retention)?;
+    }
+    if let Some(field) = fields.get_even_if_null("protected") {
+        document.is_protected = field.switch()?;
     }
     Ok(Located { document, line: name.line(), no_names })
 }

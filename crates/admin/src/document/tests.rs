@@ -54,6 +54,7 @@ fn a_mistake_is_refused_with_its_line_and_a_remedy() {
         ("copies: !!int '010'", "line 2: 010 would be read as 8"),
         ("quota: 1.500MiB", "line 2: quota: the point in \"1.500MiB\" may separate"),
         ("retention: {deleted: 1.000d}", "line 2: retention.deleted: the point in"),
+        ("protected:", "line 2: protected: write true or false"),
         ("clients: {unrestricted: true}", "line 2: clients.unrestricted: this admits all"),
         ("---\nname: Shop", "line 3: name: \"Shop\" cannot be the name"),
         ("---\nname:b", "line 3: expected fields"),
@@ -101,6 +102,7 @@ fn what_is_written_is_read_back_the_same() {
     document.clients.ca = Some(authority::of_account(AccountId(2)).unwrap().certificate);
     document.clients.names = vec!["no".into(), "a: \"b\" # ü".into()];
     document.clients.of = Some("no".parse().unwrap());
+    document.is_protected = true;
     document.quota_bytes = (3 << 30) + 1;
     document.throughput = Throughput { floor: 0, ceiling: Some(7) };
     document.regions = vec!["1e3".into()];
@@ -116,7 +118,7 @@ fn what_is_written_is_read_back_the_same() {
     }
 
     let changed = changes(&Written::from(&plain), &Written::from(&document));
-    assert_eq!(changed.len(), 11);
+    assert_eq!(changed.len(), 12);
     assert_eq!(changed[10].to_string(), "retention.deleted: 7d -> 2h");
 }
 

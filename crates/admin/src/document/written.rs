@@ -24,6 +24,10 @@ pub struct Written {
     pub regions: Vec<String>,
     /// How long the past is kept.
     pub retention: WrittenRetention,
+    /// It cannot be deleted. A host of an earlier release refuses the field, so it is left out
+    /// unless it is set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
 }
 
 /// How a document comes to have no `clients.names`, which admits every certificate of its CA.
@@ -64,6 +68,7 @@ impl From<&Document> for Written {
                 backup: retention.backup_seconds.map(duration_text),
                 deleted: duration_text(retention.deleted_seconds),
             },
+            protected: document.is_protected,
         }
     }
 }
@@ -127,6 +132,7 @@ impl Written {
         lines.push(format!("  history: {history}"));
         lines.extend(backup.as_ref().map(|backup| format!("  backup: {backup}")));
         lines.push(format!("  deleted: {deleted}"));
+        lines.extend(self.protected.then(|| "protected: true".into()));
         lines.join("\n")
     }
 }

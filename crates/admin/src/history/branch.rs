@@ -116,8 +116,14 @@ async fn copy(
 ) -> Result<Branch, ApiError> {
     let api = &*claim.api;
 
-    // A certificate of the source must not open the copy, so its own clients are left out.
-    let document = Document { name, clients: Clients::default(), ..source.document.clone() };
+    // A certificate of the source must not open the copy, so its own clients are left out. Nor is a
+    // copy protected, which is mostly made to be thrown away.
+    let document = Document {
+        name,
+        clients: Clients::default(),
+        is_protected: false,
+        ..source.document.clone()
+    };
     let account = reserve(claim, document).await?;
     let store = common::store_of(api, &account)?;
     claim.confirm(account.id).await?;

@@ -104,6 +104,11 @@ spec:
                     deleted:
                       description: How long it can be brought back after a deletion.
                       x-kubernetes-int-or-string: true
+                protected:
+                  description: >-
+                    The account cannot be deleted. Unless the deletionPolicy is Retain, a deleted
+                    resource waits until this is set to false.
+                  type: boolean
                 clients:
                   description: Certificates of your own, which are trusted beside the issued ones.
                   type: object

@@ -48,6 +48,10 @@ pub(super) struct Create {
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     regions: Vec<String>,
 
+    /// Refuse to delete it
+    #[arg(long)]
+    protected: bool,
+
     /// How long old revisions are kept [default: 1h]
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     history_retention: Option<String>,
@@ -115,6 +119,7 @@ impl Create {
             ("copies", text(&self.copies)),
             ("regions", list(&self.regions)),
             ("retention", map(retention)),
+            ("protected", Node::Bool(self.protected)),
         ]);
 
         document::read(&root, 0, Files::In(Path::new("")))
