@@ -563,7 +563,7 @@ components:
         document: {$ref: "#/components/schemas/Document"}
         created: {type: string, format: date-time}
         erase_at:
-          description: Until when a deleted account can be brought back.
+          description: Until when a deleted account can be brought back, at least.
           type: [string, "null"]
           format: date-time
         endpoints: {$ref: "#/components/schemas/Texts"}

@@ -288,7 +288,7 @@ mod tests {
         contents.set("accounts/shop", Some(STORED.as_bytes()));
 
         let account = contents.account_by_id(AccountId(255)).unwrap();
-        assert_eq!(account.phase, Phase::Deleted { at: 8, erase_at: 68 });
+        assert_eq!(account.phase, Phase::Deleted { at: 8, erase_at: 68, waited: 0 });
         let written = Change::account(Account::clone(account)).value().unwrap();
         assert_eq!(String::from_utf8(written).unwrap(), STORED.replace(['\n', ' '], ""));
     }

@@ -58,11 +58,20 @@ pub enum Phase {
     Deleted {
         /// When it was deleted.
         at: u64,
-        /// From when it is erased.
+        /// `at` plus its retention: when it is erased if that clock was right and hosts run all
+        /// the time.
         erase_at: u64,
+        /// The seconds of the retention that hosts have seen pass. Only this decides on the
+        /// erasure. A host that does not know the field drops it, which makes the erasure later.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        waited: u64,
     },
     /// Its data is being removed, and it cannot be brought back.
     Erasing,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// A certificate and its private key, both in PEM.

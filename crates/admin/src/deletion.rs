@@ -34,7 +34,7 @@ fn deleted(account: &Account) -> Result<Phase, ApiError> {
         Phase::Active => {
             let at = now();
             let erase_at = at.saturating_add(account.document.retention.deleted_seconds);
-            Ok(Phase::Deleted { at, erase_at })
+            Ok(Phase::Deleted { at, erase_at, waited: 0 })
         }
         // An unfinished branch has nothing that could be brought back.
         Phase::Filling if !account.is_founded => Ok(Phase::Erasing),

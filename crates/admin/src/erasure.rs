@@ -1,4 +1,4 @@
-//! Erases deleted accounts when their time has come.
+//! Erases deleted accounts when their retention has passed, as [`Countdown`] measures it.
 //!
 //! The phase `Erasing` is written before any data is removed, and the record goes last. So an
 //! account that can still be brought back is whole, and whichever host is responsible after a crash
@@ -9,16 +9,14 @@ use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Phase, placement};
 use server::hosted::StoreName;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::accounts::now;
 use crate::api::Api;
+use crate::countdown::{Countdown, Step, is_due};
 use crate::error::ApiError;
 
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(10);
-/// A deadline is on the wall clock and a sleep is not, so a long one is taken in parts.
-const LONGEST_SLEEP: Duration = Duration::from_secs(60 * 60);
 /// How long an attempt waits for all hosts to stop the account.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -26,40 +24,50 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) async fn run(api: &Api) -> Infallible {
     api.host.ready().await;
     let mut changes = api.host.catalogue().subscribe();
+    let mut countdown = Countdown::default();
     loop {
         let contents = changes.borrow_and_update().clone();
+        countdown.follow(&contents, Instant::now());
         api.obstacles.retain(|id| {
-            let due = contents.account_by_id(id).filter(|it| time_left(it) == Some(Duration::ZERO));
+            let due = contents.account_by_id(id).filter(|it| is_due(it));
             due.is_some_and(|account| is_responsible(&contents, account, api.host.name()))
         });
 
         let mut next = None;
         for account in contents.accounts() {
-            let Some(wait) = time_left(account) else { continue };
-            if !is_responsible(&contents, account, api.host.name()) {
+            let step = countdown.step(account.id);
+            let has_work = step.is_some() || is_due(account);
+            if !has_work || !is_responsible(&contents, account, api.host.name()) {
                 continue;
             }
-            let wait = if wait.is_zero() { attempt(api, account).await } else { Some(wait) };
-            next = next.into_iter().chain(wait).min();
+            let again = match step {
+                Some(step) if Instant::now() < step.end => Some(step.end),
+                Some(step) => record(api, account, step).await,
+                None => attempt(api, account).await,
+            };
+            next = next.into_iter().chain(again).min();
         }
 
         tokio::select! {
             Ok(()) = changes.changed() => {}
-            () = sleep(next.unwrap_or_default().min(LONGEST_SLEEP)), if next.is_some() => {}
+            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
             else => std::future::pending().await,
         }
     }
 }
 
-/// The time until an account is due; `None` if it is not deleted.
-fn time_left(account: &Account) -> Option<Duration> {
-    match account.phase {
-        Phase::Filling | Phase::Active => None,
-        Phase::Deleted { erase_at, .. } => {
-            Some(Duration::from_secs(erase_at.saturating_sub(now())))
-        }
-        Phase::Erasing => Some(Duration::ZERO),
-    }
+/// Adds a step that is over to the account's record. Returns when to try again, if that is needed.
+async fn record(api: &Api, account: &Account, step: &Step) -> Option<Instant> {
+    let plan = |contents: &Contents| {
+        let unchanged = contents.account_by_id(account.id).filter(|it| it.phase == step.before);
+        let change = unchanged.map(|stored| {
+            Change::account(Account { phase: step.after.clone(), ..Account::clone(stored) })
+        });
+        Ok::<_, ApiError>((Vec::from_iter(change), ()))
+    };
+    let error = api.host.catalogue().change(plan).await.err()?;
+    tracing::debug!(account = %account.name(), %error, "cannot count a deleted account's time");
+    Some(Instant::now() + RETRY)
 }
 
 /// The account's first host erases it. If no host of its regions runs, any does.
@@ -67,19 +75,19 @@ fn is_responsible(contents: &Contents, account: &Account, host: &str) -> bool {
     placement::hosts(contents, account).first().is_none_or(|first| first.name == host)
 }
 
-/// Returns the pause before another attempt, if one is needed.
-async fn attempt(api: &Api, account: &Account) -> Option<Duration> {
+/// Returns the time of another attempt, if one is needed.
+async fn attempt(api: &Api, account: &Account) -> Option<Instant> {
     let error = erase(api, account.id).await.err()?;
     tracing::warn!(account = %account.name(), %error, "cannot erase an account; will retry");
     api.obstacles.fail(account.id, error.message);
-    Some(RETRY)
+    Some(Instant::now() + RETRY)
 }
 
 async fn erase(api: &Api, id: AccountId) -> Result<(), ApiError> {
     let catalogue = api.host.catalogue();
     // This host's view may be old, and the account brought back since.
     let begin = |contents: &Contents| {
-        let due = contents.account_by_id(id).filter(|it| time_left(it) == Some(Duration::ZERO));
+        let due = contents.account_by_id(id).filter(|it| is_due(it));
         let change = due.filter(|it| it.phase != Phase::Erasing).map(|account| {
             Change::account(Account { phase: Phase::Erasing, ..Account::clone(account) })
         });

@@ -12,6 +12,7 @@ mod api;
 mod apply;
 mod call;
 mod connection;
+mod countdown;
 mod credentials;
 mod deletion;
 pub mod document;

@@ -188,7 +188,7 @@ fn an_update_reports_the_accounts_whose_trust_has_changed() {
     assert_eq!(index.update(&catalogue([&shop])), [shop.id]);
     assert!(index.find(&old, now()).is_err() && index.find(&new, now()).is_ok());
 
-    shop.phase = Phase::Deleted { at: 1, erase_at: 2 };
+    shop.phase = Phase::Deleted { at: 1, erase_at: 2, waited: 0 };
     assert_eq!(index.update(&catalogue([&shop])), [shop.id]);
     assert!(index.find(&new, now()).is_err() && index.open("shop", &new, now()).is_err());
 }
