@@ -1,5 +1,6 @@
 //! `meridian account delete` and `undelete`.
 
+use std::io::{self, IsTerminal};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -25,16 +26,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Stop serving an account, and erase it later
 ///
 /// Its connections are closed. It keeps its name and its data for the time of "retention.deleted"
-/// in its document, seven days by default.
+/// in its document, seven days by default. An account with "protected: true" is not deleted.
 #[derive(clap::Args, Debug)]
 #[command(after_help = DELETE_EXAMPLES)]
 pub(super) struct Delete {
     /// The account
     name: Name,
 
-    /// Erase its data and backup now, for good
+    /// Erase its data and backup now, for good; on a terminal it asks first
     #[arg(long)]
     erase: bool,
+
+    /// Erase without asking
+    #[arg(long, requires = "erase")]
+    yes: bool,
 }
 
 /// Bring a deleted account back
@@ -50,8 +55,14 @@ pub(super) struct Undelete {
 impl Task for Delete {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let name = &self.name;
-        let request = Request::delete(format!("/v1/accounts/{name}?erase={}", self.erase));
-        let view: AccountView = admin.call(request)?;
+        let mut path = format!("/v1/accounts/{name}?erase={}", self.erase);
+        if self.erase && !self.yes && io::stdin().is_terminal() {
+            // The name may pass to another account while the question waits.
+            let account: AccountView = admin.call(Request::get(format!("/v1/accounts/{name}")))?;
+            path += &format!("&id={}", account.id);
+            confirm(&account, console)?;
+        }
+        let view: AccountView = admin.call(Request::delete(path))?;
 
         let Some(erase_at) = &view.erase_at else {
             wait_until_erased(admin, &view, console)?;
@@ -67,6 +78,25 @@ impl Task for Delete {
         console.result(&text, &json!(view));
         Ok(())
     }
+}
+
+/// Fails unless the operator types the account's name.
+fn confirm(account: &AccountView, console: &mut Console<'_>) -> Result<(), String> {
+    let name = &account.name;
+    console.say(&format!(
+        "This erases the account {name} ({}, created {}) and its backup, and cannot be undone.\n\
+         To go on, type its name:",
+        account.state.as_str(),
+        account.created
+    ));
+
+    let mut answer = String::new();
+    let read = io::stdin().read_line(&mut answer);
+    read.map_err(|error| format!("nothing was erased: cannot read the answer: {error}"))?;
+    if answer.trim() != name {
+        return Err(format!("nothing was erased, because the answer was not {name}"));
+    }
+    Ok(())
 }
 
 /// Tells of each obstacle when it appears.
