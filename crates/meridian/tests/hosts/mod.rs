@@ -14,5 +14,6 @@ mod members;
 mod memory;
 mod mistakes;
 mod regions;
+mod safeguards;
 mod sickness;
 pub(crate) mod support;

@@ -33,7 +33,7 @@ mod site;
 mod starting;
 mod status;
 mod supervised;
-mod terminal;
+pub(crate) mod terminal;
 mod tunnel;
 mod upgrade;
 mod values;

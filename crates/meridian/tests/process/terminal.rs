@@ -44,7 +44,7 @@ impl Start {
 }
 
 /// The operator's end of a pseudo-terminal, and the program's.
-fn open_terminal() -> (File, File) {
+pub(crate) fn open_terminal() -> (File, File) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let screen = pty::openpt(flags).unwrap();
     pty::grantpt(&screen).unwrap();
