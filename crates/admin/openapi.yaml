@@ -441,8 +441,8 @@ components:
     Verdict: {type: string, enum: [healthy, warning, critical]}
     AccountState:
       type: string
-      enum: [new, unloaded, loading, serving, leaderless, failed, unplaced, filling, deleted,
-             erasing, unknown]
+      enum: [new, unloaded, loading, waiting, serving, leaderless, failed, unplaced, filling,
+             deleted, erasing, unknown]
 
     Distance:
       description: The round trip to the journal. Null if it is not known, as with a single host.
@@ -464,8 +464,8 @@ components:
 
     Document:
       description: >-
-        What an operator declares. In an answer, every field is filled in, except clients.of
-        and protected if they are not set, and clients.unrestricted.
+        What an operator declares. In an answer, every field is filled in, except clients.of,
+        memory and protected if they are not set, and clients.unrestricted.
       type: object
       additionalProperties: false
       required: [name]
@@ -496,6 +496,7 @@ components:
               description: Another account, which must exist, whose clients may use this one too.
               type: [string, "null"]
         quota: {type: string, default: 2GiB, description: A size from 64KiB to 100TiB.}
+        memory: {type: [string, "null"], description: From 1MiB. By default a quarter of a host.}
         throughput:
           description: In small requests a second.
           type: object
@@ -574,6 +575,13 @@ components:
             Stands for the CA that signs now. It changes when a rotation begins and when all
             certificates are revoked, so whoever holds a certificate should then get a new one.
           type: [string, "null"]
+        last_size:
+          description: As a host has last published it, which is all that is known while unloaded.
+          type: [object, "null"]
+          required: [size_bytes, keys]
+          properties:
+            size_bytes: {type: integer, format: int64}
+            keys: {type: integer, format: int64}
         placement: {$ref: "#/components/schemas/Texts"}
         regions: {$ref: "#/components/schemas/Regions"}
         members:
@@ -607,6 +615,17 @@ components:
         name: {type: string}
         state: {type: string, enum: [loading, serving, leaving, failed]}
         failure: {type: [string, "null"]}
+        obstacle: {type: [string, "null"], description: Why a loading one is not admitted yet.}
+        memory:
+          description: Null unless it serves. The limits are null on a host without one.
+          type: [object, "null"]
+          required: [data_bytes, data_limit_bytes, client_bytes, client_limit_bytes, refusals]
+          properties:
+            data_bytes: {type: integer, format: int64}
+            data_limit_bytes: {type: [integer, "null"], format: int64}
+            client_bytes: {type: integer, format: int64}
+            client_limit_bytes: {type: [integer, "null"], format: int64}
+            refusals: {type: integer, format: int64}
         connections: {type: integer}
         store:
           description: Null unless it serves.

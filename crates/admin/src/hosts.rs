@@ -137,6 +137,7 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
             Some(Ok(HostReport { mut residents, journal_distance_seconds, .. })) => {
                 view.journal_distance_seconds = journal_distance_seconds;
                 residents.retain(|resident| resident.state != ResidentState::Failed);
+                residents.retain(|resident| resident.obstacle.is_none());
                 view.loaded = Some(residents.len() as u64);
                 view.connections = Some(residents.iter().map(|it| it.connections).sum());
             }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use account::{AccountId, Presence};
+use budget::MemoryBudget;
 use serde::{Deserialize, Serialize};
 
 use crate::document::{FieldChange, Written};
@@ -80,6 +81,9 @@ pub struct AccountView {
     /// Stands for the CA that signs now, so it changes with a rotation and when all is revoked.
     #[serde(default)]
     pub signer: Option<String>,
+    /// As a host has last published it, which is all that is known while it is not loaded.
+    #[serde(default)]
+    pub last_size: Option<LastSize>,
     /// The hosts that are meant to run it, the first choice first.
     pub placement: Vec<String>,
     /// The regions that it declares, and then any others in which it runs.
@@ -91,7 +95,23 @@ pub struct AccountView {
     pub warnings: Vec<String>,
 }
 
+/// The size of an account that need not be loaded.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct LastSize {
+    /// What counts against the quota.
+    pub size_bytes: u64,
+    /// The number of keys.
+    pub keys: u64,
+}
+
 impl AccountView {
+    /// Its present size, or else the last one that is known.
+    #[must_use]
+    pub fn size(&self) -> Option<LastSize> {
+        let present = self.store().map(|it| LastSize { size_bytes: it.size_bytes, keys: it.keys });
+        present.or(self.last_size)
+    }
+
     /// Its store as the leader has it, or else as another member does.
     #[must_use]
     pub fn store(&self) -> Option<&StoreReport> {
@@ -117,6 +137,8 @@ pub enum AccountState {
     Unloaded,
     /// A host is starting its member.
     Loading,
+    /// No host admits it yet: none has the room, or it is suspected of having ended hosts.
+    Waiting,
     /// A host serves it.
     Serving,
     /// Only observers are known to serve it, so it takes no writes.
@@ -144,6 +166,7 @@ impl AccountState {
             Self::New => "new",
             Self::Unloaded => "unloaded",
             Self::Loading => "loading",
+            Self::Waiting => "waiting",
             Self::Serving => "serving",
             Self::Leaderless => "leaderless",
             Self::Failed => "failed",
@@ -236,12 +259,47 @@ pub struct ResidentReport {
     pub state: ResidentState,
     /// Why it has failed.
     pub failure: Option<String>,
+    /// Why it is not admitted yet. Its state is then `Loading`, which every release can read.
+    #[serde(default)]
+    pub obstacle: Option<String>,
+    /// Known only while it serves.
+    #[serde(default)]
+    pub memory: Option<MemoryUse>,
     /// The open connections of clients.
     pub connections: u64,
     /// Known only while it serves.
     pub store: Option<StoreReport>,
     /// The delays since it was loaded.
     pub throttling: Throttling,
+}
+
+/// The memory of one account on one host.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct MemoryUse {
+    /// That of its keys, leases, users and roles.
+    pub data_bytes: u64,
+    /// The most that these may take; `None` without a limit.
+    pub data_limit_bytes: Option<u64>,
+    /// That of its connections, calls and watchers.
+    pub client_bytes: u64,
+    /// The most that these may take; `None` without a limit.
+    pub client_limit_bytes: Option<u64>,
+    /// How often one of those has been refused.
+    pub refusals: u64,
+}
+
+impl From<&MemoryBudget> for MemoryUse {
+    fn from(budget: &MemoryBudget) -> Self {
+        let has_limit = budget.pool().has_limit();
+        let is_declared = budget.limit() < budget.pool().default_limit();
+        Self {
+            data_bytes: budget.data_bytes(),
+            data_limit_bytes: (has_limit || is_declared).then(|| budget.limit()),
+            client_bytes: budget.client_bytes(),
+            client_limit_bytes: has_limit.then(|| budget.clients_limit()),
+            refusals: budget.refusals(),
+        }
+    }
 }
 
 /// The stages of a member on a host.

@@ -13,6 +13,8 @@ pub(crate) type Answered = BTreeMap<String, Option<f64>>;
 pub(crate) struct Member<'a> {
     pub(crate) host: &'a str,
     pub(crate) state: ResidentState,
+    /// It is loading only in name, because it is not admitted.
+    pub(crate) is_waiting: bool,
     pub(crate) is_leader: bool,
     pub(crate) lag_seconds: Option<f64>,
 }
@@ -102,8 +104,13 @@ mod tests {
 
         let mut document = Document::new("shop".parse().unwrap());
         document.regions = ["home", "new", "idle", "silent", "empty"].map(String::from).to_vec();
-        let member =
-            |host, state| Member { host, state, is_leader: host == "home", lag_seconds: None };
+        let member = |host, state| Member {
+            host,
+            state,
+            is_waiting: false,
+            is_leader: host == "home",
+            lag_seconds: None,
+        };
         let members = [
             member("old", ResidentState::Serving),
             member("home", ResidentState::Serving),

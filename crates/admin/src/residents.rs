@@ -46,6 +46,8 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
             name: name(id),
             state: ResidentState::Failed,
             failure: Some(why),
+            obstacle: None,
+            memory: None,
             connections: 0,
             store: None,
             throttling: Throttling::default(),
@@ -68,6 +70,8 @@ fn describe_resident(resident: &Resident, name: String) -> ResidentReport {
         name,
         state: ResidentState::Loading,
         failure: None,
+        obstacle: None,
+        memory: None,
         connections: resident.connections as u64,
         store: None,
         throttling: Throttling {
@@ -79,10 +83,12 @@ fn describe_resident(resident: &Resident, name: String) -> ResidentReport {
     };
 
     match &resident.state {
-        host::ResidentState::Loading | host::ResidentState::Waiting(_) => {}
+        host::ResidentState::Loading => {}
+        host::ResidentState::Waiting(why) => report.obstacle = Some(why.clone()),
         host::ResidentState::Leaving => report.state = ResidentState::Leaving,
         host::ResidentState::Serving(door) => {
             report.state = ResidentState::Serving;
+            report.memory = Some((&*resident.budget).into());
             report.store = Some(describe_store(door.services()));
         }
         host::ResidentState::Failed(why) => {

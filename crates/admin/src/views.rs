@@ -10,7 +10,7 @@ use crate::api::{Api, Known};
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::model::{
-    AccountList, AccountState, AccountView, HostReport, ResidentReport, ResidentState,
+    AccountList, AccountState, AccountView, HostReport, LastSize, ResidentReport, ResidentState,
 };
 use crate::regions::{self, Answered, Member};
 
@@ -88,6 +88,9 @@ pub(crate) fn state(
         Phase::Active if has(ResidentState::Serving) => AccountState::Leaderless,
         // A host tries a failed account again, which must not hide the failure on another.
         Phase::Active if has(ResidentState::Failed) => AccountState::Failed,
+        Phase::Active if !members.is_empty() && members.iter().all(|it| it.is_waiting) => {
+            AccountState::Waiting
+        }
         Phase::Active if has(ResidentState::Loading) => AccountState::Loading,
         Phase::Active if hosts == Hosts::None => AccountState::Unplaced,
         Phase::Active if !account.is_founded => AccountState::New,
@@ -137,6 +140,7 @@ impl Survey {
         let briefs = members.iter().map(|(host, member)| Member {
             host,
             state: member.state,
+            is_waiting: member.obstacle.is_some(),
             is_leader: member.store.as_ref().is_some_and(|store| store.is_leader),
             lag_seconds: member.store.as_ref().and_then(|store| store.lag_seconds),
         });
@@ -144,6 +148,7 @@ impl Survey {
         let state = state(contents, account, hosts, &briefs);
         let regions = regions::describe(contents, account, &briefs, &self.answered);
 
+        let size = contents.footprint(account.id).size;
         AccountView {
             name: account.name().to_string(),
             id: account.id,
@@ -158,6 +163,7 @@ impl Survey {
             is_encrypted: account.key.is_some(),
             is_rotating: account.authorities.len() > 1,
             signer: signer(account),
+            last_size: size.map(|size| LastSize { size_bytes: size.bytes, keys: size.keys }),
             placement,
             regions,
             members,

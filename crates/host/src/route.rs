@@ -26,6 +26,7 @@ use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
 use crate::link::{self, Entrance, LinkError, Purpose, Stream};
 use crate::pass_through::pass_through;
+use crate::refusals::RefusalReason;
 use crate::residence;
 use crate::residents::{Entry, Orders, Visit};
 
@@ -70,7 +71,7 @@ pub(crate) async fn serve_client(
 ) {
     let budget = context.budget_of(id);
     let Some(mut charge) = budget.charge(budget::Purpose::Connection, CONNECTION_BYTES) else {
-        return;
+        return context.counters.refusals.note(id, RefusalReason::Connections);
     };
 
     match Box::pin(timeout(HOLD_LIMIT, find(context, id, &peer))).await {
@@ -93,7 +94,8 @@ pub(crate) async fn serve_client(
 /// Returns `None` if the account is not active, or this host is closing.
 async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Destination> {
     let mut hosts = context.catalogue.subscribe_to_hosts();
-    let mut last_answer = Instant::now();
+    let began = Instant::now();
+    let mut last_answer = began;
     let mut pause = FIRST_PAUSE;
     while context.stage() < Stage::Closing {
         hosts.mark_unchanged();
@@ -118,10 +120,12 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
             _ = hosts.changed() => continue,
         }
 
+        // Each attempt may cost a handshake, and an account that waits may have many clients.
+        let longest = LONGEST_PAUSE.max(began.elapsed() / 8);
         tokio::select! {
             biased;
             _ = hosts.changed() => {}
-            () = sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
+            () = sleep(pause) => pause = (pause * 2).min(longest),
         }
     }
     None

@@ -40,8 +40,17 @@ pub fn changes(old: &Written, new: &Written) -> Vec<FieldChange> {
 /// Every field but the name, with its value in a line. Certificates have subject and fingerprint.
 #[must_use]
 pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
-    let Written { name: _, clients, quota, throughput, copies, regions, retention, protected } =
-        document;
+    let Written {
+        name: _,
+        clients,
+        quota,
+        memory,
+        throughput,
+        copies,
+        regions,
+        retention,
+        protected,
+    } = document;
     let names = if clients.admits_whole_ca() { "any".into() } else { list(&clients.names) };
     vec![
         ("clients.certificates", list(&describe(&clients.certificates.concat()))),
@@ -49,6 +58,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         ("clients.names", names),
         ("clients.of", clients.of.as_ref().map_or(NONE.into(), ToString::to_string)),
         ("quota", quota.clone()),
+        ("memory", memory.as_deref().unwrap_or("as the hosts").into()),
         ("throughput.floor", throughput.floor.to_string()),
         ("throughput.ceiling", throughput.ceiling.map_or(NONE.into(), |rate| rate.to_string())),
         ("copies", copies.to_string()),

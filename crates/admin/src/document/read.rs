@@ -12,8 +12,17 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-const FIELDS: [&str; 8] =
-    ["name", "clients", "quota", "throughput", "copies", "regions", "retention", "protected"];
+const FIELDS: [&str; 9] = [
+    "name",
+    "clients",
+    "quota",
+    "memory",
+    "throughput",
+    "copies",
+    "regions",
+    "retention",
+    "protected",
+];
 
 /// The most of a service. Every host keeps every record in memory, and a list has them all in one
 /// answer. Deleted accounts count until they are erased.
@@ -26,6 +35,8 @@ const CLIENT_FIELDS: [&str; 7] =
 
 /// A smaller quota is a number whose unit was forgotten.
 const MIN_QUOTA: u64 = 64 << 10;
+/// An empty account needs half of this.
+const MIN_MEMORY: u64 = 1 << 20;
 const MAX_QUOTA: u64 = 100 << 40;
 const MAX_RATE: u32 = 100_000_000;
 const MAX_COPIES: u32 = 9;
@@ -130,7 +141,10 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
         }
     }
     if let Some(field) = fields.get("quota") {
-        document.quota_bytes = quota(&field)?;
+        document.quota_bytes = size(&field, MIN_QUOTA)?;
+    }
+    if let Some(field) = fields.get("memory") {
+        document.memory_bytes = Some(size(&field, MIN_MEMORY)?);
     }
     if let Some(field) = fields.get("throughput") {
         document.throughput = throughput(&field, document.throughput)?;
@@ -232,13 +246,13 @@ fn in_file(field: &Field<'_>, files: Files<'_>, read_pem: ReadPem) -> Read<Strin
     read_pem(&bytes).map_err(|why| field.error(format!("{}: {why}", path.display())))
 }
 
-fn quota(field: &Field<'_>) -> Read<u64> {
+fn size(field: &Field<'_>, least: u64) -> Read<u64> {
     let bytes = field.size()?;
-    if !(MIN_QUOTA..=MAX_QUOTA).contains(&bytes) {
+    if !(least..=MAX_QUOTA).contains(&bytes) {
         return Err(field.error(format!(
             "{} is not from {} to {}: write a size with its unit, such as 8GiB",
             size_text(bytes),
-            size_text(MIN_QUOTA),
+            size_text(least),
             size_text(MAX_QUOTA)
         )));
     }

@@ -16,6 +16,9 @@ pub struct Written {
     pub clients: Clients,
     /// A size with its unit.
     pub quota: String,
+    /// Its budget on a host, with a unit. It is left out unless it is set, as `protected` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<String>,
     /// Requests a second.
     pub throughput: Throughput,
     /// The number of hosts that keep it in memory.
@@ -59,6 +62,7 @@ impl From<&Document> for Written {
         Self {
             name: document.name.to_string(),
             clients: document.clients.clone(),
+            memory: document.memory_bytes.map(size_text),
             quota: size_text(document.quota_bytes),
             throughput: document.throughput,
             copies: document.copies,
@@ -119,6 +123,7 @@ impl Written {
         lines.extend(of.as_ref().map(|account| format!("  of: {}", json!(account))));
 
         lines.push(format!("quota: {}", self.quota));
+        lines.extend(self.memory.as_ref().map(|memory| format!("memory: {memory}")));
         lines.push("throughput:".into());
         lines.push(format!("  floor: {}", self.throughput.floor));
         lines.extend(self.throughput.ceiling.map(|ceiling| format!("  ceiling: {ceiling}")));

@@ -8,6 +8,7 @@ use host::{RefusalReason, Refused};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
+use super::capacity;
 use super::check::Check;
 use super::merge::{About, Found, Owner};
 use super::observation::Loaded;
@@ -206,7 +207,8 @@ pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, o
             Critical,
             Check::RefusedConnections,
             "the account has all the connections that it may have there",
-            "Find the client that leaks connections, or raise the host's limit on open files."
+            "Find the client that leaks connections, or raise `memory` in the account's \
+             document or the host's limit on open files."
                 .to_owned(),
         ),
         RefusalReason::Other => return,
@@ -258,7 +260,7 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
             finding.severity,
             &finding.check,
             &finding.problem,
-            &finding.remedy,
+            capacity::remedy(finding, member),
         );
     }
 }

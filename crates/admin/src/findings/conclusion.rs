@@ -11,7 +11,8 @@ use super::check::Check;
 use super::hosts::{self, Answers, DATABASE};
 use super::merge::{Found, Owner, merge};
 use super::observation::{Loaded, Observation};
-use super::{accounts, upkeep};
+use super::{accounts, capacity, upkeep};
+use crate::model::AccountState;
 use crate::regions::{self, Answered, Member};
 use crate::report::{AccountRow, Diagnosis, Finding, HostRow, Use};
 use crate::views::{self, Hosts};
@@ -63,6 +64,7 @@ impl Facts {
 pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     let mut found = Found::default();
     hosts::check(&facts.contents, &facts.answers, &mut found);
+    capacity::check_hosts(&facts.contents, &facts.answers, &mut found);
     accounts::check_records(&facts.contents, &mut found);
     check_own_catalogue(facts, &mut found);
     check_observed_accounts(facts, &mut found);
@@ -76,6 +78,10 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
         accounts::check(&facts.contents, account, facts.now, &mut found);
         for Placed { host, member } in members {
             accounts::check_member(account, host, member, &mut found);
+            capacity::check_member(account, host, member, row.usage.is_some(), &mut found);
+        }
+        if row.state == AccountState::Unloaded {
+            capacity::check_unloaded(&facts.contents, account, &mut found);
         }
         rows.push(row);
     }
@@ -210,6 +216,7 @@ fn account_row(
     let briefs = members.iter().map(|Placed { host, member }| Member {
         host,
         state: member.state,
+        is_waiting: member.obstacle.is_some(),
         is_leader: member.is_leader,
         lag_seconds: member.lag_seconds,
     });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use account::{Contents, Host, Presence};
+use account::{Ailment, Contents, Host, Presence};
 use diagnosis::Check as MemberCheck;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
@@ -54,6 +54,20 @@ fn check_presence(
 ) {
     let mut out = out.about(Owner::Host(&host.name), "");
     match (host.presence, answer) {
+        (Presence::Down, _) if host.ailment == Some(Ailment::Database) => out.add(
+            Warning,
+            Check::HostDown,
+            "It cannot reach the database, so the other hosts serve its accounts now.",
+            "Mend its network or its credentials; its log has the error. If it still runs, it \
+             takes its accounts back by itself.",
+        ),
+        (Presence::Down, _) if host.ailment == Some(Ailment::Disk) => out.add(
+            Warning,
+            Check::HostDown,
+            "The other hosts serve its accounts now, because its disk is full, fails or hangs.",
+            "Make room in its --data-dir, and it takes its accounts back by itself. The directory \
+             is a cache, so the host can also be started with an empty one on another disk.",
+        ),
         (Presence::Down, _) => out.add(
             // Whoever has drained a host means to stop it.
             if host.is_drained { Notice } else { Warning },
@@ -107,7 +121,7 @@ fn check_drain(contents: &Contents, members: &[Loaded], out: &mut About<'_>) {
 }
 
 /// The first few names, and the number of the others.
-fn some_of(names: &[String]) -> String {
+pub(super) fn some_of(names: &[String]) -> String {
     match names.split_at_checked(NAMES_SHOWN) {
         Some((shown, rest)) if !rest.is_empty() => {
             format!("{} and {} more", shown.join(", "), rest.len())

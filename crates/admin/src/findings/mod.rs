@@ -2,11 +2,12 @@
 //!
 //! Each host looks at itself and at the accounts that it has loaded (`observation.rs`). The host
 //! that was asked collects those observations, and `conclusion.rs` turns them and the catalogue
-//! into the answer without I/O: `hosts.rs`, `accounts.rs` and `upkeep.rs` have the rules, and
-//! `merge.rs` states once what many share. `tenants.rs` keeps what a tenant causes out of the
-//! service's verdict. Nothing here loads an account, or needs the database to answer.
+//! into the answer without I/O: `hosts.rs`, `accounts.rs`, `capacity.rs` and `upkeep.rs` have the
+//! rules, and `merge.rs` states once what many share. `tenants.rs` keeps what a tenant causes out
+//! of the service's verdict. Nothing here loads an account, or needs the database to answer.
 
 mod accounts;
+mod capacity;
 mod check;
 mod conclusion;
 mod hosts;

@@ -18,7 +18,7 @@ use crate::agenda::{Interruption, Task};
 use crate::api::Api;
 use crate::error::ApiError;
 use crate::missing::{self, Missing};
-use crate::model::ResidentState;
+use crate::model::{MemoryUse, ResidentState};
 use crate::report::{Backend, Detail, Finding, Use};
 use crate::residents::lag_seconds;
 
@@ -78,6 +78,15 @@ pub(crate) struct Loaded {
     pub(crate) state: ResidentState,
     /// Why it has failed.
     pub(crate) failure: Option<String>,
+    /// Why it is not admitted yet.
+    #[serde(default)]
+    pub(crate) obstacle: Option<String>,
+    /// Present while it serves.
+    #[serde(default)]
+    pub(crate) memory: Option<MemoryUse>,
+    /// Its writes wait, because its backup would grow too fast.
+    #[serde(default)]
+    pub(crate) writes_too_much: bool,
     /// Present while it serves.
     pub(crate) usage: Option<Use>,
     #[serde(default)]
@@ -173,6 +182,9 @@ fn failed(Missing { id, why }: Missing) -> Loaded {
         id,
         state: ResidentState::Failed,
         failure: Some(why),
+        obstacle: None,
+        memory: None,
+        writes_too_much: false,
         usage: None,
         is_leader: false,
         lag_seconds: None,
@@ -188,6 +200,9 @@ fn loaded(resident: &Resident) -> Loaded {
         id: resident.id,
         state,
         failure: None,
+        obstacle: None,
+        memory: None,
+        writes_too_much: false,
         usage: None,
         is_leader: false,
         lag_seconds: None,
@@ -197,8 +212,9 @@ fn loaded(resident: &Resident) -> Loaded {
     };
     let services = match &resident.state {
         host::ResidentState::Serving(door) => door.services(),
-        host::ResidentState::Loading | host::ResidentState::Waiting(_) => {
-            return without_store(ResidentState::Loading);
+        host::ResidentState::Loading => return without_store(ResidentState::Loading),
+        host::ResidentState::Waiting(why) => {
+            return Loaded { obstacle: Some(why.clone()), ..without_store(ResidentState::Loading) };
         }
         host::ResidentState::Leaving => return without_store(ResidentState::Leaving),
         host::ResidentState::Failed(why) => {
@@ -224,6 +240,8 @@ fn loaded(resident: &Resident) -> Loaded {
     };
     Loaded {
         usage: Some(usage),
+        memory: Some((&*resident.budget).into()),
+        writes_too_much: resident.share.writes_too_much(),
         is_leader: status.leader == status.member,
         lag_seconds: lag_seconds(services),
         has_too_many_keys: matches!(status.values.pressure, Pressure::TooManyKeys),

@@ -6,6 +6,7 @@
 
 use diagnosis::Check as OfMember;
 
+use super::capacity::is_at_its_limit;
 use super::observation::Loaded;
 use crate::report::Finding;
 
@@ -13,8 +14,8 @@ use crate::report::Finding;
 /// not listed is the operator's, so that a new one cannot go unheard.
 pub(super) fn is_caused_by_tenant(finding: &Finding, member: &Loaded) -> bool {
     match OfMember::named(&finding.check) {
-        // The other causes are a slow or a full disk.
-        Some(OfMember::Memory) => member.has_too_many_keys,
+        // The other causes are a full host, and a slow or a full disk.
+        Some(OfMember::Memory) => is_at_its_limit(member),
         // A full disk has the finding `writes` too, and a slow journal `latency` or `stalled`.
         Some(
             OfMember::Quota

@@ -134,6 +134,7 @@ pub(super) fn expose(
     }
 
     expose_region(region, &accounts, out);
+    expose_memory(&accounts, out);
 
     for Series { name, kind, help, value } in SERIES {
         out.head(name, kind, help);
@@ -153,6 +154,26 @@ pub(super) fn expose_refusals(contents: &Contents, refusals: &[Refused], out: &m
         if let Some(account) = contents.account_by_id(*account) {
             let labels = [("account", account.name().as_str()), ("reason", reason.as_str())];
             out.value(name, &labels, *count);
+        }
+    }
+}
+
+fn expose_memory(accounts: &[(&AccountRow, &Loaded)], out: &mut Exposition) {
+    let uses = || accounts.iter().filter_map(|(row, member)| Some((&*row.name, member.memory?)));
+
+    let name = "meridian_account_memory_bytes";
+    out.head(name, Gauge, "The memory of the account's data, and of its clients.");
+    for (account, memory) in uses() {
+        out.value(name, &[("account", account), ("use", "data")], memory.data_bytes);
+        out.value(name, &[("account", account), ("use", "clients")], memory.client_bytes);
+    }
+
+    let name = "meridian_account_memory_limit_bytes";
+    out.head(name, Gauge, "The most memory that the account's data, and its clients, may take.");
+    for (account, memory) in uses() {
+        let limits = [("data", memory.data_limit_bytes), ("clients", memory.client_limit_bytes)];
+        for (kind, limit) in limits.into_iter().filter_map(|(kind, limit)| Some((kind, limit?))) {
+            out.value(name, &[("account", account), ("use", kind)], limit);
         }
     }
 }

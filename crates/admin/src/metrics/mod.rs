@@ -112,6 +112,14 @@ fn host(api: &Api, own: &Observation, out: &mut Exposition) {
     let all = ["loading", "serving", "leaving", "failed"];
     tally("meridian_host_accounts", help, &all, states, out);
 
+    let memory = api.host.memory();
+    let help = "The memory that the accounts on this host have claimed.";
+    out.single("meridian_host_memory_claimed_bytes", Gauge, help, memory.claimed());
+    if memory.has_limit() {
+        let help = "The memory that this host has for accounts.";
+        out.single("meridian_host_memory_room_bytes", Gauge, help, memory.room());
+    }
+
     let name = "meridian_host_upkeep_accounts";
     out.head(name, Gauge, "The accounts that wait to be loaded for a task, or are loaded for it.");
     for task in Task::ALL {

@@ -215,9 +215,11 @@ const fn has_store(account: &Account) -> bool {
     account.is_founded && matches!(account.phase, Phase::Active | Phase::Deleted { .. })
 }
 
-/// One that has failed does not count, because only a visitor makes the host try it again.
+/// One that has failed or waits does not count, because only a visitor makes the host try it again.
 fn has_member(api: &Api, id: AccountId) -> bool {
-    api.host.state_of(id).is_some_and(|state| !matches!(state, ResidentState::Failed(_)))
+    api.host
+        .state_of(id)
+        .is_some_and(|state| !matches!(state, ResidentState::Failed(_) | ResidentState::Waiting(_)))
 }
 
 /// The accounts whose checkpoints may be in the archive's folder. `None` if the backend is away.

@@ -65,6 +65,7 @@ async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
 
     assert!((12..=18).contains(&fill(&mut greedy).await));
     quiet.put("key", "value").await;
+    assert_eq!(finding(&host, "memory").await["caused_by_tenant"], true);
 
     let pb::RangeRequest { key, range_end, .. } = everything();
     let delete = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
@@ -115,7 +116,7 @@ async fn leaked_streams_are_refused_and_leave_room_for_requests() {
     };
     refused::<()>(Err(refusal), Code::ResourceExhausted, "etcdserver: too many requests");
     assert!(streams.len() > 2000, "{}", streams.len());
-    assert_eq!(finding(&host, "account-clients").await["subject"], "account shop");
+    assert_eq!(finding(&host, "client-memory").await["subject"], "account shop");
 
     host.connect(&shop).await.put("key", "value").await;
     watch_everything(&mut host.connect(&host.create("bank").await).await).await;
@@ -160,7 +161,7 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     let large = large.stop("KILL");
     let mut tiny = small.connect(&of_tiny).await;
     assert_eq!(get(&mut tiny, "order").await.unwrap(), "open");
-    assert_eq!(finding(&small, "no-room").await["subject"], "account big");
+    assert_eq!(finding(&small, "account-waiting").await["subject"], "account big");
 
     let _large = large.start();
     assert_eq!(get(&mut small.connect(&of_big).await, "order").await.unwrap(), "paid");

@@ -2,16 +2,18 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use wire::etcdserverpb as pb;
 
 use super::isolation::watch_everything;
 use super::members::members;
-use super::support::{Credentials, Host, Setup, get};
+use super::support::{Credentials, Host, Setup, get, page};
 use crate::flags::bucket::Bucket;
 use crate::support::soon;
 
@@ -147,6 +149,39 @@ async fn a_watch_that_is_forwarded_does_not_outlast_a_cut_between_two_hosts() {
 
     is_served_again(&entrance, &credentials, || relay.cut(true)).await;
     assert_eq!(get(&mut owner.connect(&credentials).await, "order").await.unwrap(), "sent");
+}
+
+#[tokio::test]
+async fn an_account_that_was_loading_at_a_second_crash_waits_alone() {
+    let host = Host::start(&[]);
+    let fatal = host.create("fatal").await;
+    let other = host.create("other").await;
+    host.connect(&fatal).await.put("order", "paid").await;
+    let id = host.until("fatal", |_| true).await["id"].as_str().unwrap().to_owned();
+
+    // A load that has to read a pipe lasts until its host is killed.
+    let setup = host.stop("KILL");
+    let identity = setup.data_dir().join("accounts").join(id).join("identity");
+    let saved = fs::read(&identity).unwrap();
+    fs::remove_file(&identity).unwrap();
+    assert!(Command::new("mkfifo").arg(&identity).status().unwrap().success());
+
+    let visit = |host: &Host| {
+        tokio::spawn(page("127.0.0.1", host.setup.client, fatal.config(), "/version"))
+    };
+    let host = setup.start();
+    visit(&host);
+    let pipe = identity.clone();
+    let _writer = soon(spawn_blocking(|| fs::File::create(pipe))).await;
+    let setup = host.stop("KILL");
+    fs::remove_file(&identity).unwrap();
+    fs::write(&identity, saved).unwrap();
+
+    let host = setup.start();
+    visit(&host);
+    host.until("fatal", |account| account["state"] == "waiting").await;
+    assert!(findings(&host).await.contains("while it was loading it"));
+    host.connect(&other).await.put("order", "open").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -73,6 +73,9 @@ spec:
                 quota:
                   description: The size of keys and history at which writes are refused, as in 8GiB.
                   x-kubernetes-int-or-string: true
+                memory:
+                  description: The memory for its keys, leases and roles on a host, as in 1GiB.
+                  x-kubernetes-int-or-string: true
                 throughput:
                   description: Rates in small requests a second.
                   type: object

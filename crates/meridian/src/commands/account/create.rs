@@ -32,6 +32,10 @@ pub(super) struct Create {
     #[arg(long, value_name = "SIZE")]
     quota: Option<String>,
 
+    /// The memory for its keys [default: a quarter of a host's]
+    #[arg(long, value_name = "SIZE", hide_short_help = true)]
+    memory: Option<String>,
+
     /// Requests a second that come first [default: 100]
     #[arg(long, value_name = "RATE")]
     floor: Option<String>,
@@ -115,6 +119,7 @@ impl Create {
             ("name", Node::Text(self.name.to_string())),
             ("clients", map(clients)),
             ("quota", text(&self.quota)),
+            ("memory", text(&self.memory)),
             ("throughput", map([("floor", text(&self.floor)), ("ceiling", text(&self.ceiling))])),
             ("copies", text(&self.copies)),
             ("regions", list(&self.regions)),

@@ -20,9 +20,9 @@ const REGION_HEADINGS: [&str; 6] = ["ACCOUNT", "REGION", "STATE", "LEADER", "DIS
 
 /// List the accounts, with their state and use
 ///
-/// No account is loaded for it, so the size and the keys of an unloaded one are not known. CLIENTS
-/// counts connections. A second table has the regions that accounts declare, with their round trips
-/// to the journal.
+/// No account is loaded for it, so an unloaded one has the size and the keys that it had last.
+/// CLIENTS counts connections. A second table has the regions that accounts declare, with their
+/// round trips to the journal.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}
@@ -51,14 +51,14 @@ impl Task for List {
 fn row(account: &AccountView) -> [Cell; 7] {
     let plain = |text: &str| Cell::new(text, PLAIN);
     let if_known = |text: Option<String>| plain(text.as_deref().unwrap_or("-"));
-    let store = account.store();
+    let size = account.size();
     let hosts: Vec<&str> = account.members.keys().map(String::as_str).collect();
     [
         plain(&account.name),
         state(account),
-        if_known(store.map(|store| human_size(store.size_bytes))),
+        if_known(size.map(|size| human_size(size.size_bytes))),
         plain(&account.document.quota),
-        if_known(store.map(|store| store.keys.to_string())),
+        if_known(size.map(|size| size.keys.to_string())),
         if_known(account.connections().map(|count| count.to_string())),
         if_known((!hosts.is_empty()).then(|| hosts.join(","))),
     ]
@@ -71,7 +71,10 @@ fn state(account: &AccountView) -> Cell {
     }
     let style = match account.state {
         AccountState::Serving => GOOD,
-        AccountState::Leaderless | AccountState::Failed | AccountState::Unplaced => BAD,
+        AccountState::Leaderless
+        | AccountState::Waiting
+        | AccountState::Failed
+        | AccountState::Unplaced => BAD,
         AccountState::Unknown => DOUBTFUL,
         _ => PLAIN,
     };

@@ -2,7 +2,7 @@
 
 use account::Name;
 use admin::model::{
-    AccountState, AccountView, RegionView, ResidentReport, ResidentState, StoreReport,
+    AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
 use admin::report::{Diagnosis, Finding};
 use admin::{Request, document};
@@ -92,9 +92,8 @@ fn state(account: &AccountView, flags: &str) -> String {
                 .into()
         }
         AccountState::New => "Its first client makes its store.".into(),
-        AccountState::Unloaded => {
-            "Its size, keys and revision are not known until a client makes a host load it.".into()
-        }
+        AccountState::Unloaded => "Its next client makes a host load it.".into(),
+        AccountState::Waiting => "No host admits it yet, and its clients wait.".into(),
         AccountState::Failed => format!(
             "If its journal is lost or damaged, run `meridian account restore {name}{flags}`. \
              Otherwise the next client makes its host try again."
@@ -115,13 +114,18 @@ fn state(account: &AccountView, flags: &str) -> String {
 
 fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
+    if let Some(size) = account.size() {
+        lines.push(("size", human_size(size.size_bytes)));
+        lines.push(("keys", size.keys.to_string()));
+    }
     if let Some(store) = account.store() {
-        lines.push(("size", human_size(store.size_bytes)));
-        lines.push(("keys", store.keys.to_string()));
         lines.push(("revision", store.revision.to_string()));
         lines.extend(store.alarms.iter().map(|alarm| ("alarm", alarm.clone())));
         lines.push(("backup", backup(store)));
         lines.push(("throttling", throttling(account)));
+        let uses = account.members.values().filter_map(|member| member.memory);
+        lines
+            .extend(uses.max_by_key(|it| it.client_bytes).map(|it| ("memory in use", memory(&it))));
     }
 
     lines.extend(account.regions.iter().map(|region| ("region", describe_region(region))));
@@ -158,12 +162,22 @@ fn describe_member(member: &ResidentReport) -> String {
         (ResidentState::Failed, _) => {
             return format!("failed: {}", member.failure.as_deref().unwrap_or("see its log"));
         }
+        (ResidentState::Loading, _) if member.obstacle.is_some() => "waiting",
         (ResidentState::Loading, _) => "loading",
         (ResidentState::Leaving, _) => "leaving",
         (ResidentState::Serving, Some(store)) if store.is_leader => "leader",
         (ResidentState::Serving, _) => "follower",
     };
     format!("{stage}, {}", counted(member.connections, "connection"))
+}
+
+fn memory(used: &MemoryUse) -> String {
+    let part = |bytes, limit: Option<u64>| match limit {
+        Some(limit) => format!("{} of {}", human_size(bytes), human_size(limit)),
+        None => human_size(bytes),
+    };
+    let data = part(used.data_bytes, used.data_limit_bytes);
+    format!("data {data}, clients {}", part(used.client_bytes, used.client_limit_bytes))
 }
 
 fn backup(store: &StoreReport) -> String {
