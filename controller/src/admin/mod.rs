@@ -194,7 +194,7 @@ fn read_error(body: &[u8]) -> Option<AdminError> {
     })
 }
 
-fn unless_missing(answer: Result<View, AdminError>) -> Result<Option<View>, AdminError> {
+fn unless_missing<T>(answer: Result<T, AdminError>) -> Result<Option<T>, AdminError> {
     match answer {
         Err(AdminError::NotFound(_)) => Ok(None),
         other => other.map(Some),
