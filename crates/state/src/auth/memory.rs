@@ -9,9 +9,13 @@ use crate::command::{AuthChange, Permission};
 /// The memory of a user or a role besides its texts, and that of a name in a user's list of roles.
 const ITEM_BYTES: u64 = 256;
 const GRANT_BYTES: u64 = 48;
-pub(super) const TOKEN_BYTES: u64 = 128;
-/// So many tokens are issued even to a full store, because its owner must log in to empty it.
-const FREE_TOKENS: usize = 1024;
+const TOKEN_BYTES: u64 = 128;
+/// Even a full store issues tokens up to this much, because its owner must log in to empty it.
+const FREE_FOR_TOKENS: u64 = 256 << 10;
+
+pub(super) const fn of_token(user: &str) -> u64 {
+    TOKEN_BYTES + user.len() as u64
+}
 
 pub(super) fn of_user(name: &str, user: &User) -> u64 {
     let grants: u64 = user.roles.iter().map(|role| GRANT_BYTES + role.len() as u64).sum();
@@ -50,7 +54,9 @@ impl Auth {
                 let holders = self.users().filter(|(_, user)| user.has_role(role)).count() as u64;
                 of_permission(permission) + holders * memory_when_merged(permission)
             }
-            AuthChange::TokenIssue { .. } if self.token_count() >= FREE_TOKENS => TOKEN_BYTES,
+            AuthChange::TokenIssue { user, .. } if self.token_memory() >= FREE_FOR_TOKENS => {
+                of_token(user)
+            }
             AuthChange::TokenIssue { .. }
             | AuthChange::TokenExpire { .. }
             | AuthChange::Enable

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::access::Access;
-use super::memory::TOKEN_BYTES;
 use super::tokens::Tokens;
 use super::user::{ROOT, User};
 use super::users_and_roles::UsersAndRoles;
@@ -96,7 +95,11 @@ impl Auth {
     /// The memory of all users, roles and tokens, as an estimate.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        self.users_and_roles.memory + self.tokens.len() as u64 * TOKEN_BYTES
+        self.users_and_roles.memory + self.token_memory()
+    }
+
+    pub(super) const fn token_memory(&self) -> u64 {
+        self.tokens.memory
     }
 
     /// Checks that the sender has the root role. As in etcd, the auth revision of its identity does

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::memory::of_token;
 use crate::command::TokenDigest;
 
 /// The number of shards: one for each value of a digest's first six bits.
@@ -16,11 +17,13 @@ type Shard = BTreeMap<TokenDigest, Arc<str>>;
 pub(crate) struct Tokens {
     shards: Box<[Arc<Shard>]>,
     count: usize,
+    /// The sum of [`of_token`].
+    pub(super) memory: u64,
 }
 
 impl Default for Tokens {
     fn default() -> Self {
-        Self { shards: vec![Arc::default(); SHARDS].into(), count: 0 }
+        Self { shards: vec![Arc::default(); SHARDS].into(), count: 0, memory: 0 }
     }
 }
 
@@ -40,12 +43,17 @@ impl Tokens {
 
     pub(crate) fn insert(&mut self, digest: TokenDigest, user: Arc<str>) {
         let shard = Arc::make_mut(&mut self.shards[shard(&digest)]);
-        self.count += usize::from(shard.insert(digest, user).is_none());
+        self.memory += of_token(&user);
+        match shard.insert(digest, user) {
+            Some(replaced) => self.memory -= of_token(&replaced),
+            None => self.count += 1,
+        }
     }
 
     pub(super) fn remove(&mut self, digest: &TokenDigest) {
         let shard = &mut self.shards[shard(digest)];
-        if shard.contains_key(digest) {
+        if let Some(user) = shard.get(digest) {
+            self.memory -= of_token(user);
             Arc::make_mut(shard).remove(digest);
             self.count -= 1;
         }
@@ -59,6 +67,7 @@ impl Tokens {
                 let before = kept.len();
                 kept.retain(|_, of| **of != *user);
                 self.count -= before - kept.len();
+                self.memory -= (before - kept.len()) as u64 * of_token(user);
             }
         }
     }
