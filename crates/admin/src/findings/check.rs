@@ -58,7 +58,7 @@ checks! {
     Interrupted "interrupted" "A restore, a branch or a rollback of some keys was interrupted."
     UpkeepFailed "upkeep-failed" "An account could not be backed up, tested or encrypted."
     AccountThrottled "account-throttled"
-        "The requests of an account have been delayed for five minutes or more, or it writes too much."
+        "The requests of an account have been delayed for five minutes, or it writes too much."
     TrustedCertificate "trusted-certificate"
         "A certificate or a CA in the document of an account expires soon."
     RefusedCertificate "refused-certificate"
