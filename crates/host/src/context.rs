@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::admission::Loads;
 use crate::catalogue::Catalogue;
 use crate::health::Health;
-use crate::link::{self, LinkError, Purpose, Stream};
+use crate::link::{LinkError, Links, Purpose, Stream};
 use crate::members::Members;
 use crate::neighbours::Neighbours;
 use crate::refusals::Refusals;
@@ -87,6 +87,7 @@ pub(crate) struct Context {
     pub(crate) parts: Parts,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) neighbours: Arc<Neighbours>,
+    pub(crate) links: Links,
     pub(crate) residents: Residents,
     pub(crate) link_shares: Shares,
     pub(crate) scheduler: Scheduler,
@@ -111,6 +112,12 @@ pub(crate) struct Context {
 impl Context {
     pub(crate) fn new(parts: Parts) -> Self {
         let pool = MemoryPool::new(parts.memory_limit);
+        let links = Links {
+            network: Arc::clone(&parts.network),
+            catalogue: Arc::default(),
+            neighbours: Arc::default(),
+            process: parts.identity.process,
+        };
         Self {
             loads: Loads::new(pool.room()),
             health: Health::default(),
@@ -120,8 +127,9 @@ impl Context {
             crash_noticed: OnceLock::new(),
             link_shares: Shares::new(parts.incoming_links),
             parts,
-            catalogue: Arc::default(),
-            neighbours: Arc::default(),
+            catalogue: Arc::clone(&links.catalogue),
+            neighbours: Arc::clone(&links.neighbours),
+            links,
             residents: Residents::default(),
             scheduler: Scheduler::new(),
             counters: Counters::default(),
@@ -265,8 +273,6 @@ impl Context {
     }
 
     pub(crate) async fn link(&self, host: &Host, purpose: Purpose) -> Result<Stream, LinkError> {
-        let Parts { network, identity, .. } = &self.parts;
-        link::open(&**network, &self.catalogue, &self.neighbours, identity.process, host, purpose)
-            .await
+        self.links.open(host, purpose).await
     }
 }

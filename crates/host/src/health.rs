@@ -2,7 +2,7 @@
 //!
 //! A host cannot tell its own trouble from everybody's, so it only says what it has found, in its
 //! answers to probes. It is marked down by a *witness*, a host whose own checks have been quick for
-//! a while (`presence`). If the database is gone for all, or all disks are full, there is no
+//! a while (`probes`). If the database is gone for all, or all disks are full, there is no
 //! witness, and nothing moves.
 //!
 //! A host without the database cannot read that verdict. So the answers to its own probes carry it.

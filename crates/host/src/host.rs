@@ -26,7 +26,7 @@ use crate::context::{Context, Counters, Parts, Stage};
 use crate::link::{self, Purpose, Stream};
 use crate::members::run_beside;
 use crate::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
-use crate::{detour, health, incoming, presence, residence, route, steward, tenant, usage};
+use crate::{detour, health, incoming, presence, probes, residence, route, steward, tenant, usage};
 
 // The limits on the steps of a shutdown. Together they leave the catalogue's member time to stop
 // within the ten seconds that the process has.
@@ -152,7 +152,7 @@ impl Host {
             context.reached(Stage::Serving).await;
             tokio::select! {
                 biased;
-                never = presence::watch_others(context) => never,
+                never = probes::watch_others(context) => never,
                 never = health::keep_checking(context) => never,
                 never = detour::keep_published(context) => never,
                 never = steward::tidy_folders(context) => never,
@@ -278,6 +278,12 @@ impl Host {
     #[must_use]
     pub fn journal_distance(&self) -> Option<Duration> {
         self.context.journal_distance()
+    }
+
+    /// The names of the hosts that this one reaches only through another.
+    #[must_use]
+    pub fn bypassed(&self) -> Vec<String> {
+        self.context.neighbours.bypassed()
     }
 
     /// The memory that the accounts share.

@@ -10,10 +10,11 @@ use tokio::sync::mpsc;
 
 use crate::context::{Context, Stage};
 use crate::link::{self, Answer, Entrance, Processes, Purpose, Request, Stream};
+use crate::pass_through::pass_through;
 use crate::refusals::RefusalReason;
 use crate::residents::Visit;
 use crate::route::CONNECTION_BYTES;
-use crate::{presence, residence, route};
+use crate::{probes, residence, route};
 
 /// What is done with a link that is accepted.
 enum Accepted {
@@ -27,6 +28,7 @@ enum Accepted {
         peer: grpc::Peer,
     },
     Admin,
+    Bypass(Stream),
 }
 
 /// Serves one link until it ends. Those for the admin API are sent to `admin`.
@@ -38,7 +40,7 @@ pub(crate) async fn serve(
     let request = link::request(&mut stream).await?;
 
     // A link counts from here on, because it may wait long for its account to load.
-    let Purpose::Client { account, .. } = request.purpose else {
+    let Some(account) = request.purpose.client_of() else {
         let _reserved = context.link_shares.reserve();
         return Box::pin(answer(context, admin, stream, request)).await;
     };
@@ -46,7 +48,8 @@ pub(crate) async fn serve(
     // Each entrance limits only the connections that it has itself. Those of several entrances
     // together could take all links of this host.
     let budget = context.budget_of(account);
-    let charge = budget.charge(budget::Purpose::Connection, CONNECTION_BYTES);
+    let connections = if matches!(request.purpose, Purpose::Bypass { .. }) { 3 } else { 1 };
+    let charge = budget.charge(budget::Purpose::Connection, connections * CONNECTION_BYTES);
     let Some(place) = charge.as_ref().and_then(|_| context.link_shares.take(account).ok()) else {
         context.counters.refusals.note(account, RefusalReason::Connections);
         let why = "the account has too many connections on that host".to_owned();
@@ -82,12 +85,13 @@ async fn answer(
 
     match accepted {
         Accepted::Done => {}
-        Accepted::Probes => presence::answer_probes(context, stream, caller).await?,
+        Accepted::Probes => probes::answer_probes(context, stream, caller).await?,
         Accepted::Peer(door) => Box::pin(door.serve_peer(stream)).await,
         Accepted::Client { visit, entrance, peer } => {
             route::serve_forwarded(context, visit, &entrance, stream, peer).await;
         }
         Accepted::Admin => drop(admin.send(stream).await),
+        Accepted::Bypass(mut onward) => pass_through(&mut stream, &mut onward).await?,
     }
     Ok(())
 }
@@ -112,6 +116,11 @@ async fn accept(context: &Arc<Context>, request: Request) -> Result<Accepted, St
     match request.purpose {
         Purpose::Probe => Ok(Accepted::Probes),
         Purpose::Admin => Ok(Accepted::Admin),
+        Purpose::Bypass { to, .. } => {
+            let host = context.catalogue.contents().hosts.get(&to).cloned();
+            let host = host.ok_or_else(|| format!("it knows no host {to}"))?;
+            context.links.connect(&host).await.map(Accepted::Bypass).map_err(|it| it.to_string())
+        }
         Purpose::CataloguePeer => {
             context.catalogue.door().map(Accepted::Peer).ok_or_else(not_running)
         }

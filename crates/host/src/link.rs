@@ -9,6 +9,9 @@
 //! The id of a process is random, and only its own catalogue has got it since the copy was made.
 //! A host of an earlier release checks nothing, so it is called only once its member of the
 //! catalogue has been in touch with this host's.
+//!
+//! If only the way between two hosts is lost, their links take a *bypass*: a link to a third host,
+//! which connects it to the callee. The request for the callee then goes through that.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -82,6 +85,20 @@ pub(crate) enum Purpose {
     AwaitUnloaded(AccountId),
     /// HTTP to the admin API.
     Admin,
+    /// Accepted once it is connected to the host `to`. It counts against the account if a client's
+    /// connection is to go through it.
+    Bypass { to: String, account: Option<AccountId> },
+}
+
+impl Purpose {
+    /// The account whose client has caused the link.
+    pub(crate) const fn client_of(&self) -> Option<AccountId> {
+        match self {
+            Self::Client { account, .. } => Some(*account),
+            Self::Bypass { account, .. } => *account,
+            _ => None,
+        }
+    }
 }
 
 /// The process of a host that forwards a client's connection.
@@ -168,43 +185,99 @@ impl From<LinkError> for io::Error {
     }
 }
 
-/// Opens a link from the process `caller` to `host`. The answer takes as long as the purpose needs,
-/// so the caller limits it.
-pub(crate) async fn open(
-    network: &dyn Network,
-    catalogue: &Catalogue,
-    neighbours: &Neighbours,
-    caller: u64,
-    host: &Host,
-    purpose: Purpose,
-) -> Result<Stream, LinkError> {
-    let url = Url::parse(&host.peer_url).map_err(|error| LinkError::Refused(error.to_string()))?;
-    if timeout(CONTACT_TIMEOUT, catalogue.until_safe_to_call(&host.name)).await.is_err() {
-        let why = "it is below level 6, and has not shown that it uses the same catalogue";
-        return Err(LinkError::Refused(why.to_owned()));
-    }
-
-    let processes = Some(Processes { caller, callee: host.process });
-    let request = Request { to: Some(host.name.clone()), purpose, processes };
-    dial(network, url.host(), url.port(), neighbours.round_trip(host), &request).await
+/// What a host needs to open links.
+#[derive(Clone)]
+pub(crate) struct Links {
+    pub(crate) network: Arc<dyn Network>,
+    pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) neighbours: Arc<Neighbours>,
+    /// The id of this host's process.
+    pub(crate) process: u64,
 }
 
-async fn dial(
-    network: &dyn Network,
-    address: &str,
-    port: u16,
-    round_trip: Duration,
-    request: &Request,
-) -> Result<Stream, LinkError> {
-    let limit = CONNECT_TIMEOUT + CONNECT_ROUND_TRIPS * round_trip;
-    let exchange = async {
-        let mut stream = timeout(limit, network.connect(address, port)).await??;
-        send(&mut stream, request).await?;
-        io::Result::Ok((receive(&mut stream).await?, stream))
-    };
-    match exchange.await.map_err(LinkError::Unreachable)? {
-        (Answer::Accepted, stream) => Ok(stream),
-        (Answer::Refused(why), _) => Err(LinkError::Refused(why)),
+impl Links {
+    /// Opens a link to `host`, by the way that the probes have found. The answer takes as long as
+    /// the purpose needs, so the caller limits it.
+    pub(crate) async fn open(&self, host: &Host, purpose: Purpose) -> Result<Stream, LinkError> {
+        self.dial(host, &self.request_to(host, purpose).await?).await
+    }
+
+    /// As [`Links::open`], through the host `bypass` or directly.
+    pub(crate) async fn open_by(
+        &self,
+        bypass: Option<&Host>,
+        host: &Host,
+        purpose: Purpose,
+    ) -> Result<Stream, LinkError> {
+        self.dial_by(bypass, host, &self.request_to(host, purpose).await?).await
+    }
+
+    /// A connection to `host`, on which no request has been sent.
+    pub(crate) async fn connect(&self, host: &Host) -> Result<Stream, LinkError> {
+        let url = Url::parse(&host.peer_url).map_err(|it| LinkError::Refused(it.to_string()))?;
+        self.connect_to(url.host(), url.port(), self.neighbours.round_trip(host)).await
+    }
+
+    async fn connect_to(
+        &self,
+        address: &str,
+        port: u16,
+        round_trip: Duration,
+    ) -> Result<Stream, LinkError> {
+        let limit = CONNECT_TIMEOUT + CONNECT_ROUND_TRIPS * round_trip;
+        let connect = async { timeout(limit, self.network.connect(address, port)).await? };
+        connect.await.map_err(LinkError::Unreachable)
+    }
+
+    async fn request_to(&self, host: &Host, purpose: Purpose) -> Result<Request, LinkError> {
+        if timeout(CONTACT_TIMEOUT, self.catalogue.until_safe_to_call(&host.name)).await.is_err() {
+            let why = "it is below level 6, and has not shown that it uses the same catalogue";
+            return Err(LinkError::Refused(why.to_owned()));
+        }
+        let processes = Some(Processes { caller: self.process, callee: host.process });
+        Ok(Request { to: Some(host.name.clone()), purpose, processes })
+    }
+
+    /// Begins again whenever the way changes, because the last one may never answer.
+    async fn dial(&self, host: &Host, request: &Request) -> Result<Stream, LinkError> {
+        loop {
+            let bypass = self.neighbours.bypass(host);
+            tokio::select! {
+                biased;
+                link = self.dial_by(bypass.as_deref(), host, request) => return link,
+                () = self.neighbours.way_changed(host) => {}
+            }
+        }
+    }
+
+    async fn dial_by(
+        &self,
+        bypass: Option<&Host>,
+        host: &Host,
+        request: &Request,
+    ) -> Result<Stream, LinkError> {
+        let Some(bypass) = bypass else { return ask(self.connect(host).await?, request).await };
+
+        let through = async {
+            let purpose =
+                Purpose::Bypass { to: host.name.clone(), account: request.purpose.client_of() };
+            let request = self.request_to(bypass, purpose).await?;
+            ask(self.connect(bypass).await?, &request).await
+        };
+        // Its refusal must not pass for that of `host`, which would mean that it has ended.
+        let stream = Box::pin(through).await.map_err(|error| {
+            LinkError::Unreachable(io::Error::other(format!("through {}: {error}", bypass.name)))
+        })?;
+        ask(stream, request).await
+    }
+}
+
+/// Sends the request, and waits for the answer.
+async fn ask(mut stream: Stream, request: &Request) -> Result<Stream, LinkError> {
+    send(&mut stream, request).await.map_err(LinkError::Unreachable)?;
+    match receive(&mut stream).await.map_err(LinkError::Unreachable)? {
+        Answer::Accepted => Ok(stream),
+        Answer::Refused(why) => Err(LinkError::Refused(why)),
     }
 }
 
@@ -234,31 +307,28 @@ async fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Result<T> {
 /// The network of one store's member: its peer connections are links.
 #[derive(Clone)]
 pub(crate) struct StoreNetwork {
-    pub(crate) network: Arc<dyn Network>,
-    pub(crate) catalogue: Arc<Catalogue>,
-    pub(crate) neighbours: Arc<Neighbours>,
-    /// The id of this host's process.
-    pub(crate) process: u64,
+    pub(crate) links: Links,
     /// `None` for the catalogue.
     pub(crate) account: Option<AccountId>,
 }
 
 impl StoreNetwork {
     async fn open(self, address: String, port: u16) -> io::Result<Stream> {
-        // The catalogue's members must find each other whatever the catalogue says.
-        let Some(account) = self.account else {
-            let request = Request { to: None, purpose: Purpose::CataloguePeer, processes: None };
-            let round_trip = self.round_trip(&address, port);
-            return Ok(dial(&*self.network, &address, port, round_trip, &request).await?);
+        let links = &self.links;
+        let request = Request { to: None, purpose: Purpose::CataloguePeer, processes: None };
+        let link = match (self.account, self.host_at(&address, port)) {
+            (Some(account), Some(host)) => links.open(&host, Purpose::AccountPeer(account)).await,
+            // An account dials only hosts of the service. For one that is down it fails at once, so
+            // that a member which takes over waits for no time-out.
+            (Some(_), None) => Err(LinkError::Refused("its host is down".to_owned())),
+            (None, Some(host)) => links.dial(&host, &request).await,
+            // The catalogue's members must find each other whatever the catalogue says.
+            (None, None) => {
+                let stream = links.connect_to(&address, port, links.neighbours.own_detour());
+                ask(stream.await?, &request).await
+            }
         };
-
-        // An account dials only hosts of the service. For one that is down it fails at once, so
-        // that a member which takes over waits for no time-out.
-        let host = self.host_at(&address, port);
-        let host = host.ok_or_else(|| LinkError::Refused("its host is down".to_owned()))?;
-        let purpose = Purpose::AccountPeer(account);
-        let Self { network, catalogue, neighbours, process, .. } = &self;
-        Ok(open(&**network, catalogue, neighbours, *process, &host, purpose).await?)
+        Ok(link?)
     }
 
     /// The host that has this peer address and is not down.
@@ -266,15 +336,15 @@ impl StoreNetwork {
         let has_address = |host: &Host| {
             Url::parse(&host.peer_url).is_ok_and(|url| url.host() == address && url.port() == port)
         };
-        let contents = self.catalogue.contents();
+        let contents = self.links.catalogue.contents();
         let mut hosts = contents.hosts.values();
         hosts.find(|host| host.presence != Presence::Down && has_address(host)).cloned()
     }
 
     fn round_trip(&self, address: &str, port: u16) -> Duration {
         match self.host_at(address, port) {
-            Some(host) => self.neighbours.round_trip(&host),
-            None => self.neighbours.own_detour(),
+            Some(host) => self.links.neighbours.round_trip(&host),
+            None => self.links.neighbours.own_detour(),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! the exchange takes. The round trips come from here.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use account::Host;
@@ -20,7 +21,7 @@ const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// The other hosts by name.
 #[derive(Default)]
 pub(crate) struct Neighbours {
-    /// Notifies only when a host is lost or cut off.
+    /// Notifies only when a host is lost or cut off, or the way to it changes.
     hosts: watch::Sender<BTreeMap<String, Neighbour>>,
     /// See [`Host::detour_ms`]. `None` until this host has first measured it.
     own_detour_ms: Mutex<Option<u32>>,
@@ -33,6 +34,8 @@ struct Neighbour {
     is_lost: bool,
     /// It has shown through the catalogue that it runs, and still has not answered.
     is_cut_off: bool,
+    /// The host through which it answers, while it does not directly.
+    bypass: Option<Arc<Host>>,
     /// Its last answer was that it cannot serve.
     is_ailing: bool,
     last_alert: Option<Alert>,
@@ -104,9 +107,39 @@ impl Neighbours {
         while changes.changed().await.is_ok() && !self.is_cut_off(host) {}
     }
 
+    pub(crate) fn set_bypass(&self, host: &Host, bypass: Option<Arc<Host>>) {
+        self.hosts.send_if_modified(|hosts| {
+            hosts.get_mut(&host.name).map(|neighbour| neighbour.bypass = bypass).is_some()
+        });
+    }
+
+    /// The host through which links to `host` go, unless they are direct.
+    pub(crate) fn bypass(&self, host: &Host) -> Option<Arc<Host>> {
+        self.hosts.borrow().get(&host.name).and_then(|it| it.bypass.clone())
+    }
+
+    /// The names of the hosts that this one reaches only through another.
+    pub(crate) fn bypassed(&self) -> Vec<String> {
+        let hosts = self.hosts.borrow();
+        hosts.iter().filter(|(_, it)| it.bypass.is_some()).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Completes when links to `host` take another way than now. No probe watches the old one then.
+    pub(crate) async fn way_changed(&self, host: &Host) {
+        let way = || self.bypass(host).map(|bypass| bypass.process);
+        let mut changes = self.hosts.subscribe();
+        let known = way();
+        while changes.changed().await.is_ok() && way() == known {}
+    }
+
     /// True if `host` has last said that it cannot serve.
     pub(crate) fn is_ailing(&self, host: &Host) -> bool {
         self.hosts.borrow().get(&host.name).is_some_and(|it| it.is_ailing)
+    }
+
+    /// True if `host` has answered the last probe, and needs no bypass.
+    pub(crate) fn answers_directly(&self, host: &Host) -> bool {
+        self.hosts.borrow().get(&host.name).is_some_and(|it| !it.is_lost && it.bypass.is_none())
     }
 
     /// True if `host` has not answered the last probe.

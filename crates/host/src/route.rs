@@ -38,7 +38,8 @@ const HOLD_LIMIT: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// A dead host is set down sooner than this. One that is still unreachable then is cut off from
-/// this host only, and this one runs a member of its own for the clients that it has.
+/// this host, no third one helps, and this one runs a member of its own for the clients that it
+/// has.
 const STAND_IN_AFTER: Duration = Duration::from_secs(6);
 /// The time that a region gets to accept a client, besides the round trips, before the next one is
 /// asked as well. A copy that serves takes much less, and one that must be loaded mostly more.
@@ -83,6 +84,7 @@ pub(crate) async fn serve_client(
             tokio::select! {
                 biased;
                 () = forward(context, &host, client, link) => {}
+                () = context.neighbours.way_changed(&host) => {}
                 () = other_way_opens(context, id, &host) => {}
                 () = region_lost(context, id, &host, &peer) => {}
             }

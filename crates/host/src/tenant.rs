@@ -75,11 +75,5 @@ pub fn keys_of(account: &Account) -> Keys {
 }
 
 fn network(context: &Context, account: Option<AccountId>) -> Arc<StoreNetwork> {
-    Arc::new(StoreNetwork {
-        network: Arc::clone(&context.parts.network),
-        catalogue: Arc::clone(&context.catalogue),
-        neighbours: Arc::clone(&context.neighbours),
-        process: context.parts.identity.process,
-        account,
-    })
+    Arc::new(StoreNetwork { links: context.links.clone(), account })
 }

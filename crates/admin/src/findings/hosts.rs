@@ -23,6 +23,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
     for (name, answer) in answers {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
+            check_ways(name, &observation.bypassed, out);
         }
     }
     for host in contents.hosts.values() {
@@ -94,6 +95,17 @@ fn check_presence(
         }
         (Presence::Up, None) if host.is_drained => check_drain(contents, &[], &mut out),
         (Presence::Up, _) => {}
+    }
+}
+
+fn check_ways(host: &str, bypassed: &[String], out: &mut Found) {
+    if !bypassed.is_empty() {
+        out.about(Owner::Host(host), "").add(
+            Warning,
+            Check::HostSuspected,
+            format!("It reaches {} only through another host.", some_of(bypassed)),
+            "Check that every host can connect to the peer URL of every other.",
+        );
     }
 }
 

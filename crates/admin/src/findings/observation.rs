@@ -35,6 +35,9 @@ pub(crate) struct Observation {
     pub(crate) erasures: BTreeMap<AccountId, String>,
     #[serde(default)]
     pub(crate) journal_distance_seconds: Option<f64>,
+    /// The names of the hosts that it reaches only through another.
+    #[serde(default)]
+    pub(crate) bypassed: Vec<String>,
     /// The names of its accounts that the backend alone could not load.
     #[serde(default)]
     pub(crate) stranded: Vec<String>,
@@ -139,6 +142,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         accounts,
         erasures: api.obstacles.all(),
         refusals: api.host.counters().refusals.recent(Instant::now()),
+        bypassed: api.host.bypassed(),
         stranded: due(Task::Checkpoint, Duration::ZERO),
         without_backup: due(Task::Backup, Duration::ZERO),
         unencrypted: due(Task::Encryption, Duration::ZERO),

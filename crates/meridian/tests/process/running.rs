@@ -67,6 +67,8 @@ impl Process {
         let log = BufReader::new(log);
         std::thread::spawn(move || {
             for line in log.lines().map_while(Result::ok) {
+                // The test harness shows this only for a test that fails.
+                eprintln!("{address} {line}");
                 drop(sender.send(line));
             }
         });

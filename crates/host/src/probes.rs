@@ -1,0 +1,442 @@
+//! Probes the other hosts, and sets down those that have ended or cannot serve.
+//!
+//! A host that does not answer is suspected (`presence`). Meanwhile this one tries to reach it
+//! through a third. If that works, all links take this
+//! bypass, and no account has to move or to be loaded twice.
+//!
+//! One sign needs no such question: an address that answered as that very process refuses
+//! connections, because the process has ended. A host that is far from the journal does not go by
+//! that sign for a near one, since a tunnel between the regions may be what refuses.
+//!
+//! Nor does a host that answers, and says that it cannot serve (`health`). It is set down by one
+//! that can.
+//!
+//! A wrong verdict loses nothing. The host sets itself up again and gets its accounts back. But the
+//! two moves are work, and its usual cause is a host with too much of that already. So each wrong
+//! verdict doubles the time that the same process gets to answer, or the moves could feed
+//! themselves.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use account::{Account, Ailment, Contents, Host, Phase, Presence, placement};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::context::Context;
+use crate::link::{self, LinkError, Purpose, Stream};
+use crate::presence::{ALERT_TIME, PROBE_INTERVAL, SUSPICION_INTERVAL, set_presence};
+
+/// The time for an answer, besides the round trips.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The same for a host that has just answered in another way, and so is not merely busy.
+const CUT_OFF_TIMEOUT: Duration = Duration::from_millis(200);
+/// The hosts that are asked at a time to connect this one to another.
+const BYPASSES_TRIED: usize = 3;
+/// How long after a link was closed a refusal counts as the end of the process, and the pause
+/// between the attempts in that time.
+const DYING_TIME: Duration = Duration::from_secs(1);
+const DYING_PAUSE: Duration = Duration::from_millis(10);
+/// The time for a suspected host to answer. One that is cut off from the catalogue's leader learns
+/// of the suspicion only from the journal, which it reads once a second.
+const ANSWER_TIME: Duration = Duration::from_millis(2500);
+/// The round trips to the journal on top of that: the suspected host reads the suspicion, makes
+/// sure of the newest contents and writes, and this one reads the answer. Each may take two.
+const ANSWER_ROUND_TRIPS: u32 = 8;
+/// A verdict that is not written within this time is dropped. A host that was cut off would
+/// otherwise deliver all of its verdicts on the others when it is back.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long wrong verdicts lengthen that time, and how often they double it.
+const VERDICT_MEMORY: Duration = Duration::from_secs(5 * 60);
+const MAX_DOUBLINGS: u32 = 3;
+
+/// Probes each other host that is not down.
+pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
+    let mut hosts = context.catalogue.subscribe_to_hosts();
+    let mut tasks = JoinSet::new();
+    let mut watches: BTreeMap<u64, Watch> = BTreeMap::new();
+    loop {
+        let mut others = hosts.borrow_and_update().clone();
+        others.remove(context.name());
+        watches.retain(|process, _| others.values().any(|host| host.process == *process));
+        context.neighbours.retain(|name| others.contains_key(name));
+        while tasks.try_join_next().is_some() {}
+
+        for host in others.into_values() {
+            let watch = watches.entry(host.process).or_default();
+            if host.presence == Presence::Down {
+                watch.stop();
+            } else if watch.prober.is_none() {
+                let answer_time = watch.answer_time();
+                let prober = Prober { context: Arc::clone(context), host, answer_time };
+                watch.prober = Some(tasks.spawn(prober.run()));
+            }
+        }
+
+        drop(hosts.changed().await);
+    }
+}
+
+/// What this host keeps about one process of another.
+#[derive(Default)]
+struct Watch {
+    prober: Option<AbortHandle>,
+    /// How often the process was set down within the time that verdicts are remembered.
+    verdicts: u32,
+    last_verdict: Option<Instant>,
+}
+
+impl Watch {
+    fn stop(&mut self) {
+        let Some(prober) = self.prober.take() else { return };
+        prober.abort();
+        if self.last_verdict.is_some_and(|at| at.elapsed() > VERDICT_MEMORY) {
+            self.verdicts = 0;
+        }
+        self.verdicts += 1;
+        self.last_verdict = Some(Instant::now());
+    }
+
+    fn answer_time(&self) -> AnswerTime {
+        let extended = ANSWER_TIME * 2_u32.pow(self.verdicts.min(MAX_DOUBLINGS));
+        AnswerTime { extended, until: Instant::now() + VERDICT_MEMORY }
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// The time that a process gets to answer a suspicion.
+struct AnswerTime {
+    extended: Duration,
+    until: Instant,
+}
+
+impl AnswerTime {
+    fn now(&self) -> Duration {
+        if Instant::now() < self.until { self.extended } else { ANSWER_TIME }
+    }
+}
+
+/// The answer to a probe, which is one byte. A host of an earlier release answers 0, and ignores
+/// what it is answered.
+#[derive(Clone, Copy)]
+struct Answer {
+    ailment: Option<Ailment>,
+    /// The prober's process is marked down in the catalogue of the host that answers.
+    is_prober_down: bool,
+}
+
+impl Answer {
+    const DATABASE: u8 = 1;
+    const DISK: u8 = 2;
+    const PROBER_DOWN: u8 = 4;
+
+    fn encode(self) -> u8 {
+        let ailment = match self.ailment {
+            None => 0,
+            Some(Ailment::Database) => Self::DATABASE,
+            Some(Ailment::Disk) => Self::DISK,
+        };
+        ailment | if self.is_prober_down { Self::PROBER_DOWN } else { 0 }
+    }
+
+    const fn decode(byte: u8) -> Self {
+        let ailment = match byte & (Self::DATABASE | Self::DISK) {
+            0 => None,
+            Self::DISK => Some(Ailment::Disk),
+            _ => Some(Ailment::Database),
+        };
+        Self { ailment, is_prober_down: byte & Self::PROBER_DOWN != 0 }
+    }
+}
+
+/// Answers the probes of the process `prober`, until it is silent.
+pub(crate) async fn answer_probes(
+    context: &Context,
+    mut stream: Stream,
+    prober: Option<u64>,
+) -> io::Result<()> {
+    let hosts = context.catalogue.subscribe_to_hosts();
+    let is_prober = |host: &&Arc<Host>| Some(host.process) == prober;
+    loop {
+        timeout(ALERT_TIME, stream.read_u8()).await??;
+        let presence = hosts.borrow().values().find(is_prober).map(|host| host.presence);
+        let is_prober_down = presence == Some(Presence::Down);
+        stream
+            .write_u8(Answer { ailment: context.health.ailment(), is_prober_down }.encode())
+            .await?;
+        stream.flush().await?;
+    }
+}
+
+/// Watches one process of another host.
+struct Prober {
+    context: Arc<Context>,
+    host: Arc<Host>,
+    answer_time: AnswerTime,
+}
+
+impl Drop for Prober {
+    fn drop(&mut self) {
+        self.context.neighbours.set_bypass(&self.host, None);
+    }
+}
+
+impl Prober {
+    async fn run(self) {
+        let mut last_answer: Option<Instant> = None;
+        let mut next_suspicion = Instant::now();
+        loop {
+            let limit = PROBE_TIMEOUT + link::ROUND_TRIPS * self.round_trip();
+            let error = match timeout(limit, self.link_by(None)).await {
+                Ok(Ok(stream)) => {
+                    let error = self.probe(stream).await;
+                    last_answer = (error.kind() != io::ErrorKind::TimedOut).then(Instant::now);
+                    error
+                }
+                Ok(Err(error)) => error.into(),
+                Err(late) => late.into(),
+            };
+            self.context.neighbours.note_no_answer(&self.host);
+
+            // A process that ends closes its links and its listener one after the other, so the
+            // refusal may take a few attempts.
+            let has_just_answered = last_answer.is_some_and(|at| at.elapsed() < DYING_TIME);
+            if has_just_answered && error.kind() != io::ErrorKind::ConnectionRefused {
+                sleep(DYING_PAUSE).await;
+                continue;
+            }
+
+            let is_far = self.context.is_far(&self.context.catalogue.contents(), &self.host);
+            if has_just_answered && !is_far {
+                let runs = |listed: &Arc<Host>| listed.presence != Presence::Down;
+                self.declare(Presence::Down, runs, &error).await;
+                sleep(PROBE_INTERVAL).await;
+                continue;
+            }
+
+            let accuse = async {
+                if Instant::now() >= next_suspicion && self.suspect(&error).await {
+                    next_suspicion = Instant::now() + SUSPICION_INTERVAL;
+                    self.check_cut_off().await;
+                }
+                sleep(PROBE_INTERVAL).await;
+            };
+            let found = tokio::select! {
+                biased;
+                Some(found) = self.find_bypass() => Some(found),
+                () = accuse => None,
+            };
+            if let Some((bypass, stream)) = found {
+                self.probe_through(bypass, stream).await;
+            }
+        }
+    }
+
+    async fn link_by(&self, bypass: Option<&Host>) -> Result<Stream, LinkError> {
+        self.context.links.open_by(bypass, &self.host, Purpose::Probe).await
+    }
+
+    /// True if the host answers a direct link within `time`, besides the round trips.
+    async fn answers_directly(&self, time: Duration) -> bool {
+        let link = timeout(time + link::ROUND_TRIPS * self.round_trip(), self.link_by(None)).await;
+        matches!(link, Ok(Ok(_) | Err(LinkError::Refused(_))))
+    }
+
+    /// A host through which the watched one answers, although it still does not directly. It is in
+    /// the region of one of the two, so that the way is no longer than before.
+    async fn find_bypass(&self) -> Option<(Arc<Host>, Stream)> {
+        let context = &self.context;
+        let could_help = |other: &&Arc<Host>| {
+            other.is_running()
+                && ![context.name(), &self.host.name].contains(&other.name.as_str())
+                && [context.region(), &self.host.region].contains(&other.region.as_str())
+                && context.neighbours.answers_directly(other)
+        };
+        let contents = context.catalogue.contents();
+        let others = contents.hosts.values().filter(could_help).take(BYPASSES_TRIED);
+        let attempt = async |other: &Arc<Host>| {
+            Some((Arc::clone(other), self.link_by(Some(other)).await.ok()?))
+        };
+        let mut attempts: FuturesUnordered<_> = others.map(attempt).collect();
+
+        let began = Instant::now();
+        while let Some(attempt) = attempts.next().await {
+            // A host that was only busy answers either way now.
+            if attempt.is_some() && !self.answers_directly(CUT_OFF_TIMEOUT + began.elapsed()).await
+            {
+                return attempt;
+            }
+        }
+        None
+    }
+
+    /// Has all links to the host take `bypass`, until that fails or the direct way is back.
+    async fn probe_through(&self, bypass: Arc<Host>, stream: Stream) {
+        let host = self.host.name.as_str();
+        tracing::warn!(host, through = bypass.name, "a host answers only through another");
+        self.context.neighbours.set_bypass(&self.host, Some(bypass));
+
+        let direct_way = async {
+            sleep(SUSPICION_INTERVAL).await;
+            while !self.answers_directly(PROBE_TIMEOUT).await {
+                sleep(SUSPICION_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = self.probe(stream) => {}
+            () = direct_way => tracing::info!(host, "a host answers directly again"),
+        }
+        self.context.neighbours.set_bypass(&self.host, None);
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.context.neighbours.round_trip(&self.host)
+    }
+
+    /// Notes that only the way between the two hosts is lost, if the other has answered a suspicion
+    /// and still takes no link.
+    async fn check_cut_off(&self) {
+        let listed = self.context.catalogue.contents().hosts.get(&self.host.name).cloned();
+        if !listed.is_some_and(|it| it.process == self.host.process && it.is_running()) {
+            return;
+        }
+
+        if !self.answers_directly(2 * CUT_OFF_TIMEOUT).await {
+            self.context.neighbours.note_cut_off(&self.host);
+        }
+    }
+
+    /// Sets down a host that has been saying since `since` that it cannot serve, if this one can.
+    async fn take_over(&self, ailment: Ailment, since: Instant) {
+        // Two answers are needed, and more from a process whose verdicts have proved wrong.
+        let health = &self.context.health;
+        let patience = PROBE_INTERVAL / 2 + (self.answer_time.now() - ANSWER_TIME);
+        if since.elapsed() < patience || !health.is_witness_of(ailment) {
+            return;
+        }
+
+        // This is asked again after the change's own read. If the database has failed for all, that
+        // read was slow, and this host is no witness any more.
+        let allows = |contents: &Contents, listed: &Arc<Host>| {
+            let is_up = contents.hosts.get(self.context.name()).is_some_and(|own| own.is_running());
+            is_up
+                && listed.is_running()
+                && health.is_witness_of(ailment)
+                && (ailment == Ailment::Database || is_replaceable(contents, listed))
+        };
+        let set = set_presence(&self.context, &self.host, Presence::Down, Some(ailment), allows);
+        if timeout(VERDICT_TIMEOUT, set).await == Ok(Ok(true)) {
+            tracing::warn!(host = self.host.name, ?ailment, "a host cannot serve, and is down");
+        }
+    }
+
+    /// Returns false if the catalogue is unavailable, so that the host could not be asked.
+    async fn suspect(&self, error: &io::Error) -> bool {
+        let is_up = |listed: &Arc<Host>| listed.presence == Presence::Up;
+        if !self.declare(Presence::Suspected, is_up, error).await {
+            return false;
+        }
+        let asked = self.context.catalogue.contents().hosts.get(&self.host.name).cloned();
+        let Some(asked) = asked else { return true };
+
+        let mut hosts = self.context.catalogue.subscribe_to_hosts();
+        let answered = hosts.wait_for(|hosts| hosts.get(&self.host.name).is_some_and(is_up));
+        let travel = ANSWER_ROUND_TRIPS * self.context.neighbours.longer_detour(&asked);
+        if timeout(self.answer_time.now() + travel, answered).await.is_err() {
+            // Identities are compared, because an equal record may be a later suspicion, written
+            // after an answer that this host has missed.
+            let is_silent = |listed: &Arc<Host>| {
+                Arc::ptr_eq(listed, &asked)
+                    && matches!(listed.presence, Presence::Suspected | Presence::Leaving)
+            };
+            self.declare(Presence::Down, is_silent, error).await;
+        }
+        true
+    }
+
+    /// As [`set_presence`], for the watched process, and with a line in the log. Returns false if
+    /// the catalogue has not answered in time.
+    async fn declare(
+        &self,
+        presence: Presence,
+        allows: impl Fn(&Arc<Host>) -> bool + Send + Sync,
+        error: &io::Error,
+    ) -> bool {
+        // If the others have set this host down, it is the one that was cut off.
+        let allows = |contents: &Contents, listed: &Arc<Host>| {
+            let own = contents.hosts.get(self.context.name());
+            own.is_none_or(|own| own.presence != Presence::Down) && allows(listed)
+        };
+
+        let set = set_presence(&self.context, &self.host, presence, None, allows);
+        match timeout(VERDICT_TIMEOUT, set).await {
+            Ok(Ok(false)) => {}
+            Ok(Ok(true)) if presence == Presence::Down => {
+                tracing::warn!(host = self.host.name, %error, "a host is down");
+            }
+            Ok(Ok(true)) => tracing::warn!(host = self.host.name, %error, "cannot reach a host"),
+            // The verdict would be out of date when the catalogue is back. The next probe decides.
+            Ok(Err(_)) | Err(_) => return false,
+        }
+        true
+    }
+
+    /// Exchanges a byte at each interval, and returns the error that ends that.
+    async fn probe(&self, mut stream: Stream) -> io::Error {
+        let mut ailing_since = None;
+        loop {
+            let sent = Instant::now();
+            let exchange = async {
+                stream.write_u8(0).await?;
+                stream.flush().await?;
+                stream.read_u8().await
+            };
+            let answer = match timeout(PROBE_TIMEOUT + self.round_trip(), exchange).await {
+                Ok(Ok(byte)) => Answer::decode(byte),
+                Ok(Err(error)) => return error,
+                Err(late) => return late.into(),
+            };
+            self.context.neighbours.note_answer(
+                &self.host,
+                sent.elapsed(),
+                answer.ailment.is_some(),
+            );
+
+            // The catalogue of a host without the database may be out of date.
+            if answer.ailment != Some(Ailment::Database) {
+                self.context.health.hear(answer.is_prober_down);
+            }
+            match answer.ailment {
+                Some(ailment) => self.take_over(ailment, *ailing_since.get_or_insert(sent)).await,
+                None => ailing_since = None,
+            }
+
+            // The pause is a read, so that the end of the other process is noticed at once.
+            if let Ok(Err(error)) = timeout(PROBE_INTERVAL, stream.read_u8()).await {
+                return error;
+            }
+        }
+    }
+}
+
+/// True if every account of `host` has another host that may lead it.
+fn is_replaceable(contents: &Contents, host: &Host) -> bool {
+    let has_leader = |hosts: Vec<&Arc<Host>>| hosts.first().is_some_and(|first| !first.is_observer);
+    let is_stranded = |account: &Account| {
+        has_leader(placement::hosts(contents, account))
+            && !has_leader(placement::hosts_without(contents, account, &host.name))
+    };
+    !contents.accounts().any(|account| account.phase == Phase::Active && is_stranded(account))
+}
