@@ -44,7 +44,8 @@ var Ways = []Way{
 	{Name: "unread-snapshots", grow: unreadSnapshots},
 	// A connection can only be closed.
 	{Name: "connections", grow: connections, anyRefusal: true},
-	{Name: "gateway", grow: gateway},
+	// Over HTTP/1, each of its requests needs a connection.
+	{Name: "gateway", grow: gateway, anyRefusal: true},
 }
 
 // Deck deals ways in a random order, and none a second time before all were dealt.

@@ -89,6 +89,13 @@ impl MemoryBudget {
         self.0.limit.store(limit, Relaxed);
     }
 
+    /// The part of that limit for users and roles. They are listed in one piece, for which the
+    /// clients' budget must have room.
+    #[must_use]
+    pub fn users_limit(&self) -> u64 {
+        self.limit() / 16
+    }
+
     /// The most that the clients may take.
     #[must_use]
     pub fn clients_limit(&self) -> u64 {

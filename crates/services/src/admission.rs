@@ -10,7 +10,7 @@
 //! machine decides what a command does.
 
 use budget::{Charge, Purpose};
-use grpc::{CallMemory, Code, Status, TOO_MANY_REQUESTS};
+use grpc::{CallMemory, Code, Payload, Status, TOO_MANY_REQUESTS};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
 };
@@ -45,6 +45,22 @@ pub(super) const fn memory_of(method: Method) -> CallMemory {
         _ => return CallMemory::SHORT,
     };
     CallMemory { purpose, bytes: kibibytes << 10 }
+}
+
+/// Charges an answer that is a list in one piece, however long. Hold the result while it waits.
+pub(super) fn charge_list(
+    server: &ServerState,
+    method: Method,
+    answer: &Payload,
+) -> Result<Option<Charge>, Status> {
+    use Method::{LeaseLeases, LeaseTimeToLive, RoleGet, RoleList, UserGet, UserList};
+    let (UserList | UserGet | RoleList | RoleGet | LeaseLeases | LeaseTimeToLive) = method else {
+        return Ok(None);
+    };
+    let (Some(budget), Payload::Whole(list)) = (server.engine.budget(), answer) else {
+        return Ok(None);
+    };
+    budget.charge(Purpose::Call, list.len()).map(Some).ok_or(TOO_MANY_REQUESTS)
 }
 
 /// Checks that an encoded `TxnRequest` fits into memory once it is decoded. An operation may take

@@ -279,7 +279,9 @@ impl Services {
         }
 
         if is_paced {
-            return Ok(Box::pin(pacing.pace_payload(result?)).await);
+            let payload = result?;
+            let _waiting = admission::charge_list(self, method, &payload)?;
+            return Ok(Box::pin(pacing.pace_payload(payload)).await);
         }
         result
     }

@@ -193,7 +193,11 @@ impl Shared {
         let growth = auth.growth_by(change);
         let keys = self.status.lock().values.keys;
         let Options { values, budget, .. } = &self.options;
-        if growth > 0 && !keys_may_grow(values, budget.as_ref(), keys, growth) {
+        let is_listable = change.is_of_tokens()
+            || budget.as_ref().is_none_or(|budget| {
+                auth.memory() - auth.token_memory() + growth <= budget.users_limit()
+            });
+        if growth > 0 && !(is_listable && keys_may_grow(values, budget.as_ref(), keys, growth)) {
             return Err(EngineError::NoSpace);
         }
         Ok(gate)

@@ -1,5 +1,6 @@
 //! The memory of a host is divided among its accounts, and an account goes where there is room.
 
+use futures::future::join_all;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 use wire::authpb::Permission;
@@ -21,10 +22,10 @@ async fn put_large_key(client: &mut Client, nth: usize) -> Result<pb::PutRespons
     client.call("/etcdserverpb.KV/Put", pb::PutRequest { key, ..Default::default() }).await
 }
 
-/// Returns the number of large keys that the account has taken.
-async fn fill(client: &mut Client) -> usize {
+/// Returns the number of large keys that the account has taken after the first `known`.
+async fn fill(client: &mut Client, known: usize) -> usize {
     for nth in 0..200 {
-        if let Err(status) = put_large_key(client, nth).await {
+        if let Err(status) = put_large_key(client, known + nth).await {
             refused::<()>(Err(status), Code::ResourceExhausted, FULL);
             return nth;
         }
@@ -63,7 +64,7 @@ async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
     let mut greedy = host.connect(&host.declare(with_memory("greedy", "4MiB")).await).await;
     let mut quiet = host.connect(&host.create("quiet").await).await;
 
-    assert!((12..=18).contains(&fill(&mut greedy).await));
+    assert!((12..=18).contains(&fill(&mut greedy, 0).await));
     quiet.put("key", "value").await;
     assert_eq!(finding(&host, "memory").await["caused_by_tenant"], true);
 
@@ -78,14 +79,14 @@ async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
 }
 
 #[tokio::test]
-async fn roles_count_against_the_budget_and_a_higher_one_takes_effect_at_once() {
+async fn roles_may_take_a_sixteenth_of_the_budget_and_a_higher_one_takes_effect_at_once() {
     let host = Host::start(&[LIMIT]);
     let mut client = host.connect(&host.declare(with_memory("shop", "2MiB")).await).await;
     let add = pb::AuthRoleAddRequest { name: "role".to_owned() };
     let _: pb::AuthRoleAddResponse = client.call("/etcdserverpb.Auth/RoleAdd", add).await.unwrap();
 
     let mut grant = async |nth: u8| {
-        let perm = Some(Permission { key: vec![nth; 512 << 10].into(), ..Default::default() });
+        let perm = Some(Permission { key: vec![nth; 36 << 10].into(), ..Default::default() });
         let request = pb::AuthRoleGrantPermissionRequest { name: "role".to_owned(), perm };
         let path = "/etcdserverpb.Auth/RoleGrantPermission";
         client.call::<_, pb::AuthRoleGrantPermissionResponse>(path, request).await
@@ -103,17 +104,19 @@ async fn roles_count_against_the_budget_and_a_higher_one_takes_effect_at_once() 
 async fn leaked_streams_are_refused_and_leave_room_for_requests() {
     let host = Host::start(&[LIMIT]);
     let shop = host.declare(quick("shop")).await;
-    let mut client = host.connect(&shop).await;
+    let client = host.connect(&shop).await;
 
     let path = "/grpc.health.v1.Health/Watch";
-    let mut streams = Vec::new();
-    let refusal = loop {
-        match client.stream::<(), ()>(path, ()).await {
-            Ok(stream) => streams.push(stream),
-            Err(status) => break status,
-        }
-        assert!(streams.len() < 5000, "no stream was refused");
+    let open = |_| {
+        let mut client = client.clone();
+        async move { client.stream::<(), ()>(path, ()).await }
     };
+    let mut streams = Vec::new();
+    while streams.iter().all(Result::is_ok) {
+        assert!(streams.len() < 5000, "no stream was refused");
+        streams.extend(join_all((0..100).map(open)).await);
+    }
+    let refusal = streams.iter().find_map(|stream| stream.as_ref().err()).unwrap().clone();
     refused::<()>(Err(refusal), Code::ResourceExhausted, "etcdserver: too many requests");
     assert!(streams.len() > 2000, "{}", streams.len());
     assert_eq!(finding(&host, "client-memory").await["subject"], "account shop");
@@ -126,17 +129,15 @@ async fn leaked_streams_are_refused_and_leave_room_for_requests() {
 async fn an_account_that_is_large_when_it_is_first_measured_may_double() {
     let archive = tempfile::tempdir().unwrap();
     let archive = format!("--archive=file://{}", archive.path().display());
-    let host = Host::start(&["--memory-limit=160MiB", &archive]);
+    let host = Host::start(&["--memory-limit=128MiB", &archive]);
     let mut client = host.connect(&host.declare(quick("shop")).await).await;
-    for nth in 1000..1080 {
-        put_large_key(&mut client, nth).await.unwrap();
-    }
+    let first = fill(&mut client, 0).await;
 
-    // A branch comes with its data, as an account of an earlier release does. It has 20 MiB, and a
-    // new account could have 32.
+    // A branch comes with its data, as an account of an earlier release does.
     says(&host, "account branch shop copy", "copy");
     let mut copy = host.connect(&host.declare(quick("copy")).await).await;
-    assert!((70..=90).contains(&fill(&mut copy).await));
+    let more = fill(&mut copy, first).await;
+    assert!((first / 2..=first + 8).contains(&more), "{first} and {more}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -147,7 +148,8 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     let of_tiny = large.create("tiny").await;
     let mut big = large.connect(&of_big).await;
     big.put("order", "paid").await;
-    for nth in 0..136 {
+    // The newest 16 MiB may still count as values, which could move to disk.
+    for nth in 0..200 {
         put_large_key(&mut big, nth).await.unwrap();
     }
     large.connect(&of_tiny).await.put("order", "open").await;

@@ -98,7 +98,9 @@ impl Auth {
         self.users_and_roles.memory + self.token_memory()
     }
 
-    pub(super) const fn token_memory(&self) -> u64 {
+    /// The part of [`Auth::memory`] that tokens take.
+    #[must_use]
+    pub const fn token_memory(&self) -> u64 {
         self.tokens.memory
     }
 
