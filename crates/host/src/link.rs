@@ -28,7 +28,7 @@ use security::ClientCertificate;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::catalogue::Catalogue;
 use crate::neighbours::Neighbours;
@@ -36,6 +36,9 @@ use crate::neighbours::Neighbours;
 /// The time for a connection and its handshake, besides the round trips of TCP and TLS.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 const CONNECT_ROUND_TRIPS: u32 = 2;
+/// The time on top of that for a host that answers its probes. It is busy, and a handshake that is
+/// given up and begun again would only make it more so.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The round trips until a request is answered.
 pub(crate) const ROUND_TRIPS: u32 = CONNECT_ROUND_TRIPS + 1;
 /// The time in which the request must arrive on a new link.
@@ -215,18 +218,26 @@ impl Links {
     /// A connection to `host`, on which no request has been sent.
     pub(crate) async fn connect(&self, host: &Host) -> Result<Stream, LinkError> {
         let url = Url::parse(&host.peer_url).map_err(|it| LinkError::Refused(it.to_string()))?;
-        self.connect_to(url.host(), url.port(), self.neighbours.round_trip(host)).await
+        let give_up = async {
+            sleep(connect_limit(self.neighbours.round_trip(host))).await;
+            if !self.neighbours.is_lost(host) {
+                drop(timeout(BUSY_TIMEOUT, self.neighbours.loss(host)).await);
+            }
+        };
+        self.connect_until(url.host(), url.port(), give_up).await
     }
 
-    async fn connect_to(
+    async fn connect_until(
         &self,
         address: &str,
         port: u16,
-        round_trip: Duration,
+        give_up: impl Future<Output = ()>,
     ) -> Result<Stream, LinkError> {
-        let limit = CONNECT_TIMEOUT + CONNECT_ROUND_TRIPS * round_trip;
-        let connect = async { timeout(limit, self.network.connect(address, port)).await? };
-        connect.await.map_err(LinkError::Unreachable)
+        tokio::select! {
+            biased;
+            stream = self.network.connect(address, port) => stream.map_err(LinkError::Unreachable),
+            () = give_up => Err(LinkError::Unreachable(io::ErrorKind::TimedOut.into())),
+        }
     }
 
     async fn request_to(&self, host: &Host, purpose: Purpose) -> Result<Request, LinkError> {
@@ -270,6 +281,10 @@ impl Links {
         })?;
         ask(stream, request).await
     }
+}
+
+fn connect_limit(round_trip: Duration) -> Duration {
+    CONNECT_TIMEOUT + CONNECT_ROUND_TRIPS * round_trip
 }
 
 /// Sends the request, and waits for the answer.
@@ -324,8 +339,8 @@ impl StoreNetwork {
             (None, Some(host)) => links.dial(&host, &request).await,
             // The catalogue's members must find each other whatever the catalogue says.
             (None, None) => {
-                let stream = links.connect_to(&address, port, links.neighbours.own_detour());
-                ask(stream.await?, &request).await
+                let give_up = sleep(connect_limit(links.neighbours.own_detour()));
+                ask(links.connect_until(&address, port, give_up).await?, &request).await
             }
         };
         Ok(link?)

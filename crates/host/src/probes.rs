@@ -186,32 +186,54 @@ struct Prober {
     answer_time: AnswerTime,
 }
 
-impl Drop for Prober {
+/// Has the links to a prober's host take a bypass, for as long as it exists.
+struct Bypassed<'a>(&'a Prober);
+
+impl Drop for Bypassed<'_> {
     fn drop(&mut self) {
-        self.context.neighbours.set_bypass(&self.host, None);
+        let Prober { context, host, .. } = self.0;
+        context.neighbours.set_bypass(host, None);
+        tracing::info!(host = host.name, "links to a host no longer go through another");
     }
 }
 
 impl Prober {
     async fn run(self) {
-        let mut last_answer: Option<Instant> = None;
         let mut next_suspicion = Instant::now();
+        let mut stream = self.reach(None, &mut next_suspicion).await;
+        loop {
+            let error = self.probe(&mut stream).await;
+            let is_overdue = error.kind() == io::ErrorKind::TimedOut;
+
+            // A host that is only busy answers late, and long before it would finish a handshake.
+            tokio::select! {
+                biased;
+                Ok(_) = stream.read_u8(), if is_overdue => {}
+                new = self.reach(Some(error), &mut next_suspicion) => stream = new,
+            }
+        }
+    }
+
+    /// Returns a direct link. Until there is one, it uses a bypass or has the host set down.
+    /// `broken` is the error that has ended the last link.
+    async fn reach(&self, mut broken: Option<io::Error>, next_suspicion: &mut Instant) -> Stream {
+        let was_closed = broken.as_ref().is_some_and(|it| it.kind() != io::ErrorKind::TimedOut);
+        let closed_at = was_closed.then(Instant::now);
         loop {
             let limit = PROBE_TIMEOUT + link::ROUND_TRIPS * self.round_trip();
-            let error = match timeout(limit, self.link_by(None)).await {
-                Ok(Ok(stream)) => {
-                    let error = self.probe(stream).await;
-                    last_answer = (error.kind() != io::ErrorKind::TimedOut).then(Instant::now);
-                    error
-                }
-                Ok(Err(error)) => error.into(),
-                Err(late) => late.into(),
+            let error = match broken.take() {
+                Some(error) => error,
+                None => match timeout(limit, self.link_by(None)).await {
+                    Ok(Ok(stream)) => return stream,
+                    Ok(Err(error)) => error.into(),
+                    Err(late) => late.into(),
+                },
             };
             self.context.neighbours.note_no_answer(&self.host);
 
             // A process that ends closes its links and its listener one after the other, so the
             // refusal may take a few attempts.
-            let has_just_answered = last_answer.is_some_and(|at| at.elapsed() < DYING_TIME);
+            let has_just_answered = closed_at.is_some_and(|at| at.elapsed() < DYING_TIME);
             if has_just_answered && error.kind() != io::ErrorKind::ConnectionRefused {
                 sleep(DYING_PAUSE).await;
                 continue;
@@ -225,22 +247,24 @@ impl Prober {
                 continue;
             }
 
-            let accuse = async {
-                if Instant::now() >= next_suspicion && self.suspect(&error).await {
-                    next_suspicion = Instant::now() + SUSPICION_INTERVAL;
-                    self.check_cut_off().await;
-                }
-                sleep(PROBE_INTERVAL).await;
-            };
             let found = tokio::select! {
                 biased;
                 Some(found) = self.find_bypass() => Some(found),
-                () = accuse => None,
+                () = self.accuse(&error, next_suspicion) => None,
             };
             if let Some((bypass, stream)) = found {
                 self.probe_through(bypass, stream).await;
             }
         }
+    }
+
+    /// Suspects the host if that is due, and pauses.
+    async fn accuse(&self, error: &io::Error, next_suspicion: &mut Instant) {
+        if Instant::now() >= *next_suspicion && self.suspect(error).await {
+            *next_suspicion = Instant::now() + SUSPICION_INTERVAL;
+            self.check_cut_off().await;
+        }
+        sleep(PROBE_INTERVAL).await;
     }
 
     async fn link_by(&self, bypass: Option<&Host>) -> Result<Stream, LinkError> {
@@ -282,10 +306,11 @@ impl Prober {
     }
 
     /// Has all links to the host take `bypass`, until that fails or the direct way is back.
-    async fn probe_through(&self, bypass: Arc<Host>, stream: Stream) {
+    async fn probe_through(&self, bypass: Arc<Host>, mut stream: Stream) {
         let host = self.host.name.as_str();
         tracing::warn!(host, through = bypass.name, "a host answers only through another");
         self.context.neighbours.set_bypass(&self.host, Some(bypass));
+        let _bypassed = Bypassed(self);
 
         let direct_way = async {
             sleep(SUSPICION_INTERVAL).await;
@@ -295,10 +320,9 @@ impl Prober {
         };
         tokio::select! {
             biased;
-            _ = self.probe(stream) => {}
-            () = direct_way => tracing::info!(host, "a host answers directly again"),
+            _ = self.probe(&mut stream) => {}
+            () = direct_way => {}
         }
-        self.context.neighbours.set_bypass(&self.host, None);
     }
 
     fn round_trip(&self) -> Duration {
@@ -394,7 +418,7 @@ impl Prober {
     }
 
     /// Exchanges a byte at each interval, and returns the error that ends that.
-    async fn probe(&self, mut stream: Stream) -> io::Error {
+    async fn probe(&self, stream: &mut Stream) -> io::Error {
         let mut ailing_since = None;
         loop {
             let sent = Instant::now();

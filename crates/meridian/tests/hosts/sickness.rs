@@ -203,7 +203,7 @@ async fn two_hosts_that_are_cut_off_from_each_other_talk_through_a_third() {
     assert!(findings(&entrance).await.contains("It reaches owner only through another host"));
 
     relay.cut(Cut::Nobody);
-    entrance.process.says(&["a host answers directly again"]);
+    entrance.process.says(&["links to a host no longer go through another"]);
 }
 
 #[tokio::test]
