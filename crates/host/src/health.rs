@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use account::{Ailment, Host, Presence};
+use engine::replication::Role;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -179,7 +180,7 @@ async fn repeat<F: Future<Output = Result<(), String>>>(
     };
 
     let mut hosts = context.catalogue.subscribe_to_hosts();
-    loop {
+    'checks: loop {
         if state() == State::Passing {
             let could_take_over = |host: &Host| host.name != context.name() && host.is_running();
             drop(hosts.wait_for(|all| all.values().any(|host| could_take_over(host))).await);
@@ -192,8 +193,19 @@ async fn repeat<F: Future<Output = Result<(), String>>>(
         if result.is_none() && state() == State::Passing {
             set(State::Slow);
         }
-        if result.is_none() {
+        while result.is_none() {
+            let before = appended(context);
             result = timeout(half, &mut check).await.ok();
+            // A host whose accounts go on appending is busy. If it gave them up, the next one would
+            // be more so.
+            let is_busy = ailment == Ailment::Database && appended(context) != before;
+            if !is_busy {
+                break;
+            }
+            set(State::Slow);
+            if matches!(result, Some(Err(_))) {
+                continue 'checks;
+            }
         }
         if result.is_none() {
             fail(match ailment {
@@ -210,6 +222,13 @@ async fn repeat<F: Future<Output = Result<(), String>>>(
         }
         sleep(INTERVAL).await;
     }
+}
+
+/// The number of entries that the journal has taken from the accounts on this host.
+fn appended(context: &Context) -> u64 {
+    let doors = context.residents.all().into_iter().filter_map(|entry| entry.open_door());
+    let statuses = doors.map(|door| door.services().engine.status());
+    statuses.filter(|status| status.role == Role::Leader).map(|status| status.batches).sum()
 }
 
 /// Has the accounts leave while this host is ailing and marked down.
