@@ -148,7 +148,8 @@ impl Seat {
 
             let is_slow = received < self.received_at_check + MIN_PROGRESS;
             if is_slow && self.room.waiting.load(Relaxed) > 0 {
-                return Err(TOO_SLOW);
+                // The limit is not a tenant's to raise.
+                return Err(if self.room.budget.is_some() { TOO_MANY_REQUESTS } else { TOO_SLOW });
             }
             self.next_check = Instant::now() + PROGRESS_PERIOD;
             self.received_at_check = received;
