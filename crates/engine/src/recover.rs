@@ -517,6 +517,7 @@ async fn replay_timeline(
     }
 
     while state.maintain(usize::MAX) {}
+    values.admit(state.sizes())?;
     tracing::info!(
         checkpoint = %checkpoint.slot,
         position = %state.slot(),

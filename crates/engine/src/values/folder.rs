@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::{io, thread};
 
 use budget::MemoryBudget;
@@ -185,23 +187,27 @@ impl ValueFolder {
             (self.downloads, awaited) = Downloads::prepare(folder, objects, damage);
         }
 
+        let memory = AtomicU64::new(0);
         let load = |id: &u64| {
-            OpenFile::load(folder, *id, encryption, damage.clone(), awaited.get(id).cloned())
+            let (file, table) =
+                OpenFile::load(folder, *id, encryption, damage.clone(), awaited.get(id).cloned())?;
+            let keys = memory.fetch_add(table.memory(), Relaxed) + table.memory();
+            self.admit(Sizes { keys, ..Sizes::default() }).map(|()| (file, table))
         };
-        let loaded: Result<Vec<_>, _> = thread::scope(|scope| {
+        let loaded: Result<Vec<Vec<_>>, OpenError> = thread::scope(|scope| {
             let shares = ids.chunks(ids.len().div_ceil(LOAD_THREADS).max(1));
             let threads: Vec<_> = shares
-                .map(|ids| scope.spawn(|| ids.iter().map(load).collect::<Vec<_>>()))
+                .map(|ids| scope.spawn(|| ids.iter().map(load).collect::<Result<Vec<_>, _>>()))
                 .collect();
             threads
                 .into_iter()
-                .flat_map(|thread| {
+                .map(|thread| {
                     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
                 })
                 .collect()
         });
 
-        let (files, tables): (Vec<_>, _) = loaded?.into_iter().unzip();
+        let (files, tables): (Vec<_>, _) = loaded?.into_iter().flatten().unzip();
         self.files.extend(files.into_iter().map(|file| (file.id, file)));
         Ok(tables)
     }
@@ -212,9 +218,7 @@ impl ValueFolder {
     /// # Errors
     /// If a file cannot be written, or the other stores of the process leave no room for the keys.
     pub fn make_room(&mut self, mut layout: Layout<'_>) -> Result<(), OpenError> {
-        if !self.is_admitted(layout.sizes()) {
-            return Err(OpenError::NoRoom);
-        }
+        self.admit(layout.sizes())?;
         while let Some(budget) = self.exhausted(layout.sizes()) {
             // Orphans take the space that the new file may need.
             self.remove_orphans()?;
@@ -249,7 +253,7 @@ impl ValueFolder {
     /// If a file cannot be written.
     pub fn make_room_in(&mut self, loader: &mut CheckpointLoader) -> Result<(), OpenError> {
         let layout =
-            loader.layout_if(|sizes| !self.is_admitted(sizes) || self.exhausted(sizes).is_some());
+            loader.layout_if(|sizes| self.admit(sizes).is_err() || self.exhausted(sizes).is_some());
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }
 
@@ -259,9 +263,10 @@ impl ValueFolder {
         layout.map_or(Ok(()), |layout| self.make_room(layout))
     }
 
-    /// True if the memory for a state that has been loaded this far is free.
-    fn is_admitted(&self, sizes: Sizes) -> bool {
-        self.budget.as_ref().is_none_or(|budget| budget.admit_more(footprint(sizes)))
+    /// Fails unless the memory for a state that has been loaded this far is free.
+    pub(crate) fn admit(&self, sizes: Sizes) -> Result<(), OpenError> {
+        let fits = self.budget.as_ref().is_none_or(|budget| budget.admit_more(footprint(sizes)));
+        if fits { Ok(()) } else { Err(OpenError::NoRoom) }
     }
 
     /// The budget, if values have to move to disk before more of the state is loaded.

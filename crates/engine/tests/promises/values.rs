@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::settings::PROGRAM_MEMORY;
+use budget::{MEMBER_BYTES, MemoryPool};
 use engine::{Engine, EngineError, OpenError, Options, Pressure, ValueOptions};
 use futures::future::join_all;
 use journal::MemoryJournal;
@@ -104,6 +106,17 @@ impl Store {
 pub(crate) async fn compact(engine: &Engine) {
     engine.commit(Command::Compact { revision: engine.view().revision() }).await.unwrap();
     engine.wait_for_compaction().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_store_whose_keys_are_all_in_value_files_is_not_loaded_without_room() {
+    let (store, node) = Store::filled(1000).await;
+    node.stop().await;
+
+    let budget = MemoryPool::new(Some(PROGRAM_MEMORY + MEMBER_BYTES)).budget();
+    let _seat = budget.admit(0).unwrap();
+    let started = store.start(Options { budget: Some(budget), ..small_memory() }).await;
+    assert!(matches!(started, Err(OpenError::NoRoom)));
 }
 
 #[tokio::test]

@@ -76,6 +76,12 @@ pub struct KeyTable {
 }
 
 impl KeyTable {
+    /// The bytes that it takes in memory.
+    #[must_use]
+    pub fn memory(&self) -> u64 {
+        self.segment.memory() as u64
+    }
+
     /// Decodes the key table of `file`. The caller has verified its checksum.
     ///
     /// # Errors
