@@ -111,6 +111,8 @@ pub fn issue_host(
 
 fn new_authority(name: &str) -> Result<KeyPair, AuthorityError> {
     let mut params = parameters(name, MAX_VALIDITY);
+    // A CA cannot be made again, so a clock that is ahead must not put off its first day.
+    params.not_before = params.not_before.min(rcgen::date_time_ymd(2000, 1, 1));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
@@ -176,3 +178,17 @@ impl fmt::Display for AuthorityError {
 }
 
 impl std::error::Error for AuthorityError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_day_of_a_ca_does_not_depend_on_the_clock() {
+        for authority in [of_service().unwrap(), of_account(AccountId(1)).unwrap()] {
+            let certificates = tls::certificates(authority.certificate.as_bytes()).unwrap();
+            let (not_before, _) = tls::Certificate::parse(&certificates.all[0]).unwrap().validity();
+            assert_eq!(not_before, 946_684_800);
+        }
+    }
+}
