@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use account::{Account, Change, Contents, Host, Phase, Presence, placement};
+use account::{Account, AccountId, Change, Contents, Host, Phase, Presence, capacity, placement};
+use basics::human_size;
 
 use crate::api::{Api, Known};
 use crate::call::{Call, Reply};
@@ -18,10 +19,15 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
 
 /// `POST /v1/hosts/{name}/drain`
 pub(crate) async fn drain(call: Call) -> Result<Reply, ApiError> {
+    let loaded = loaded_on(&call.api, call.name()).await;
     let is_changed = change(&call, |contents, host| {
         let drained = Host { is_drained: true, ..host.clone() };
         check_others_take_over(contents, &drained)?;
-        Ok((!host.is_drained).then_some(Change::Host(drained)))
+        if host.is_drained {
+            return Ok(None);
+        }
+        check_room(contents, &host.name, &loaded)?;
+        Ok(Some(Change::Host(drained)))
     });
     if is_changed.await? {
         tracing::info!(host = call.name(), by = %call.caller, "began to drain a host");
@@ -98,6 +104,28 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
              host there that is no observer, or add a region to the account",
             account.name(),
             account.document.regions
+        ))),
+    }
+}
+
+/// The accounts that serve on a host. One that does not answer is taken to have none.
+async fn loaded_on(api: &Api, host: &str) -> Vec<AccountId> {
+    let mut answers = api.ask_all::<HostReport>("/v1/residents").await;
+    let residents = answers.remove(host).and_then(Result::ok).map(|report| report.residents);
+    let serving = residents.into_iter().flatten().filter(|it| it.state == ResidentState::Serving);
+    serving.map(|resident| resident.id).collect()
+}
+
+/// An account that fits on no other host would wait, while the drained one stood empty.
+fn check_room(contents: &Contents, host: &str, loaded: &[AccountId]) -> Result<(), ApiError> {
+    let loaded = loaded.iter().filter_map(|id| contents.account_by_id(*id)).map(|it| &**it);
+    match capacity::without_room_after_loss(contents, host, loaded.collect()).first() {
+        None => Ok(()),
+        Some(account) => Err(ApiError::conflict(format!(
+            "no other host has the {} free that the account {} needs: add a host, or raise the \
+             --memory-limit of one",
+            human_size(contents.footprint(account.id).memory()),
+            account.name()
         ))),
     }
 }
