@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::capacity::{self, Carried};
@@ -34,6 +35,8 @@ pub(crate) struct Measurement {
     size: Size,
     data_memory: u64,
     client_memory: u64,
+    /// What its data took when it was loaded.
+    loaded_memory: u64,
 }
 
 impl Measurement {
@@ -42,6 +45,7 @@ impl Measurement {
             size: Size { bytes: engine.status().in_use_bytes, keys: engine.view().len() as u64 },
             data_memory: entry.budget.data_bytes(),
             client_memory: entry.budget.client_bytes(),
+            loaded_memory: entry.loaded_memory.load(Relaxed),
         }
     }
 
@@ -56,7 +60,11 @@ impl Measurement {
             size: Some(self.size),
             data_memory: self.data_memory,
             client_memory: self.client_memory,
-            first_memory: if known.size.is_some() { known.first_memory } else { self.data_memory },
+            first_memory: if known.size.is_some() {
+                known.first_memory
+            } else {
+                self.loaded_memory
+            },
             ..known.clone()
         }
     }
