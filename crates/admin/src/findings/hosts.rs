@@ -81,8 +81,8 @@ fn check_presence(
             Critical,
             Check::HostSilent,
             format!("Nothing is known of it and of its accounts: {why}."),
-            "Start it, or restart it if it hangs. The other hosts take its accounts over by \
-             themselves, but only while the database answers.",
+            "Start it, restart it if it hangs, or mend the network to its peer URL. The other \
+             hosts take its accounts over by themselves, but only while the database answers.",
         ),
         (Presence::Suspected, _) => out.add(
             Warning,

@@ -85,7 +85,7 @@ async fn await_tasks(api: &Api, turn: &Turn, services: &Services) -> Ending {
                 return Ending::OutOfTime;
             }
             if *task == Task::RestoreTest && failed_tests() >= failed_before + MAX_FAILED_TESTS {
-                return Ending::Failed("its backup has failed the restore test".to_owned());
+                return Ending::Failed("its restore test has failed; the log says why".to_owned());
             }
             sleep((began.elapsed() / 4).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
         }

@@ -56,8 +56,9 @@ pub(super) fn check(runtime: &Runtime, member: &str, out: &mut Findings) {
         out.add(severity, Check::ArchiveLag, problem, remedy);
     } else if archive.is_proof_failing {
         let problem = "A test restore of the backup has failed, and none has succeeded lately.";
-        let remedy = "If the archive was away, wait: the member tries again, at first after a \
-                      minute. Otherwise run `meridian backup verify URL`; its log has the error.";
+        let remedy = "The log has the error, which may be a lack of memory or disk for a second \
+                      copy. If the archive was away, wait: the member tries again, at first after \
+                      a minute. Otherwise run `meridian backup verify URL`.";
         out.add(Warning, Check::ArchiveProof, problem, remedy);
     }
 }
