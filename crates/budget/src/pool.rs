@@ -7,7 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::MIB;
-use crate::budget::MemoryBudget;
+use crate::budget::{MemoryBudget, Seat};
 
 /// The room of a host that has no limit. It is small enough for any sum, and for JSON's numbers.
 const UNLIMITED: u64 = 1 << 52;
@@ -46,6 +46,12 @@ impl MemoryPool {
     #[must_use]
     pub fn budget(&self) -> MemoryBudget {
         MemoryBudget::new(self.clone())
+    }
+
+    /// Sets `bytes` aside for work of the host's own. `None` if they are not free.
+    #[must_use]
+    pub fn reserve(&self, bytes: u64) -> Option<Seat> {
+        self.budget().admit(bytes)
     }
 
     /// The memory for all accounts together: the limit, less that of the program itself.

@@ -13,18 +13,24 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use account::{Change, Contents, Document};
+use basics::human_size;
+use budget::Seat;
 use http::StatusCode;
 use serde::de::IgnoredAny;
 
 use self::planner::{Existing, Planner, Step};
 use crate::call::{Call, Reply};
 use crate::document::{self, Files, Located};
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::model::{Action, Plan, PlannedAccount};
 
 /// Below the default limits of a transaction: 128 operations and 1.5 MiB.
 const BATCH_CHANGES: usize = 100;
 const BATCH_BYTES: usize = 512 << 10;
+/// The memory that a value of a document takes while it is read.
+const VALUE_BYTES: usize = 64;
+/// A full host must still take the documents that make room on it.
+const UNRESERVED_BYTES: u64 = 1 << 20;
 
 /// `POST /v1/apply`
 pub(crate) async fn apply(call: Call) -> Result<Reply, ApiError> {
@@ -68,12 +74,31 @@ async fn documents(call: &Call) -> Result<Vec<Located>, ApiError> {
     // The reader takes YAML too, whose aliases can blow a small body up.
     call.json::<IgnoredAny>()?;
 
+    let room = reserve_for_reading(call)?;
     let body = call.body.clone();
     let read = off_the_runtime(move || {
+        let _room = room;
         let all = document::read_all(&String::from_utf8_lossy(&body), Files::Refused);
         all.map_err(|why| ApiError::invalid(why.to_string()))
     });
     read.await
+}
+
+/// Sets memory aside for the values of the body, each of which follows one of JSON's separators.
+fn reserve_for_reading(call: &Call) -> Result<Option<Seat>, ApiError> {
+    let values = call.body.iter().filter(|byte| b"[{,:".contains(byte)).count();
+    let bytes = (3 * call.body.len() + values * VALUE_BYTES) as u64;
+    if bytes <= UNRESERVED_BYTES {
+        return Ok(None);
+    }
+    call.api.host.memory().reserve(bytes).map(Some).ok_or_else(|| {
+        let message = format!(
+            "reading the body needs {} of memory, which the host does not have free: send fewer \
+             documents at a time",
+            human_size(bytes)
+        );
+        ApiError::new(Code::TooLarge, message)
+    })
 }
 
 async fn carry_out(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use account::{Account, Change, Clients, Contents, Document, Name, Phase};
 use backup::{Doubt, Restored, Selection, TimelineId, timestamp};
+use budget::Seat;
 use recovery::{Plan, Present, Revisions, Source};
 use server::hosted::{HistoryError, StoppedStore};
 use state::State;
@@ -48,11 +49,15 @@ pub(crate) async fn branch(call: Call) -> Result<Reply, ApiError> {
 
     let claim = Claim::take(&call.api, &name).await?;
     let job = async move |claim: &Claim| {
-        let (plan, answer) = plan(claim, &source, &name, selection).await?;
+        let (room, plan, mut answer) = plan(claim, &source, &name, selection).await?;
         if is_dry_run {
             return Ok(Branch { changes: Some(plan.difference()), ..answer });
         }
-        copy(claim, &source, name, plan, answer).await
+        let account = copy(claim, &source, name, plan).await?;
+        drop(room);
+        common::activate(claim, account.id).await?;
+        answer.warnings.extend(common::load_anew(claim, &account, answer.at.revision).await);
+        Ok(answer)
     };
     let answer = claim.run(job).await?;
     if is_dry_run {
@@ -90,8 +95,8 @@ async fn plan(
     source: &Account,
     name: &Name,
     selection: Selection,
-) -> Result<(Plan, Branch), ApiError> {
-    let restored = read(claim, source, selection).await?;
+) -> Result<(Seat, Plan, Branch), ApiError> {
+    let (room, restored) = read(claim, source, selection).await?;
     let answer = Branch {
         name: name.to_string(),
         source: source.name().to_string(),
@@ -104,16 +109,16 @@ async fn plan(
         warnings: restored.warnings(common::wall_clock()),
     };
     let plan = recovery::plan(Source::copy_of(restored.state), Present::Nothing, Revisions::Kept);
-    Ok((plan.map_err(HistoryError::from)?, answer))
+    Ok((room, plan.map_err(HistoryError::from)?, answer))
 }
 
+/// Returns the new account, which is whole and not yet active.
 async fn copy(
     claim: &Claim,
     source: &Account,
     name: Name,
     plan: Plan,
-    mut answer: Branch,
-) -> Result<Branch, ApiError> {
+) -> Result<Account, ApiError> {
     let api = &*claim.api;
 
     // A certificate of the source must not open the copy, so its own clients are left out. Nor is a
@@ -134,10 +139,7 @@ async fn copy(
             account.name()
         ))
     })?;
-    common::activate(claim, account.id).await?;
-
-    answer.warnings.extend(common::load_anew(claim, &account, answer.at.revision).await);
-    Ok(answer)
+    Ok(account)
 }
 
 /// Rebuilds the selected state, once the archive has all that the source has acknowledged.
@@ -145,7 +147,7 @@ async fn read(
     claim: &Claim,
     source: &Account,
     mut selection: Selection,
-) -> Result<Restored, ApiError> {
+) -> Result<(Seat, Restored), ApiError> {
     let store = common::store_of(&claim.api, source)?;
     let mut is_complete = false;
     if source.phase == Phase::Active {
@@ -165,12 +167,13 @@ async fn read(
         }
     }
 
+    let room = claim.reserve_copy(source)?;
     let mut restored = store.rebuild(selection, &mut claim.step(Step::Reading)).await?;
     // A time after the last entry then only means that nothing was written since.
     if is_complete {
         restored.doubts.retain(|doubt| !matches!(doubt, Doubt::PastEnd { .. }));
     }
-    Ok(restored)
+    Ok((room, restored))
 }
 
 /// Waits until a timeline of the archive has every entry that was acknowledged before this call.

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use account::{AccountId, Name};
+use account::{Account, AccountId, Name};
+use basics::human_size;
+use budget::Seat;
 use server::hosted::StoreName;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -12,7 +14,7 @@ use crate::api::Api;
 use crate::call::{Call, Caller, Reply};
 use crate::error::ApiError;
 
-/// Each job holds the keys of an account in memory a second time.
+/// Each job has a thread, and buffers beside the keys for which it reserves memory.
 const MAX_JOBS: usize = 4;
 
 /// The right to write to one account, until this is dropped.
@@ -64,6 +66,25 @@ impl Claim {
             Some(account) if account.filler == self.filler => Ok(()),
             _ => Err(superseded()),
         }
+    }
+
+    /// Sets memory aside for a copy of the keys of `account`. Drop the result before a member loads
+    /// that copy, for which it is admitted anew.
+    pub(super) fn reserve_copy(&self, account: &Account) -> Result<Seat, ApiError> {
+        let host = &self.api.host;
+        let resident = host.residents().into_iter().find(|it| it.id == account.id);
+        let published = host.catalogue().contents().footprint(account.id).data_memory;
+        let bytes = published.max(resident.map_or(0, |it| it.budget.data_bytes()));
+        host.memory().reserve(bytes).ok_or_else(|| {
+            ApiError::unavailable(format!(
+                "a copy of the keys of {} needs {} of memory, which the host {} does not have \
+                 free: wait for its other branches, rollbacks and restores, or raise its \
+                 --memory-limit",
+                account.name(),
+                human_size(bytes),
+                host.name()
+            ))
+        })
     }
 
     /// Begins a step that has no measure.

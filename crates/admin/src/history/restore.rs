@@ -110,6 +110,7 @@ async fn bring_back(
     let api = &*claim.api;
     let name = account.name().to_string();
     let store = common::store_of(api, account)?;
+    let room = claim.reserve_copy(account)?;
     let before = stop(claim, account).await?;
 
     let planned = async {
@@ -157,6 +158,7 @@ async fn bring_back(
             "the restore is unfinished, and {name} stays stopped until one succeeds: {why}"
         ))
     })?;
+    drop(room);
     common::activate(claim, account.id).await?;
 
     let Recovered { revision, mut warnings } = recovered;

@@ -56,6 +56,7 @@ async fn roll_back(
 ) -> Result<Rollback, ApiError> {
     let carry_out = request.rollback.is_some_and(|it| it.carry_out);
     let visit = common::open(&claim.api, account).await?;
+    let room = claim.reserve_copy(account)?;
     let begun = visit.door().services().begin_rollback(request);
     let begun = begun.instrument(account_span(account.name().as_str())).await;
     let mut responses = begun.map_err(error_of)?;
@@ -75,6 +76,7 @@ async fn roll_back(
     }
     // The visit keeps the old member's keys in memory, beside those of the new one.
     drop(visit);
+    drop(room);
 
     let Some(preview) = preview.filter(|_| done.is_some() == carry_out) else {
         return Err(ApiError::internal("the rollback has ended without a result: see the log"));

@@ -6,7 +6,7 @@ use tonic::{Code, Status};
 use wire::authpb::Permission;
 use wire::etcdserverpb as pb;
 
-use super::commands::says;
+use super::commands::{refuses, says};
 use super::isolation::watch_everything;
 use super::support::{Host, get};
 use crate::flags::bucket::Bucket;
@@ -140,6 +140,39 @@ async fn an_account_that_is_large_when_it_is_first_measured_may_double() {
     assert!((first / 2..=first + 8).contains(&more), "{first} and {more}");
 }
 
+#[tokio::test]
+async fn an_account_that_is_filled_before_it_is_first_measured_keeps_the_default() {
+    let host = Host::start(&[LIMIT]);
+    let shop = host.declare(quick("shop")).await;
+    let first = fill(&mut host.connect(&shop).await, 0).await;
+
+    let host = host.stop("TERM").start();
+    assert!(fill(&mut host.connect(&shop).await, first).await < first / 8);
+}
+
+#[tokio::test]
+async fn a_branch_and_a_rollback_are_refused_without_room_for_a_copy_of_the_keys() {
+    let archive = tempfile::tempdir().unwrap();
+    let host = Host::start(&[LIMIT, &format!("--archive=file://{}", archive.path().display())]);
+    let mut client = host.connect(&host.declare(with_memory("shop", "12MiB")).await).await;
+    fill(&mut client, 0).await;
+
+    says(&host, "account branch shop first", "first");
+    refuses(&host, "account branch shop second", "does not have free");
+    refuses(&host, "account rollback shop --revision 3 --dry-run", "does not have free");
+    assert_eq!(host.try_call("GET", "/v1/accounts/second", Value::Null).await.0, 404);
+}
+
+#[tokio::test]
+async fn a_body_is_refused_unread_if_its_values_would_not_fit() {
+    let host = Host::start(&[LIMIT]);
+    let document = json!({ "name": "shop", "regions": vec!["a"; 500_000] });
+
+    let (status, answer) = host.try_call("POST", "/v1/accounts", document).await;
+    assert_eq!(status, 413, "{answer}");
+    assert!(answer.to_string().contains("does not have free"), "{answer}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     let bucket = Bucket::start().await;
@@ -159,6 +192,7 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     large.until("big", |account| account["placement"] == json!(["large"])).await;
     let warning = finding(&large, "failover-memory").await;
     assert!(warning["problem"].as_str().unwrap().contains("big"), "{warning}");
+    refuses(&large, "host drain large", "free that the account big needs");
 
     let large = large.stop("KILL");
     let mut tiny = small.connect(&of_tiny).await;
