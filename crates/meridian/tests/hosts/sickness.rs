@@ -18,6 +18,9 @@ use super::support::{Credentials, Host, Setup, get, page};
 use crate::flags::bucket::Bucket;
 use crate::support::soon;
 
+/// Hosts of one region count as equally near, so a slow moment of the bucket moves no account.
+const REGION: &str = "--region=here";
+
 /// Passes connections on to an address. It takes those that are cut off too, and passes nothing.
 struct Relay {
     address: SocketAddr,
@@ -84,7 +87,11 @@ fn has_port(process: u32, port: u16) -> bool {
 fn start_through(relay: &Relay, bucket: &Bucket, name: &str) -> Host {
     let direct = bucket.address().to_string();
     let journal = bucket.journal_flag().replace(&direct, &relay.address.to_string());
-    Host::start(&[&journal, &format!("--name={name}")])
+    Host::start(&[&journal, REGION, &format!("--name={name}")])
+}
+
+fn start(bucket: &Bucket, name: &str) -> Host {
+    Host::start_on(bucket, &[REGION, &format!("--name={name}")])
 }
 
 /// Creates accounts until one is placed on `host`.
@@ -120,7 +127,7 @@ async fn a_host_without_the_database_forwards_its_clients_until_that_is_back() {
     let bucket = Bucket::start().await;
     let relay = Relay::to(bucket.address()).await;
     let sick = start_through(&relay, &bucket, "sick");
-    let well = Host::start_on(&bucket, &["--name=well"]);
+    let well = start(&bucket, "well");
     let (name, credentials) = account_on(&well, "sick").await;
 
     is_served_again(&sick, &credentials, || relay.cut(Cut::All)).await;
@@ -155,8 +162,8 @@ async fn nothing_moves_if_the_database_is_gone_for_all() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_whose_data_directory_takes_no_write_gives_up_its_accounts() {
     let bucket = Bucket::start().await;
-    let sick = Host::start_on(&bucket, &["--name=sick"]);
-    let well = Host::start_on(&bucket, &["--name=well"]);
+    let sick = start(&bucket, "sick");
+    let well = start(&bucket, "well");
     let (name, credentials) = account_on(&well, "sick").await;
 
     let gone = sick.setup.dir.path().join("gone");
@@ -172,11 +179,11 @@ async fn a_host_whose_data_directory_takes_no_write_gives_up_its_accounts() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_that_is_forwarded_does_not_outlast_a_cut_between_two_hosts() {
     let bucket = Bucket::start().await;
-    let mut owner = Setup::new(&[&bucket.journal_flag(), "--name=owner"]);
+    let mut owner = Setup::new(&[&bucket.journal_flag(), REGION, "--name=owner"]);
     let relay = Relay::to(owner.peer).await;
     owner.flags.push(format!("--initial-advertise-peer-urls=https://{}", relay.address));
     let owner = owner.start();
-    let entrance = Host::start_on(&bucket, &["--name=entrance"]);
+    let entrance = start(&bucket, "entrance");
     let (_, credentials) = account_on(&owner, "owner").await;
 
     is_served_again(&entrance, &credentials, || relay.cut(Cut::All)).await;
@@ -187,12 +194,12 @@ async fn a_watch_that_is_forwarded_does_not_outlast_a_cut_between_two_hosts() {
 #[cfg_attr(not(target_os = "linux"), ignore = "it tells callers apart by /proc")]
 async fn two_hosts_that_are_cut_off_from_each_other_talk_through_a_third() {
     let bucket = Bucket::start().await;
-    let mut owner = Setup::new(&[&bucket.journal_flag(), "--name=owner"]);
+    let mut owner = Setup::new(&[&bucket.journal_flag(), REGION, "--name=owner"]);
     let relay = Relay::to(owner.peer).await;
     owner.flags.push(format!("--initial-advertise-peer-urls=https://{}", relay.address));
     let owner = owner.start();
     let [entrance, _third] =
-        ["--name=entrance", "--name=third"].map(|name| Host::start_on(&bucket, &[name]));
+        ["entrance", "third"].map(|name| start(&bucket, name));
     let (name, credentials) = account_on(&owner, "owner").await;
 
     let fault = || relay.cut(Cut::Process(entrance.process.id()));
@@ -242,7 +249,7 @@ async fn an_account_that_was_loading_at_a_second_crash_waits_alone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_list_of_members_has_the_url_of_every_host() {
     let bucket = Bucket::start().await;
-    let hosts = ["--name=one", "--name=two"].map(|name| Host::start_on(&bucket, &[name]));
+    let hosts = ["one", "two"].map(|name| start(&bucket, name));
     let (_, credentials) = account_on(&hosts[0], "two").await;
 
     let listed = members(&mut hosts[0].connect(&credentials).await).await;
