@@ -13,7 +13,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use account::{Presence, placement};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::context::{Context, Stage};
 use crate::presence;
@@ -23,6 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_AFTER: Duration = Duration::from_secs(10);
 /// The least change that is published. It must also be a third of the greater figure.
 const LEAST_CHANGE_MS: u32 = 10;
+/// How often a request to the journal and its answer wait for a processor.
+const WAITS_PER_ROUND_TRIP: u32 = 4;
 /// How long a host that starts waits for the measurements, and the pause between two looks.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -56,8 +58,11 @@ pub(crate) async fn measure_first(context: &Context) {
 pub(crate) async fn keep_published(context: &Context) -> Infallible {
     let mut damper = Damper::new(context.neighbours.own_detour_ms().unwrap_or(0));
     loop {
-        sleep(INTERVAL).await;
-        let detour_ms = damper.follow(&Distances::of(context), Instant::now());
+        let due = Instant::now() + INTERVAL;
+        sleep_until(due).await;
+        // The hosts of a region share their least detour, so a busy one among them moves nothing.
+        let delay = if context.region().is_empty() { due.elapsed() } else { Duration::ZERO };
+        let detour_ms = damper.follow(&Distances::of(context), delay, Instant::now());
         context.neighbours.set_own_detour_ms(detour_ms);
 
         // The record is compared and not the last figure, because a write may have failed, and a
@@ -138,14 +143,20 @@ impl Damper {
         Self { published, change: None }
     }
 
-    /// Returns the figure to publish.
-    fn follow(&mut self, distances: &Distances, now: Instant) -> u32 {
+    /// Returns the figure to publish. `delay` is how long this host's tasks wait for a processor.
+    fn follow(&mut self, distances: &Distances, delay: Duration, now: Instant) -> u32 {
         let mut measured = distances.detour().unwrap_or(self.published);
         if distances.is_near() {
             measured = 0;
         } else if !distances.are_all_known() {
             // A far host that has lost touch with the near ones must not take itself for near.
             measured = measured.max(self.published);
+        }
+
+        // A round trip has several such waits. A host that passed for far because it is overloaded
+        // would give all of its accounts to the others at once.
+        if WAITS_PER_ROUND_TRIP * delay >= Duration::from_millis(measured.into()) {
+            measured = measured.min(self.published);
         }
 
         let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
@@ -170,12 +181,16 @@ mod tests {
 
     /// The figure after a measurement each second: this host's round trip, and those of the others.
     fn after(published: u32, measurements: &[(u32, &[Option<u32>])]) -> u32 {
+        after_delay(published, Duration::ZERO, measurements)
+    }
+
+    fn after_delay(published: u32, delay: Duration, measurements: &[(u32, &[Option<u32>])]) -> u32 {
         let mut damper = Damper::new(published);
         let mut now = Instant::now();
         for (own, others) in measurements {
             now += INTERVAL;
             let distances = Distances { own: Some(*own), others: others.to_vec(), leads: false };
-            damper.follow(&distances, now);
+            damper.follow(&distances, delay, now);
         }
         damper.published
     }
@@ -195,6 +210,12 @@ mod tests {
         assert_eq!(after(0, &[(71, HOME), (71, HOME), (1, HOME)].repeat(30)), 0);
         assert_eq!(after(70, &[(71, &[Some(60)][..]); 10]), 70);
         assert_eq!(after(0, &[(130, &[Some(100)][..]); 30]), 0);
+    }
+
+    #[test]
+    fn a_host_that_waits_for_its_processor_is_not_far() {
+        assert_eq!(after_delay(0, Duration::from_millis(30), &[(71, HOME); 30]), 0);
+        assert_eq!(after_delay(0, Duration::from_millis(2), &[(71, HOME); 30]), 70);
     }
 
     #[test]
