@@ -151,12 +151,17 @@ impl MemoryBudget {
     }
 
     fn take_free(&self, data: &mut Data, bytes: u64) -> bool {
-        let mut ledger = self.pool().ledger();
+        // Deletions take a full store past its limit, and may take its host past the room. It must
+        // load again there, or it could never be compacted.
+        let pool = self.pool();
+        let room = if bytes > self.limit() { pool.room_with_reserve() } else { pool.room() };
+
+        let mut ledger = pool.ledger();
         let others = ledger.claimed - data.counted();
-        if others + bytes > self.pool().room() && !basics::planted("loads-not-admitted") {
+        if others + bytes > room && !basics::planted("loads-not-admitted") {
             return false;
         }
-        self.pool().exchange(&mut ledger, data.counted(), bytes.max(data.used));
+        pool.exchange(&mut ledger, data.counted(), bytes.max(data.used));
         data.claim = bytes;
         true
     }
@@ -270,7 +275,7 @@ impl MemoryBudget {
         let pool = self.pool();
         let mut ledger = pool.ledger();
         let before = self.clients_claim();
-        let available = pool.room_for_clients().saturating_sub(ledger.claimed - before);
+        let available = pool.room_with_reserve().saturating_sub(ledger.claimed - before);
         let most = pool.largest_claim(available).min(self.clients_limit());
         let claim = with_headroom(wanted).min(most).max(before);
         self.0.clients_claim.store(claim, Relaxed);

@@ -54,7 +54,7 @@ impl Charge {
     #[must_use]
     pub fn most(&self) -> u64 {
         let pool = self.budget.pool();
-        let free = pool.room_for_clients().saturating_sub(pool.claimed());
+        let free = pool.room_with_reserve().saturating_sub(pool.claimed());
         let claim = self.budget.clients_claim();
         let claim = pool.largest_claim(free + claim).min(self.budget.clients_limit()).max(claim);
         self.bytes + claim.saturating_sub(self.budget.client_bytes())

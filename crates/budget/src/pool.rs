@@ -48,10 +48,13 @@ impl MemoryPool {
         MemoryBudget::new(self.clone())
     }
 
-    /// Sets `bytes` aside for work of the host's own. `None` if they are not free.
+    /// Sets `bytes` aside for work of the host's own, which may use the reserve. `None` if they are
+    /// not free.
     #[must_use]
     pub fn reserve(&self, bytes: u64) -> Option<Seat> {
-        self.budget().admit(bytes)
+        let budget = self.budget();
+        budget.set_limit(0);
+        budget.admit(bytes)
     }
 
     /// The memory for all accounts together: the limit, less that of the program itself.
@@ -78,9 +81,9 @@ impl MemoryPool {
         (self.room() / 4).max(MIN_LIMIT)
     }
 
-    /// Clients may also have half of the quarter by which a process may exceed its limit. No data
-    /// can take that, so the accounts of a full host can still be reached.
-    pub(crate) fn room_for_clients(&self) -> u64 {
+    /// The reserve is half of the quarter by which a process may exceed its limit. No store can
+    /// grow into it, so the accounts of a full host can still be reached, emptied and rolled back.
+    pub(crate) fn room_with_reserve(&self) -> u64 {
         self.room() + self.0.limit.unwrap_or(0) / 8
     }
 

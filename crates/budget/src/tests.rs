@@ -61,12 +61,15 @@ fn a_full_account_grows_again_after_a_deletion_or_with_a_higher_limit() {
 }
 
 #[test]
-fn a_load_may_pass_the_limit_and_ends_where_the_room_does() {
-    let budget = pool().budget();
-    let _seat = budget.admit(MIB).unwrap();
-    assert!(budget.admit_more(128 * MIB));
-    assert!(!budget.admit_more(129 * MIB));
-    assert_eq!(budget.data_bytes(), 129 * MIB);
+fn a_load_ends_where_the_room_does_and_past_its_limit_where_the_reserve_does() {
+    for (limit, most) in [(200 * MIB, 128 * MIB), (100 * MIB, 148 * MIB)] {
+        let budget = pool().budget();
+        budget.set_limit(limit);
+        let _seat = budget.admit(MIB).unwrap();
+        assert!(budget.admit_more(most));
+        assert!(!budget.admit_more(most + MIB));
+        assert_eq!(budget.data_bytes(), most + MIB);
+    }
 }
 
 #[test]
@@ -128,8 +131,9 @@ proptest! {
             }
 
             let data: u64 = accounts.iter().map(|(budget, ..)| budget.data_bytes()).sum();
-            prop_assert!(data <= pool.room());
-            prop_assert!(pool.claimed() <= pool.room_for_clients());
+            let is_past_limit = accounts.iter().any(|(it, ..)| it.data_bytes() > it.limit());
+            prop_assert!(data <= pool.room() || is_past_limit);
+            prop_assert!(pool.claimed() <= pool.room_with_reserve());
         }
 
         accounts.clear();

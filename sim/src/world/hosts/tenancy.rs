@@ -39,6 +39,8 @@ impl Tenancy {
     ) -> Self {
         let mut document = Document::new(format!("a{number}").parse().expect("a name"));
         document.copies = *rng.pick(&[1, 1, 1, 2]);
+        // No size is past this, so none is admitted beyond the room.
+        document.memory_bytes = Some(64 << 20);
         // The oracle expects a client's call behind every compaction.
         document.retention.history_seconds = 0;
 
