@@ -98,14 +98,8 @@ pub fn steer(contents: &Contents, account: &Account, from: &str, to: &str) -> Op
 /// False while a host runs whose release places without footprints. The hosts would refuse each
 /// other's clients if they disagreed.
 fn heeds_footprints(contents: &Contents) -> bool {
-    earlier_release(contents).is_none()
-}
-
-/// A host that is not down, and whose release knows nothing of memory and protection.
-#[must_use]
-pub fn earlier_release(contents: &Contents) -> Option<&Arc<Host>> {
     let mut hosts = contents.hosts.values().filter(|host| host.presence != Presence::Down);
-    hosts.find(|host| contents.load_of(host).is_none())
+    hosts.all(|host| contents.load_of(host).is_some())
 }
 
 fn declined_by<'a>(contents: &'a Contents, account: &Account) -> &'a [String] {

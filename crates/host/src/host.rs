@@ -280,6 +280,12 @@ impl Host {
         self.context.journal_distance()
     }
 
+    /// True while the service's level lets a host of an earlier release join.
+    #[must_use]
+    pub fn admits_earlier_releases(&self) -> bool {
+        self.is_shared() && !self.context.catalogue.requires_introductions()
+    }
+
     /// The names of the hosts that this one reaches only through another.
     #[must_use]
     pub fn bypassed(&self) -> Vec<String> {

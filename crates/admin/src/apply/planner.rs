@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use account::{Account, AccountId, Change, Clients, Contents, Document, Name, placement, trust};
+use account::{Account, AccountId, Change, Clients, Contents, Document, Name, trust};
 
 use super::neighbours::Neighbours;
 use crate::accounts::{check_count, check_not_deleted, check_vacancy, find_expected, new_account};
@@ -107,7 +107,9 @@ impl Planner {
         if old.is_none_or(|old| old.document.regions != document.regions) {
             check_regions(contents, document)?;
         }
-        check_releases(contents, old.map(|old| &old.document), document)?;
+        if self.api.host.admits_earlier_releases() {
+            check_no_new_fields(old.map(|old| &old.document), document)?;
+        }
         let old_clients = old.map(|old| &old.document.clients);
         check_names(old_clients, document, self.no_names[&document.name])?;
 
@@ -238,11 +240,7 @@ fn check_names(old: Option<&Clients>, new: &Document, no_names: NoNames) -> Resu
 }
 
 /// A host of an earlier release would erase a protected account, and drop `memory` from the record.
-fn check_releases(
-    contents: &Contents,
-    old: Option<&Document>,
-    new: &Document,
-) -> Result<(), ApiError> {
+fn check_no_new_fields(old: Option<&Document>, new: &Document) -> Result<(), ApiError> {
     let field = if new.is_protected && !old.is_some_and(|old| old.is_protected) {
         "protected"
     } else if new.memory_bytes.is_some_and(|it| old.is_none_or(|old| old.memory_bytes != Some(it)))
@@ -251,12 +249,10 @@ fn check_releases(
     } else {
         return Ok(());
     };
-    placement::earlier_release(contents).map_or(Ok(()), |host| {
-        Err(ApiError::conflict(format!(
-            "the host {} runs a release that does not heed '{field}': upgrade it first",
-            host.name
-        )))
-    })
+    Err(ApiError::conflict(format!(
+        "hosts of an earlier release can still join, and would not heed '{field}': upgrade or \
+         forget every host, and start none with --hold-level"
+    )))
 }
 
 /// A mistyped region would take a serving account off all hosts, and with only observers it could
@@ -305,28 +301,19 @@ fn check_not_service_ca(contents: &Contents, account: &Account) -> Result<(), Ap
 
 #[cfg(test)]
 mod tests {
-    use account::{Host, HostLoad};
-
     use super::*;
 
     #[test]
-    fn fields_that_a_running_host_would_not_heed_cannot_be_set() {
+    fn fields_that_an_earlier_release_would_not_heed_can_be_kept_or_lifted_and_not_set() {
         let plain = Document::new("shop".parse().unwrap());
         let protected = Document { is_protected: true, ..plain.clone() };
         let limited = Document { memory_bytes: Some(1 << 30), ..plain.clone() };
-        let host = Host::named("old");
-        let mut contents = Contents::default();
-        contents.apply(&Change::Host(host.clone()));
 
         for new in [&protected, &limited] {
-            let error = check_releases(&contents, Some(&plain), new).unwrap_err();
-            assert!(error.message.contains("the host old"), "{}", error.message);
-            assert!(check_releases(&contents, Some(new), new).is_ok());
-            assert!(check_releases(&contents, Some(new), &plain).is_ok());
+            assert!(check_no_new_fields(None, new).is_err());
+            assert!(check_no_new_fields(Some(&plain), new).is_err());
+            assert!(check_no_new_fields(Some(new), new).is_ok());
+            assert!(check_no_new_fields(Some(new), &plain).is_ok());
         }
-
-        let load = HostLoad { process: host.process, ..HostLoad::default() };
-        contents.apply(&Change::Load(host.name, Some(load)));
-        assert!(check_releases(&contents, None, &protected).is_ok());
     }
 }
