@@ -19,7 +19,7 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
 
 /// `POST /v1/hosts/{name}/drain`
 pub(crate) async fn drain(call: Call) -> Result<Reply, ApiError> {
-    let loaded = loaded_on(&call.api, call.name()).await;
+    let loaded = loaded(&call.api).await;
     let is_changed = change(&call, |contents, host| {
         let drained = Host { is_drained: true, ..host.clone() };
         check_others_take_over(contents, &drained)?;
@@ -108,18 +108,38 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
     }
 }
 
-/// The accounts that serve on a host. One that does not answer is taken to have none.
-async fn loaded_on(api: &Api, host: &str) -> Vec<AccountId> {
-    let mut answers = api.ask_all::<HostReport>("/v1/residents").await;
-    let residents = answers.remove(host).and_then(Result::ok).map(|report| report.residents);
-    let serving = residents.into_iter().flatten().filter(|it| it.state == ResidentState::Serving);
-    serving.map(|resident| resident.id).collect()
+/// The accounts that serve on each host that answers.
+async fn loaded(api: &Api) -> Vec<(String, AccountId)> {
+    let mut loaded = Vec::new();
+    for (host, report) in api.ask_all::<HostReport>("/v1/residents").await {
+        let residents = report.into_iter().flat_map(|report| report.residents);
+        let serving = residents.filter(|it| it.state == ResidentState::Serving);
+        loaded.extend(serving.map(|resident| (host.clone(), resident.id)));
+    }
+    loaded
 }
 
 /// An account that fits on no other host would wait, while the drained one stood empty.
-fn check_room(contents: &Contents, host: &str, loaded: &[AccountId]) -> Result<(), ApiError> {
-    let loaded = loaded.iter().filter_map(|id| contents.account_by_id(*id)).map(|it| &**it);
-    match capacity::without_room_after_loss(contents, host, loaded.collect()).first() {
+fn check_room(
+    contents: &Contents,
+    host: &str,
+    loaded: &[(String, AccountId)],
+) -> Result<(), ApiError> {
+    // The accounts that are still leaving another drained host have their room first.
+    let mut after = contents.clone();
+    let mut to_move = Vec::new();
+    for (place, id) in loaded {
+        let Some(account) = contents.account_by_id(*id) else { continue };
+        let is_leaving = contents.hosts.get(place).is_some_and(|it| it.is_drained);
+        let target = placement::hosts(contents, account).first().map(|it| it.name.as_str());
+        if place == host || is_leaving && target == Some(host) {
+            to_move.push(&**account);
+        } else if is_leaving && let Some(load) = target.and_then(|it| after.loads.get_mut(it)) {
+            load.claimed += contents.footprint(*id).memory();
+        }
+    }
+
+    match capacity::without_room_after_loss(&after, host, to_move).first() {
         None => Ok(()),
         Some(account) => Err(ApiError::conflict(format!(
             "no other host has the {} free that the account {} needs: add a host, or raise the \
@@ -177,12 +197,35 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
 
 #[cfg(test)]
 mod tests {
-    use account::Document;
+    use account::{Document, Footprint, HostLoad};
 
     use super::*;
 
     fn host(name: &str, region: &str) -> Host {
         Host { region: region.to_owned(), ..Host::named(name) }
+    }
+
+    #[test]
+    fn a_second_drain_does_not_count_on_the_room_that_the_first_needs() {
+        let mut contents = Contents::default();
+        let mut loaded = Vec::new();
+        for name in ["h1", "h2", "h3"] {
+            let host = Host { is_drained: name == "h3", ..Host::named(name) };
+            let load = HostLoad { process: host.process, room: Some(30), ..HostLoad::default() };
+            contents.apply(&Change::Host(host));
+            contents.apply(&Change::Load(name.to_owned(), Some(load)));
+        }
+        for name in ["h2", "h3"] {
+            let account = Account::new(Document::new(name.parse().unwrap()), 0);
+            let declined_by = vec!["h1".to_owned()];
+            let footprint = Footprint { data_memory: 20, declined_by, ..Footprint::default() };
+            loaded.push((name.to_owned(), account.id));
+            contents.apply(&Change::Footprint(account.id, Some(footprint)));
+            contents.apply(&Change::account(account));
+        }
+
+        assert!(check_room(&contents, "h2", &loaded[..1]).is_ok());
+        assert!(check_room(&contents, "h2", &loaded).is_err());
     }
 
     #[test]
