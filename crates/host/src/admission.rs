@@ -235,7 +235,7 @@ async fn note(context: &Context, id: AccountId, edit: impl Fn(&mut Footprint)) {
         let before = contents.footprint(id);
         let mut footprint = before.clone();
         edit(&mut footprint);
-        let change = (footprint != before).then(|| Change::Footprint(id, Some(footprint)));
+        let change = (footprint != before).then_some(Change::Footprint(id, Some(footprint)));
         Ok::<_, CatalogueError>((change.into_iter().collect(), ()))
     };
     drop(timeout(NOTE_TIMEOUT, context.catalogue.change(plan)).await);

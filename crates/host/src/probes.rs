@@ -46,12 +46,16 @@ const DYING_PAUSE: Duration = Duration::from_millis(10);
 /// The time for a suspected host to answer. One that is cut off from the catalogue's leader learns
 /// of the suspicion only from the journal, which it reads once a second.
 const ANSWER_TIME: Duration = Duration::from_millis(2500);
+/// The part of that which it does not get if it could answer through a third host.
+const TIME_FOR_CUT_OFF: Duration = Duration::from_secs(1);
 /// The round trips to the journal on top of that: the suspected host reads the suspicion, makes
 /// sure of the newest contents and writes, and this one reads the answer. Each may take two.
 const ANSWER_ROUND_TRIPS: u32 = 8;
 /// A verdict that is not written within this time is dropped. A host that was cut off would
 /// otherwise deliver all of its verdicts on the others when it is back.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A verdict counts as wrong if the process is up again within this time.
+const QUICK_RETURN: Duration = Duration::from_secs(15);
 /// How long wrong verdicts lengthen that time, and how often they double it.
 const VERDICT_MEMORY: Duration = Duration::from_secs(5 * 60);
 const MAX_DOUBLINGS: u32 = 3;
@@ -73,7 +77,7 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
             if host.presence == Presence::Down {
                 watch.stop();
             } else if watch.prober.is_none() {
-                let answer_time = watch.answer_time();
+                let answer_time = watch.resume();
                 let prober = Prober { context: Arc::clone(context), host, answer_time };
                 watch.prober = Some(tasks.spawn(prober.run()));
             }
@@ -87,8 +91,8 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
 #[derive(Default)]
 struct Watch {
     prober: Option<AbortHandle>,
-    /// How often the process was set down within the time that verdicts are remembered.
-    verdicts: u32,
+    /// How often the process was wrongly set down within the time that verdicts are remembered.
+    mistakes: u32,
     last_verdict: Option<Instant>,
 }
 
@@ -97,14 +101,17 @@ impl Watch {
         let Some(prober) = self.prober.take() else { return };
         prober.abort();
         if self.last_verdict.is_some_and(|at| at.elapsed() > VERDICT_MEMORY) {
-            self.verdicts = 0;
+            self.mistakes = 0;
         }
-        self.verdicts += 1;
         self.last_verdict = Some(Instant::now());
     }
 
-    fn answer_time(&self) -> AnswerTime {
-        let extended = ANSWER_TIME * 2_u32.pow(self.verdicts.min(MAX_DOUBLINGS));
+    /// Notes that the process is up, and returns the time that it gets to answer from now on.
+    fn resume(&mut self) -> AnswerTime {
+        if self.last_verdict.is_some_and(|at| at.elapsed() < QUICK_RETURN) {
+            self.mistakes += 1;
+        }
+        let extended = ANSWER_TIME * 2_u32.pow(self.mistakes.min(MAX_DOUBLINGS));
         AnswerTime { extended, until: Instant::now() + VERDICT_MEMORY }
     }
 }
@@ -277,9 +284,9 @@ impl Prober {
         matches!(link, Ok(Ok(_) | Err(LinkError::Refused(_))))
     }
 
-    /// A host through which the watched one answers, although it still does not directly. It is in
-    /// the region of one of the two, so that the way is no longer than before.
-    async fn find_bypass(&self) -> Option<(Arc<Host>, Stream)> {
+    /// Hosts that could connect this one to the watched one. They are in the region of one of the
+    /// two, so that the way is no longer than before.
+    fn bypasses(&self) -> Vec<Arc<Host>> {
         let context = &self.context;
         let could_help = |other: &&Arc<Host>| {
             other.is_running()
@@ -288,11 +295,16 @@ impl Prober {
                 && context.neighbours.answers_directly(other)
         };
         let contents = context.catalogue.contents();
-        let others = contents.hosts.values().filter(could_help).take(BYPASSES_TRIED);
+        contents.hosts.values().filter(could_help).take(BYPASSES_TRIED).cloned().collect()
+    }
+
+    /// A host through which the watched one answers, although it still does not directly.
+    async fn find_bypass(&self) -> Option<(Arc<Host>, Stream)> {
+        let others = self.bypasses();
         let attempt = async |other: &Arc<Host>| {
             Some((Arc::clone(other), self.link_by(Some(other)).await.ok()?))
         };
-        let mut attempts: FuturesUnordered<_> = others.map(attempt).collect();
+        let mut attempts: FuturesUnordered<_> = others.iter().map(attempt).collect();
 
         let began = Instant::now();
         while let Some(attempt) = attempts.next().await {
@@ -378,7 +390,8 @@ impl Prober {
         let mut hosts = self.context.catalogue.subscribe_to_hosts();
         let answered = hosts.wait_for(|hosts| hosts.get(&self.host.name).is_some_and(is_up));
         let travel = ANSWER_ROUND_TRIPS * self.context.neighbours.longer_detour(&asked);
-        if timeout(self.answer_time.now() + travel, answered).await.is_err() {
+        let spared = if self.bypasses().is_empty() { Duration::ZERO } else { TIME_FOR_CUT_OFF };
+        if timeout(self.answer_time.now() - spared + travel, answered).await.is_err() {
             // Identities are compared, because an equal record may be a later suspicion, written
             // after an answer that this host has missed.
             let is_silent = |listed: &Arc<Host>| {
@@ -463,4 +476,20 @@ fn is_replaceable(contents: &Contents, host: &Host) -> bool {
             && !has_leader(placement::hosts_without(contents, account, &host.name))
     };
     !contents.accounts().any(|account| account.phase == Phase::Active && is_stranded(account))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_process_that_is_soon_up_again_gets_more_time_to_answer() {
+        let mut watch = Watch::default();
+        for (away, expected) in [(60, 2500), (3, 5000), (60, 5000), (3, 10_000)] {
+            watch.prober = Some(tokio::spawn(async {}).abort_handle());
+            watch.stop();
+            sleep(Duration::from_secs(away)).await;
+            assert_eq!(watch.resume().now().as_millis(), expected);
+        }
+    }
 }
