@@ -1,5 +1,6 @@
 //! The memory of a host is divided among its accounts, and an account goes where there is room.
 
+use bytes::Bytes;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
@@ -17,8 +18,12 @@ const FULL: &str = "etcdserver: mvcc: database space exceeded";
 const LIMIT: &str = "--memory-limit=64MiB";
 
 /// A key of 256 KiB, which stays in memory.
+fn large_key(nth: usize) -> Bytes {
+    format!("{nth:08}").repeat(32 << 10).into()
+}
+
 async fn put_large_key(client: &mut Client, nth: usize) -> Result<pb::PutResponse, Status> {
-    let key = format!("{nth:08}").repeat(32 << 10).into();
+    let key = large_key(nth);
     client.call("/etcdserverpb.KV/Put", pb::PutRequest { key, ..Default::default() }).await
 }
 
@@ -151,16 +156,38 @@ async fn an_account_that_is_filled_before_it_is_first_measured_keeps_the_default
 }
 
 #[tokio::test]
+async fn an_account_whose_deletions_have_taken_it_past_the_room_is_loaded_again() {
+    let host = Host::start(&[LIMIT]);
+    let shop = host.declare(with_memory("shop", "17MiB")).await;
+    let mut client = host.connect(&shop).await;
+    for nth in 0..fill(&mut client, 0).await {
+        let delete = pb::DeleteRangeRequest { key: large_key(nth), ..Default::default() };
+        let _: pb::DeleteRangeResponse =
+            client.call("/etcdserverpb.KV/DeleteRange", delete).await.unwrap();
+    }
+
+    let host = host.stop("TERM").start();
+    assert_eq!(get(&mut soon(host.connect(&shop)).await, "order").await, None);
+}
+
+#[tokio::test]
 async fn a_branch_and_a_rollback_are_refused_without_room_for_a_copy_of_the_keys() {
     let archive = tempfile::tempdir().unwrap();
     let host = Host::start(&[LIMIT, &format!("--archive=file://{}", archive.path().display())]);
-    let mut client = host.connect(&host.declare(with_memory("shop", "12MiB")).await).await;
+    let mut client = host.connect(&host.declare(with_memory("shop", "14MiB")).await).await;
     fill(&mut client, 0).await;
 
     says(&host, "account branch shop first", "first");
     refuses(&host, "account branch shop second", "does not have free");
     refuses(&host, "account rollback shop --revision 3 --dry-run", "does not have free");
     assert_eq!(host.try_call("GET", "/v1/accounts/second", Value::Null).await.0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_budget_is_set_while_an_earlier_release_could_join_and_drop_it() {
+    let bucket = Bucket::start().await;
+    let host = Host::start_on(&bucket, &["--hold-level=5"]);
+    refuses(&host, "account create shop --memory 8MiB", "would not heed 'memory'");
 }
 
 #[tokio::test]

@@ -198,8 +198,7 @@ async fn two_hosts_that_are_cut_off_from_each_other_talk_through_a_third() {
     let relay = Relay::to(owner.peer).await;
     owner.flags.push(format!("--initial-advertise-peer-urls=https://{}", relay.address));
     let owner = owner.start();
-    let [entrance, _third] =
-        ["entrance", "third"].map(|name| start(&bucket, name));
+    let [entrance, _third] = ["entrance", "third"].map(|name| start(&bucket, name));
     let (name, credentials) = account_on(&owner, "owner").await;
 
     let fault = || relay.cut(Cut::Process(entrance.process.id()));
