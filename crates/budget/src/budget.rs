@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use parking_lot::Mutex;
 
 use crate::KIB;
-use crate::charge::{Charge, Purpose};
 use crate::pool::{MIN_LIMIT, MemoryPool};
 
 /// The memory of a member whose store is empty.
@@ -60,8 +59,25 @@ const fn with_headroom(bytes: u64) -> u64 {
     bytes + bytes / 8 + HEADROOM
 }
 
+impl MemoryPool {
+    /// The budget of one more account. It claims nothing yet.
+    #[must_use]
+    pub fn budget(&self) -> MemoryBudget {
+        MemoryBudget::new(self.clone())
+    }
+
+    /// Sets `bytes` aside for work of the host's own, which may use the reserve. `None` if they are
+    /// not free.
+    #[must_use]
+    pub fn reserve(&self, bytes: u64) -> Option<Seat> {
+        let budget = self.budget();
+        budget.set_limit(0);
+        budget.admit(bytes)
+    }
+}
+
 impl MemoryBudget {
-    pub(crate) fn new(pool: MemoryPool) -> Self {
+    fn new(pool: MemoryPool) -> Self {
         Self(Arc::new(Shared {
             limit: AtomicU64::new(pool.default_limit()),
             pool,
@@ -233,19 +249,6 @@ impl MemoryBudget {
         let mut shares = self.pool().value_share().subscribe();
         let bytes = bytes.min(*shares.borrow());
         async move { drop(shares.wait_for(|share| *share < bytes).await) }
-    }
-
-    /// Charges `bytes` to the clients. `None` if they have used up their budget.
-    #[must_use]
-    pub fn charge(&self, purpose: Purpose, bytes: usize) -> Option<Charge> {
-        let mut charge = self.empty_charge(purpose);
-        charge.resize(bytes).then_some(charge)
-    }
-
-    /// A charge of nothing so far.
-    #[must_use]
-    pub fn empty_charge(&self, purpose: Purpose) -> Charge {
-        Charge::new(self.clone(), purpose)
     }
 
     /// Adds to the charges, and returns their sum.

@@ -39,8 +39,23 @@ pub struct Charge {
     bytes: u64,
 }
 
+impl MemoryBudget {
+    /// Charges `bytes` to the clients. `None` if they have used up their budget.
+    #[must_use]
+    pub fn charge(&self, purpose: Purpose, bytes: usize) -> Option<Charge> {
+        let mut charge = self.empty_charge(purpose);
+        charge.resize(bytes).then_some(charge)
+    }
+
+    /// A charge of nothing so far.
+    #[must_use]
+    pub fn empty_charge(&self, purpose: Purpose) -> Charge {
+        Charge::new(self.clone(), purpose)
+    }
+}
+
 impl Charge {
-    pub(crate) const fn new(budget: MemoryBudget, purpose: Purpose) -> Self {
+    const fn new(budget: MemoryBudget, purpose: Purpose) -> Self {
         Self { budget, purpose, bytes: 0 }
     }
 

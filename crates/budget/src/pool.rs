@@ -7,7 +7,6 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::MIB;
-use crate::budget::{MemoryBudget, Seat};
 
 /// The room of a host that has no limit. It is small enough for any sum, and for JSON's numbers.
 const UNLIMITED: u64 = 1 << 52;
@@ -40,21 +39,6 @@ impl MemoryPool {
     pub fn new(limit: Option<u64>) -> Self {
         let value_share = watch::Sender::new(UNLIMITED);
         Self(Arc::new(Shared { limit, ledger: Mutex::default(), value_share }))
-    }
-
-    /// The budget of one more account. It claims nothing yet.
-    #[must_use]
-    pub fn budget(&self) -> MemoryBudget {
-        MemoryBudget::new(self.clone())
-    }
-
-    /// Sets `bytes` aside for work of the host's own, which may use the reserve. `None` if they are
-    /// not free.
-    #[must_use]
-    pub fn reserve(&self, bytes: u64) -> Option<Seat> {
-        let budget = self.budget();
-        budget.set_limit(0);
-        budget.admit(bytes)
     }
 
     /// The memory for all accounts together: the limit, less that of the program itself.

@@ -16,19 +16,13 @@ use std::time::Duration;
 use account::{Account, AccountId, Change, Contents, Footprint, placement};
 use basics::human_size;
 use budget::{MEMBER_BYTES, Seat};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::catalogue::CatalogueError;
 use crate::context::Context;
+use crate::loads::Turn;
 use crate::residents::Entry;
 
-/// A load has buffers beside its account's data. One runs for each so many bytes of the room.
-const ROOM_PER_LOAD: u64 = 16 << 20;
-const MIN_LOADS: u64 = 4;
-const MAX_LOADS: u64 = 32;
-/// A load keeps its turn for at most this long, so that a few which hang hold up no other.
-const LONGEST_TURN: Duration = Duration::from_secs(10);
 /// The time in which the clients of small accounts come back after the hosts have changed.
 const SMALL_ONES_FIRST: Duration = Duration::from_secs(5);
 /// The least time for which an account that every host has declined waits at one of them.
@@ -45,20 +39,6 @@ const AFTER_CRASH: Duration = Duration::from_secs(2 * 60);
 /// full must still serve.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the loads of one host share.
-pub(crate) struct Loads {
-    turns: Semaphore,
-    at_a_time: u32,
-}
-
-impl Loads {
-    /// For a host with `room` bytes for its accounts.
-    pub(crate) fn new(room: u64) -> Self {
-        let at_a_time = (room / ROOM_PER_LOAD).clamp(MIN_LOADS, MAX_LOADS) as u32;
-        Self { turns: Semaphore::new(at_a_time as usize), at_a_time }
-    }
-}
-
 /// The attempts of one account to be loaded on this host.
 pub(crate) struct Admission<'a> {
     context: &'a Context,
@@ -73,25 +53,6 @@ pub(crate) struct Admission<'a> {
 pub(crate) struct Admitted<'a> {
     pub(crate) seat: Seat,
     pub(crate) turn: Turn<'a>,
-}
-
-/// One of the loads that run at a time.
-pub(crate) struct Turn<'a>(Option<SemaphorePermit<'a>>);
-
-impl Turn<'_> {
-    /// Runs `load`, and gives the turn up when that ends or takes long.
-    pub(crate) async fn run<T>(mut self, load: impl Future<Output = T>) -> T {
-        let expire = async {
-            sleep(LONGEST_TURN).await;
-            self.0.take();
-            std::future::pending().await
-        };
-        tokio::select! {
-            biased;
-            loaded = load => loaded,
-            never = expire => never,
-        }
-    }
 }
 
 impl<'a> Admission<'a> {
@@ -113,8 +74,8 @@ impl<'a> Admission<'a> {
         }
         // A suspect loads alone, so that a further crash tells it from those that were loading
         // beside it at the last one.
-        let turns = if failed_trials > 0 { context.loads.at_a_time } else { 1 };
-        let turn = Turn(context.loads.turns.acquire_many(turns).await.ok());
+        let loads = &context.loads;
+        let turn = if failed_trials > 0 { loads.turn_alone().await } else { loads.turn().await };
         let Some(seat) = self.entry.budget.admit(needed) else {
             drop(turn);
             return Err(self.decline(needed).await);

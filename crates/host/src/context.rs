@@ -15,16 +15,16 @@ use peers::Network;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
-use crate::admission::Loads;
 use crate::catalogue::Catalogue;
 use crate::health::Health;
 use crate::link::{LinkError, Links, Purpose, Stream};
+use crate::loads::Loads;
+use crate::measurement::Measurement;
 use crate::members::Members;
 use crate::neighbours::Neighbours;
 use crate::refusals::Refusals;
 use crate::residents::{Orders, Residents};
 use crate::shares::Shares;
-use crate::usage::Measurement;
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.

@@ -26,7 +26,7 @@ use crate::context::{Context, Counters, Parts, Stage};
 use crate::link::{self, Purpose, Stream};
 use crate::members::run_beside;
 use crate::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
-use crate::{detour, health, incoming, presence, probes, residence, route, steward, tenant, usage};
+use crate::{checks, detour, incoming, presence, probes, residence, route, steward, tenant, usage};
 
 // The limits on the steps of a shutdown. Together they leave the catalogue's member time to stop
 // within the ten seconds that the process has.
@@ -153,7 +153,7 @@ impl Host {
             tokio::select! {
                 biased;
                 never = probes::watch_others(context) => never,
-                never = health::keep_checking(context) => never,
+                never = checks::keep_checking(context) => never,
                 never = detour::keep_published(context) => never,
                 never = steward::tidy_folders(context) => never,
             }
@@ -412,6 +412,6 @@ struct CloseOnDrop<'a>(&'a Context);
 impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
         self.0.advance(Stage::Closing);
-        steward::nudge_all(self.0);
+        self.0.residents.nudge_all();
     }
 }

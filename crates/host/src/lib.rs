@@ -7,13 +7,14 @@
 //! To follow a connection, read `route`, which finds the host that has the account, and then
 //! `residence`, which loads, moves and unloads it. `admission` decides whether it may be loaded,
 //! and `copies` has other hosts load it too. `probes` notices that another host has died, and
-//! `health` that this one cannot serve. `detour` publishes how far it is from the journal, `usage`
+//! `checks` that this one cannot serve. `detour` publishes how far it is from the journal, `usage`
 //! what it carries, and `link` is what hosts say to each other. None of these touches a socket, a
 //! file or TLS, so that the simulation can run them. [`Running`] adds those for a real process, and
 //! `door` has its TLS.
 
 mod admission;
 mod catalogue;
+mod checks;
 mod context;
 mod copies;
 mod detour;
@@ -22,6 +23,8 @@ mod health;
 mod host;
 mod incoming;
 mod link;
+mod loads;
+mod measurement;
 mod members;
 mod neighbours;
 mod pass_through;

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
-use crate::{health, usage};
+use crate::{checks, usage};
 
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause before a host that has answered, and is still unreachable, is suspected again.
@@ -45,7 +45,7 @@ pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(),
         // A process that stops must not overwrite the record of its successor, nor take back that
         // it is leaving.
         let is_allowed = match presence {
-            Presence::Up => context.stage() < Stage::Leaving && !health::stays_down(context),
+            Presence::Up => context.stage() < Stage::Leaving && !checks::stays_down(context),
             _ => listed.is_some_and(|listed| listed.process == own.process),
         };
         if !is_allowed {
@@ -105,7 +105,7 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
         context.may_rest.send_if_modified(|known| std::mem::replace(known, may_rest) != may_rest);
 
         if is_doubted
-            && !health::stays_down(context)
+            && !checks::stays_down(context)
             && publish(context, Presence::Up).await.is_ok()
         {
             tracing::warn!(

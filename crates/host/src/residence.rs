@@ -27,9 +27,9 @@ use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
 use crate::copies::{self, LOAD_TIMEOUT};
 use crate::link::{LinkError, Purpose};
+use crate::measurement::Measurement;
 use crate::members::run_beside;
 use crate::residents::{Entry, Orders, ResidentState, Unavailable, Visit, Visitor};
-use crate::usage::Measurement;
 use crate::{presence, tenant};
 
 /// The first and the longest pause before a failed start or move is tried again.

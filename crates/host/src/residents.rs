@@ -241,6 +241,13 @@ pub(crate) struct Residents {
 }
 
 impl Residents {
+    /// Has every account look at its orders again.
+    pub(crate) fn nudge_all(&self) {
+        for entry in self.all() {
+            entry.nudge.send_replace(());
+        }
+    }
+
     /// Counts a visitor of an account. If it has no entry, `found` makes one and spawns its task.
     pub(crate) fn visit(&self, id: AccountId, found: impl FnOnce() -> Arc<Entry>) -> Visitor {
         let mut entries = self.entries.lock();

@@ -41,13 +41,6 @@ pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
     }
 }
 
-/// Has every account look at its orders again.
-pub(crate) fn nudge_all(context: &Context) {
-    for entry in context.residents.all() {
-        entry.nudge.send_replace(());
-    }
-}
-
 /// With a shared journal, a folder is only a cache. It is of no use once its account belongs to
 /// another host, and must not outlast the erasure of its account.
 pub(crate) async fn tidy_folders(context: &Arc<Context>) -> Infallible {

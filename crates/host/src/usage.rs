@@ -3,22 +3,19 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::capacity::{self, Carried};
-use account::{AccountId, Change, Contents, Footprint, HostLoad, Size};
-use engine::Engine;
+use account::{AccountId, Change, Contents, Footprint, HostLoad};
 use engine::replication::Role;
 use tokio::time::{Instant, sleep};
 
 use crate::catalogue::CatalogueError;
 use crate::context::Context;
-use crate::residents::Entry;
+use crate::measurement::{Measurement, differ};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Smaller changes of a size, and of a rate, are not published.
-const LEAST_BYTES: u64 = 1 << 20;
+/// Smaller changes of a rate are not published.
 const LEAST_UNITS: u64 = 200;
 /// The most records that one change of the catalogue has.
 const RECORDS_AT_ONCE: usize = 256;
@@ -28,52 +25,6 @@ const CONGESTED_AFTER: Duration = Duration::from_secs(60);
 const SETTLING_TIME: Duration = Duration::from_secs(5 * 60);
 /// The pause after an account was passed on, in which both hosts publish what that has changed.
 const RELIEF_PAUSE: Duration = Duration::from_secs(15);
-
-/// The size of an account at one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Measurement {
-    size: Size,
-    data_memory: u64,
-    client_memory: u64,
-    /// What its data took when it was loaded.
-    loaded_memory: u64,
-}
-
-impl Measurement {
-    pub(crate) fn of(entry: &Entry, engine: &Engine) -> Self {
-        Self {
-            size: Size { bytes: engine.status().in_use_bytes, keys: engine.view().len() as u64 },
-            data_memory: entry.budget.data_bytes(),
-            client_memory: entry.budget.client_bytes(),
-            loaded_memory: entry.loaded_memory.load(Relaxed),
-        }
-    }
-
-    fn differs_much_from(&self, known: &Footprint) -> bool {
-        known.size.is_none_or(|size| differ(size.bytes, self.size.bytes, LEAST_BYTES))
-            || differ(known.data_memory, self.data_memory, LEAST_BYTES / 4)
-            || differ(known.client_memory, self.client_memory, LEAST_BYTES)
-    }
-
-    fn put_into(&self, known: &Footprint) -> Footprint {
-        Footprint {
-            size: Some(self.size),
-            data_memory: self.data_memory,
-            client_memory: self.client_memory,
-            first_memory: if known.size.is_some() {
-                known.first_memory
-            } else {
-                self.loaded_memory
-            },
-            ..known.clone()
-        }
-    }
-}
-
-/// True if two figures differ by `least` and by an eighth.
-fn differ(one: u64, other: u64, least: u64) -> bool {
-    one.abs_diff(other) >= least.max(one.max(other) / 8)
-}
 
 /// This host's load, as far as it is known at once.
 pub(crate) fn memory_load(context: &Context) -> HostLoad {

@@ -4,6 +4,7 @@
 //! client knows.
 
 mod access;
+mod growth;
 mod memory;
 mod range_permissions;
 mod store;
