@@ -193,7 +193,7 @@ async fn no_budget_is_set_while_an_earlier_release_could_join_and_drop_it() {
 #[tokio::test]
 async fn a_body_is_refused_unread_if_its_values_would_not_fit() {
     let host = Host::start(&[LIMIT]);
-    let document = json!({ "name": "shop", "regions": vec!["a"; 500_000] });
+    let document = json!({ "name": "shop", "regions": vec!["a"; 700_000] });
 
     let (status, answer) = host.try_call("POST", "/v1/accounts", document).await;
     assert_eq!(status, 413, "{answer}");

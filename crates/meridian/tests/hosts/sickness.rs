@@ -204,8 +204,12 @@ async fn two_hosts_that_are_cut_off_from_each_other_talk_through_a_third() {
     let fault = || relay.cut(Cut::Process(entrance.process.id()));
     is_served_again(&entrance, &credentials, fault).await;
     entrance.process.says(&["a host answers only through another"]);
-    let account = owner.until(&name, |_| true).await;
-    assert_eq!(Vec::from_iter(account["members"].as_object().unwrap().keys()), ["owner"]);
+
+    // On a slow machine the entrance may have loaded the account first, and gives it back now.
+    let is_alone = |account: &Value| account["members"].as_object().unwrap().keys().eq(["owner"]);
+    let mut client = owner.connect(&credentials).await;
+    assert_eq!(get(&mut client, "order").await.unwrap(), "sent");
+    entrance.until(&name, is_alone).await;
     assert!(findings(&entrance).await.contains("It reaches owner only through another host"));
 
     relay.cut(Cut::Nobody);
