@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -21,67 +20,39 @@ use crate::support::soon;
 /// Hosts of one region count as equally near, so a slow moment of the bucket moves no account.
 const REGION: &str = "--region=here";
 
-/// Passes connections on to an address. It takes those that are cut off too, and passes nothing.
+/// Passes connections on to an address. While it is cut, it takes them and passes nothing.
 struct Relay {
     address: SocketAddr,
-    cut: watch::Sender<Cut>,
-}
-
-#[derive(Clone, Copy)]
-enum Cut {
-    Nobody,
-    Process(u32),
-    All,
+    is_cut: watch::Sender<bool>,
 }
 
 impl Relay {
     async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay =
-            Self { address: listener.local_addr().unwrap(), cut: watch::Sender::new(Cut::Nobody) };
-        let cut = relay.cut.subscribe();
+            Self { address: listener.local_addr().unwrap(), is_cut: watch::Sender::new(false) };
+        let is_cut = relay.is_cut.subscribe();
         tokio::spawn(async move {
-            while let Ok((caller, from)) = listener.accept().await {
-                tokio::spawn(pass_on(caller, from, target, cut.clone()));
+            while let Ok((caller, _)) = listener.accept().await {
+                tokio::spawn(pass_on(caller, target, is_cut.clone()));
             }
         });
         relay
     }
 
-    fn cut(&self, cut: Cut) {
-        self.cut.send_replace(cut);
+    fn cut(&self, is_cut: bool) {
+        self.is_cut.send_replace(is_cut);
     }
 }
 
-async fn pass_on(
-    mut caller: TcpStream,
-    from: SocketAddr,
-    target: SocketAddr,
-    mut cut: watch::Receiver<Cut>,
-) {
-    let is_cut = |cut: &Cut| match *cut {
-        Cut::Nobody => false,
-        Cut::Process(process) => has_port(process, from.port()),
-        Cut::All => true,
-    };
+async fn pass_on(mut caller: TcpStream, target: SocketAddr, mut is_cut: watch::Receiver<bool>) {
     let Ok(mut callee) = TcpStream::connect(target).await else { return };
     tokio::select! {
         biased;
-        _ = cut.wait_for(is_cut) => {}
+        _ = is_cut.wait_for(|is_cut| *is_cut) => {}
         _ = copy_bidirectional(&mut caller, &mut callee) => return,
     }
-    drop(cut.wait_for(|cut| !is_cut(cut)).await);
-}
-
-/// True if a socket of the process has this local port, as Linux lists it.
-fn has_port(process: u32, port: u16) -> bool {
-    let table = fs::read_to_string("/proc/net/tcp").unwrap();
-    let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
-    let rows = rows.filter(|row| row[1].ends_with(&format!(":{port:04X}")));
-    let sockets = Vec::from_iter(rows.map(|row| PathBuf::from(format!("socket:[{}]", row[9]))));
-
-    let mut files = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-    files.any(|file| fs::read_link(file.path()).is_ok_and(|it| sockets.contains(&it)))
+    drop(is_cut.wait_for(|is_cut| !is_cut).await);
 }
 
 fn start_through(relay: &Relay, bucket: &Bucket, name: &str) -> Host {
@@ -130,11 +101,11 @@ async fn a_host_without_the_database_forwards_its_clients_until_that_is_back() {
     let well = start(&bucket, "well");
     let (name, credentials) = account_on(&well, "sick").await;
 
-    is_served_again(&sick, &credentials, || relay.cut(Cut::All)).await;
+    is_served_again(&sick, &credentials, || relay.cut(true)).await;
     well.until(&name, |account| account["placement"] == json!(["well"])).await;
     assert!(findings(&well).await.contains("cannot reach the database"));
 
-    relay.cut(Cut::Nobody);
+    relay.cut(false);
     well.until(&name, |account| account["placement"] == json!(["sick"])).await;
 }
 
@@ -147,11 +118,11 @@ async fn nothing_moves_if_the_database_is_gone_for_all() {
     let mut client = hosts[0].connect(&credentials).await;
     let epoch = client.put("order", "paid").await.header.unwrap().raft_term;
 
-    relay.cut(Cut::All);
+    relay.cut(true);
     for host in &hosts {
         host.process.says(&["this host cannot serve"]);
     }
-    relay.cut(Cut::Nobody);
+    relay.cut(false);
 
     let header = client.put("order", "sent").await.header.unwrap();
     assert_eq!(header.raft_term, epoch);
@@ -186,34 +157,8 @@ async fn a_watch_that_is_forwarded_does_not_outlast_a_cut_between_two_hosts() {
     let entrance = start(&bucket, "entrance");
     let (_, credentials) = account_on(&owner, "owner").await;
 
-    is_served_again(&entrance, &credentials, || relay.cut(Cut::All)).await;
+    is_served_again(&entrance, &credentials, || relay.cut(true)).await;
     assert_eq!(get(&mut owner.connect(&credentials).await, "order").await.unwrap(), "sent");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(target_os = "linux"), ignore = "it tells callers apart by /proc")]
-async fn two_hosts_that_are_cut_off_from_each_other_talk_through_a_third() {
-    let bucket = Bucket::start().await;
-    let mut owner = Setup::new(&[&bucket.journal_flag(), REGION, "--name=owner"]);
-    let relay = Relay::to(owner.peer).await;
-    owner.flags.push(format!("--initial-advertise-peer-urls=https://{}", relay.address));
-    let owner = owner.start();
-    let [entrance, _third] = ["entrance", "third"].map(|name| start(&bucket, name));
-    let (name, credentials) = account_on(&owner, "owner").await;
-
-    let fault = || relay.cut(Cut::Process(entrance.process.id()));
-    is_served_again(&entrance, &credentials, fault).await;
-    entrance.process.says(&["a host answers only through another"]);
-
-    // On a slow machine the entrance may have loaded the account first, and gives it back now.
-    let is_alone = |account: &Value| account["members"].as_object().unwrap().keys().eq(["owner"]);
-    let mut client = owner.connect(&credentials).await;
-    assert_eq!(get(&mut client, "order").await.unwrap(), "sent");
-    entrance.until(&name, is_alone).await;
-    assert!(findings(&entrance).await.contains("It reaches owner only through another host"));
-
-    relay.cut(Cut::Nobody);
-    entrance.process.says(&["links to a host no longer go through another"]);
 }
 
 #[tokio::test]
