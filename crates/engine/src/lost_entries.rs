@@ -60,7 +60,8 @@
 //! the archive goes. Unless it would itself have noticed any loss that this event can cause, or
 //! the database rules one out for all its stores, it begins a new timeline (`commit/gate.rs`): the
 //! keys stay, the revision jumps above all that can have been given out, and clients list again.
-//! That brings no write back, but no revision gets a second content.
+//! That brings no write back, but no revision gets a second content. Linearizable reads wait for
+//! it on every member, so they never show a revision below an acknowledged one.
 //!
 //! # Limits
 //!

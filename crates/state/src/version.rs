@@ -26,6 +26,8 @@ pub struct Level(pub u32);
 impl Level {
     /// The level of programs that were released before levels existed.
     pub const FIRST: Self = Self(1);
+    /// From this level on, a timeline can begin.
+    pub const TIMELINES: Self = Self(3);
     /// From this level on, a shared checkpoint may name value files instead of holding all values.
     pub const PACKS: Self = Self(5);
     /// A member of this level shows its peers that it uses their journal, and asks the same of

@@ -32,6 +32,14 @@ pub(super) enum Doubt {
     Loss(String),
 }
 
+/// Whether the end of the journal is known to be the end of all that was acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Footing {
+    /// It is, in this incarnation of the database, if that tells one.
+    Sound(Option<Incarnation>),
+    Doubtful,
+}
+
 /// Compares the database's present incarnation, and the archive's revision, with what the store has
 /// accounted for.
 pub(crate) struct Continuity {
@@ -152,6 +160,25 @@ impl Continuity {
     /// change, which only the leader can do.
     pub(super) fn is_free_of_doubt(&self, revision: Revision) -> bool {
         revision >= self.archived && self.present().is_none_or(|present| self.has_settled(present))
+    }
+
+    /// What a linearizable read can rely on. Any member may weigh a change against what it has
+    /// witnessed itself, so followers need not wait for the leader's record of a mere restart.
+    pub(super) fn footing(&self, revision: impl FnOnce() -> Revision) -> Footing {
+        if self.archived > Revision::default() && revision() < self.archived {
+            return Footing::Doubtful;
+        }
+
+        let present = self.present();
+        let may_have_lost = self.settled.zip(present).is_some_and(|(settled, present)| {
+            !self.has_settled(present)
+                && settled.doubt(present, self.witness).is_some()
+                && self.continuation(present) != Continuation::Lossless
+        });
+        if may_have_lost {
+            return Footing::Doubtful;
+        }
+        Footing::Sound(present)
     }
 
     /// True if the leader of `epoch` may append now to end a doubt, which then counts as an

@@ -1,7 +1,7 @@
 //! Keeps a leader from giving out revisions that a forgotten part of the history may have had.
 //!
 //! `continuity` decides whether there is a doubt, and this module acts on it (`lost_entries.rs` has
-//! the whole argument). A doubt must be caught at three places:
+//! the whole argument). A doubt must be caught at four places:
 //!
 //! * Before commands are ordered. The leader passes [`Node::may_order`], and in doubt first begins
 //!   a timeline, which costs clients one list and is safe whether or not anything was lost. A
@@ -12,19 +12,20 @@
 //! * At the next start. [`keep_incarnation_record`] notes beside the journal what has been
 //!   accounted for, and only after it has been, so that a crash in between leaves the doubt to the
 //!   next leader.
-//!
-//! Reads do not pass the gate, because they give out no revision.
+//! * Before a linearizable read is answered. The end of a journal that has lost entries lies below
+//!   revisions that clients have seen, so [`Shared::catch_up_beyond_doubt`] waits for the timeline.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Journal, JournalError, Objects};
-use state::{Cluster, Command, Epoch, Timeline};
+use state::{Cluster, Command, Epoch, Level, Timeline};
 
 use super::backlog::Batch;
-use super::continuity::Doubt;
+use super::continuity::{Doubt, Footing};
 use super::node::Node;
 use super::shared::Shared;
+use crate::error::EngineError;
 use crate::incarnation::{self, Continuation, Incarnation};
 use crate::level::{check_command, next_level};
 use crate::status::{Role, StopReason};
@@ -32,6 +33,8 @@ use crate::status::{Role, StopReason};
 /// How often a member compares the database's incarnation with the recorded one. That needs no
 /// request if they agree.
 const RECORD_INTERVAL: Duration = Duration::from_millis(250);
+/// How often a read looks whether a doubt has ended.
+const DOUBT_POLL: Duration = Duration::from_millis(20);
 /// The pause after the database has failed to answer.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -153,6 +156,47 @@ impl Node {
             let error = self.stop(StopReason::Overtaken, why.to_owned());
             self.abort(&error);
         }
+    }
+}
+
+/// The step of a linearizable read that guards against a gap in the history.
+impl Shared {
+    /// Repeats `catch_up` until it has run from beginning to end on a history that is not in doubt.
+    /// The caller sets the time-out.
+    pub(crate) async fn catch_up_beyond_doubt<F: Future<Output = Result<(), EngineError>>>(
+        &self,
+        catch_up: impl Fn() -> F,
+    ) -> Result<(), EngineError> {
+        loop {
+            // A look afterwards is not enough: the doubt may have ended by a timeline whose entry
+            // was appended after the journal had answered. A look before is not either, because it
+            // may be this very request that finds the database changed.
+            let before = self.footing();
+            catch_up().await?;
+            if before != Footing::Doubtful && before == self.footing() {
+                return Ok(());
+            }
+
+            while self.footing() == Footing::Doubtful {
+                // A member that rests would not judge the change until its next write.
+                self.inbox.wake();
+                tokio::time::sleep(DOUBT_POLL).await;
+                self.check_not_diverged()?;
+                if self.inbox.is_closed() {
+                    return Err(EngineError::Stopped);
+                }
+            }
+        }
+    }
+
+    fn footing(&self) -> Footing {
+        let footing = self.continuity.lock().footing(|| self.view().revision());
+
+        // No timeline can begin below this level, so a wait would gain nothing.
+        if footing == Footing::Doubtful && self.status.lock().cluster.level() < Level::TIMELINES {
+            return Footing::Sound(None);
+        }
+        footing
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
     // The caller may have added or registered itself in an entry that this member has not applied
     // yet. If it were refused, it would take the leader for dead and claim the next epoch.
     let is_ahead = || hello.applied > *driver.applied.borrow();
-    if is_ahead() && driver.catch_up().await.is_err() {
+    if is_ahead() && driver.catch_up_with_journal().await.is_err() {
         return false;
     }
     let Familiarity { is_listed, is_registered, means_this_process } =

@@ -232,10 +232,28 @@ impl DriverHandle {
     }
 
     /// Waits until every entry is published that any member may have acknowledged before this call.
-    ///
+    /// If the database may have lost some of those, it waits for the timeline that follows them.
+    pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+        self.in_time(self.shared.catch_up_beyond_doubt(|| self.apply_to_end())).await
+    }
+
+    /// Waits until every entry is published that the journal has now. This is for connections of
+    /// followers, without which a leader could not end a doubt by vouching.
+    pub(super) async fn catch_up_with_journal(&self) -> Result<(), EngineError> {
+        self.in_time(self.apply_to_end()).await
+    }
+
+    async fn in_time(
+        &self,
+        work: impl Future<Output = Result<(), EngineError>>,
+    ) -> Result<(), EngineError> {
+        let timeout = self.shared.options.request_timeout;
+        tokio::time::timeout(timeout, work).await.map_err(|_| EngineError::Timeout)?
+    }
+
     /// The leader is no exception. It may have been suspended and replaced without knowing it, and
     /// only the journal can tell.
-    pub(crate) async fn catch_up(&self) -> Result<(), EngineError> {
+    async fn apply_to_end(&self) -> Result<(), EngineError> {
         if basics::planted("read-without-barrier") {
             return Ok(());
         }
@@ -243,22 +261,16 @@ impl DriverHandle {
         // Two things can prove where the journal ended when this call began, and whichever comes
         // first is used. On a busy leader that is often one of its own appends.
         let next_append = Slot(self.shared.next_append.load(Ordering::Acquire));
-        let caught_up = async {
-            tokio::select! {
-                biased;
-                // An append that started after this call has found its slot free, so all that was
-                // acknowledged before is in lower slots, and was applied first. An append that was
-                // in flight already proves nothing: it may have been committed long ago, with its
-                // answer still on the way.
-                result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append),
-                // Otherwise the journal is asked, by this member or for it.
-                end = self.reach_end() => end,
-            }
+        let end = tokio::select! {
+            biased;
+            // An append that started after this call has found its slot free, so all that was
+            // acknowledged before is in lower slots, and was applied first. An append that was in
+            // flight already proves nothing: it may have been committed long ago, with its answer
+            // still on the way.
+            result = wait_for(&self.applied_own, next_append) => result.map(|()| next_append)?,
+            // Otherwise the journal is asked, by this member or for it.
+            end = self.reach_end() => end?,
         };
-
-        let timeout = self.shared.options.request_timeout;
-        let end =
-            tokio::time::timeout(timeout, caught_up).await.map_err(|_| EngineError::Timeout)??;
 
         let applied = self.shared.status.lock().applied;
         assert!(applied >= end, "a linearizable read sees the journal up to its end");

@@ -25,7 +25,7 @@ pub(super) fn level(command: &Command) -> Level {
         | Command::DigestIs { .. }
         | Command::Downgrade { .. } => Level::FIRST,
         Command::LearnerAdd { .. } => Level(2),
-        Command::Timeline(_) => Level(3),
+        Command::Timeline(_) => Level::TIMELINES,
         Command::MembersClear | Command::Import(_) => Level(4),
         Command::Presence(_) => Presence::LEVEL,
         Command::Txn(txn) => txn_level(txn),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use engine::incarnation::Continuation;
 use engine::replication::Hello;
 use engine::timeline::{Bases, RollbackError};
-use engine::{Database, Incarnation, StopReason};
+use engine::{Database, EngineError, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
 use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
@@ -155,6 +155,51 @@ async fn members_without_disks_begin_a_timeline_after_a_promotion_and_only_once(
     std::fs::remove_dir_all(site.dir().join("1")).unwrap_or_default();
     let again = site.start(1).await.engine.commit(put("new", "")).await.unwrap();
     assert_eq!(again.revision, next.next());
+}
+
+#[tokio::test]
+async fn no_member_reads_below_an_acknowledged_revision_while_a_loss_is_possible() {
+    for (account, is_timeline) in [(Continuation::Unproven, true), (Continuation::Lossless, false)]
+    {
+        let (site, database, all) = on_database(2).await;
+        for one in all.into_iter().rev() {
+            one.kill().await;
+        }
+        for n in ["1", "2"] {
+            std::fs::remove_dir_all(site.dir().join(n)).unwrap_or_default();
+        }
+        *database.account.lock() = Some(Continuation::Pending);
+        database.present.lock().branch += 1;
+
+        let all = [site.start(1).await, site.start(2).await];
+        let reads = all.each_ref().map(|one| {
+            let engine = one.engine.clone();
+            tokio::spawn(async move {
+                loop {
+                    match engine.linearizable_view().await {
+                        Err(EngineError::Timeout) => {}
+                        view => return view.unwrap().revision(),
+                    }
+                }
+            })
+        });
+        run_timers(Duration::from_millis(300)).await;
+        assert!(reads.iter().all(|read| !read.is_finished()));
+
+        *database.account.lock() = Some(account);
+        for read in reads {
+            let revision = read.await.unwrap();
+            assert_eq!(revision > Revision(4), is_timeline, "{account:?}: {revision}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_read_of_a_store_behind_its_archive_is_above_it() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    only.engine.stay_above(Revision(1 << 40));
+    assert!(only.engine.linearizable_view().await.unwrap().revision() > Revision(1 << 40));
 }
 
 #[tokio::test]
