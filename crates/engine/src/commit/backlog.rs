@@ -234,6 +234,12 @@ impl Backlog {
         }
     }
 
+    /// Fails the queued commands of local clients, none of which has been sent anywhere.
+    pub(crate) fn refuse_queued(&mut self, error: &EngineError) {
+        let refused = self.remove_if(|source| matches!(source, Source::Client(_)));
+        self.fail_removed(refused, error);
+    }
+
     /// Fails the queued commands of local clients that add data.
     pub(super) fn refuse_growth(&mut self, error: &EngineError) {
         let grows = |pending: &Pending| {

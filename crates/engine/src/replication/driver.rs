@@ -664,6 +664,11 @@ impl Coordinator for Driver {
 
     fn refused(&mut self, node: &mut Node, entry: &Entry, error: &EngineError) {
         self.step(node, Event::AppendRefused(entry, error));
+
+        // A candidate's clients wait for its claim. Their commands would find no room either.
+        if node.role == Role::Candidate && matches!(error, EngineError::NoSpace) {
+            node.backlog.refuse_queued(error);
+        }
     }
 
     fn shut_down(&mut self, node: &mut Node) {

@@ -19,6 +19,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use journal::{Journal, JournalError, Objects};
@@ -33,6 +34,8 @@ use super::process::Process;
 const PREFIX: &str = "store.peer.";
 /// With more such objects than this, they are those of starts that have failed.
 const MAX_LEFT_OVER: usize = 16;
+/// The pause before a full backend is offered the object again.
+const FULL_PAUSE: Duration = Duration::from_millis(100);
 
 /// The way from one process to its peers.
 pub(crate) struct Introduction {
@@ -76,15 +79,20 @@ impl Introduction {
 
     /// Stores the process's object, unless that is done. If the backend refuses, so do the peers,
     /// and the next connection tries again.
-    pub(crate) async fn store(&self) {
+    pub(crate) async fn store(&self) -> Result<(), JournalError> {
+        let Some(process) = self.id() else { return Ok(()) };
         if self.is_stored.load(Relaxed) {
-            return;
+            return Ok(());
         }
-        let Some(process) = self.id() else { return };
+
         match self.objects.put(&name(process), stream::empty().boxed()).await {
             Ok(()) | Err(JournalError::Occupied(_)) => self.is_stored.store(true, Relaxed),
-            Err(error) => tracing::debug!(%error, "cannot store the id of this process"),
+            Err(error) => {
+                tracing::debug!(%error, "cannot store the id of this process");
+                return Err(error);
+            }
         }
+        Ok(())
     }
 
     /// Deletes the object of a process that `cluster` lists as `member`, and those among `listed`
@@ -126,8 +134,13 @@ impl Introduction {
 
         let processes =
             self.id().map(|caller| Processes { caller, callee: process_of(cluster, callee) });
-        if self.id().is_some_and(|own| process_of(cluster, hello.member) != own) {
-            self.store().await;
+        let is_unregistered = self.id().is_some_and(|own| process_of(cluster, hello.member) != own);
+        if is_unregistered && let Err(JournalError::Full(_)) = self.store().await {
+            // The callee would refuse this process as a stranger, which hides the cause.
+            tokio::time::sleep(FULL_PAUSE).await;
+            return Err("the journal is full, so this process cannot show that it uses it: make \
+                        room in the backend"
+                .into());
         }
 
         let opened = self.peers.connect(callee, urls, Hello { processes, ..hello }).await;

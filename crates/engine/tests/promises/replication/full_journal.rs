@@ -1,8 +1,9 @@
-//! A leader that restarts while the database is full.
+//! A member that restarts while the database is full.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use engine::EngineError;
 use engine::replication::Role;
 
 use super::repair::{Site, until};
@@ -21,6 +22,8 @@ async fn it_serves_reads_and_leads_a_new_epoch_once_there_is_room() {
     let again = site.cluster.try_start_on(journal.clone(), 1).await.unwrap();
     assert_eq!(again.engine.linearizable_view().await.unwrap().revision(), written);
     assert_ne!(again.engine.status().role, Role::Leader);
+    assert_eq!(again.engine.commit(put("key", "")).await.unwrap_err(), EngineError::NoSpace);
+    assert!(again.engine.status().journal_is_full);
 
     journal.full.store(false, Ordering::SeqCst);
     until(|| again.engine.status().role == Role::Leader).await;
