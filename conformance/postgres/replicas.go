@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -71,18 +70,6 @@ func (r *Replicas) bringUp(ctx context.Context, names []string) {
 		r.follow(ctx, standby, r.Primary)
 	}
 	r.Primary.execute(ctx, "CREATE USER "+User, "GRANT pg_read_all_stats TO "+User, fmt.Sprintf("CREATE DATABASE %s OWNER %s", name, User))
-}
-
-// findPrograms finds the directory that POSTGRES_BIN names, or else that of a PostgreSQL from Debian's packages.
-func findPrograms() (string, error) {
-	if named := os.Getenv("POSTGRES_BIN"); named != "" {
-		return named, nil
-	}
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	if len(found) == 0 {
-		return "", errors.New("PostgreSQL is not installed: run conformance/postgres/install.sh, or set POSTGRES_BIN")
-	}
-	return filepath.Dir(found[len(found)-1]), nil
 }
 
 func (r *Replicas) data(s *Server) string { return filepath.Join(r.dir, s.Name) }

@@ -6,10 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +14,7 @@ import (
 
 	"conformance/must"
 	"conformance/options"
+	"conformance/postgres"
 	"conformance/process"
 )
 
@@ -40,13 +38,13 @@ type patroni struct {
 
 func startPatroni(s *stage, address string, store *clientv3.Client) *patroni {
 	dir := s.folder("patroni")
-	owner := giveToPostgres(dir)
+	owner := postgres.Give(dir)
 	// That user may be unable to read the repository.
 	packages := filepath.Join(dir, "packages")
 	must.Do(os.CopyFS(packages, os.DirFS(filepath.Join(options.Root(), "bin/survivors/patroni"))))
 
 	ports := must.Get(process.FreePorts(2))
-	settings := map[string]string{"STORE": address, "DIR": dir, "PROGRAMS": postgresPrograms(),
+	settings := map[string]string{"STORE": address, "DIR": dir, "PROGRAMS": postgres.Programs(),
 		"API": fmt.Sprint("127.0.0.1:", ports[0]), "DATABASE": fmt.Sprint("127.0.0.1:", ports[1])}
 	file := filepath.Join(dir, "patroni.yaml")
 	must.Do(os.WriteFile(file, []byte(os.Expand(patroniConfiguration, func(name string) string { return settings[name] })), 0o644))
@@ -86,25 +84,4 @@ func (p *patroni) write(ctx context.Context) (position int64) {
 	must.Get(conn.Exec(ctx, "CREATE TABLE IF NOT EXISTS writes (at timestamptz); INSERT INTO writes VALUES (now())"))
 	must.Do(conn.QueryRow(ctx, "SELECT (pg_current_wal_lsn() - '0/0')::bigint").Scan(&position))
 	return position
-}
-
-// giveToPostgres gives a folder to the user that PostgreSQL runs as, since it refuses root. The result is nil for the current user.
-func giveToPostgres(dir string) *syscall.Credential {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	account := must.Get(user.Lookup("postgres"))
-	uid, gid := must.Get(strconv.Atoi(account.Uid)), must.Get(strconv.Atoi(account.Gid))
-	must.Do(os.Chown(dir, uid, gid))
-	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-}
-
-// postgresPrograms is the directory that POSTGRES_BIN names, or else that of a PostgreSQL from Debian's packages.
-func postgresPrograms() string {
-	if named := os.Getenv("POSTGRES_BIN"); named != "" {
-		return named
-	}
-	found := must.Get(filepath.Glob("/usr/lib/postgresql/*/bin/initdb"))
-	must.Do(expect(len(found) > 0, "PostgreSQL is not installed: run conformance/postgres/install.sh, or set POSTGRES_BIN"))
-	return strings.TrimSuffix(found[len(found)-1], "/initdb")
 }

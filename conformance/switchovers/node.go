@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -20,6 +18,7 @@ import (
 
 	"conformance/cluster"
 	"conformance/must"
+	"conformance/postgres"
 	"conformance/process"
 )
 
@@ -45,9 +44,9 @@ func newNode(name, parent, store string) *node {
 		address: fmt.Sprint("127.0.0.1:", ports[0]), api: fmt.Sprint("127.0.0.1:", ports[1])}
 	n.replication = must.Get(cluster.NewProxy(n.address))
 	must.Do(os.Mkdir(n.dir, 0o755))
-	owner := giveToPostgres(n.dir)
+	owner := postgres.Give(n.dir)
 
-	settings := map[string]string{"SCOPE": scope, "NAME": name, "STORE": store, "DIR": n.dir, "PROGRAMS": postgresPrograms(),
+	settings := map[string]string{"SCOPE": scope, "NAME": name, "STORE": store, "DIR": n.dir, "PROGRAMS": postgres.Programs(),
 		"API": n.api, "DATABASE": n.address, "REPLICATION": n.replication.Address()}
 	file := filepath.Join(n.dir, "patroni.yaml")
 	must.Do(os.WriteFile(file, []byte(os.Expand(configuration, func(name string) string { return settings[name] })), 0o644))
@@ -72,7 +71,7 @@ func (n *node) stop() error { return n.process.Stop(process.Patient(waitLimit)) 
 // shutDown kills Patroni, and then has PostgreSQL make the same clean shutdown as in a switchover.
 func (n *node) shutDown(ctx context.Context) {
 	n.process.Kill()
-	command := process.Command(ctx, filepath.Join(postgresPrograms(), "pg_ctl"), "stop", "--mode=fast", "--pgdata", n.data(),
+	command := process.Command(ctx, filepath.Join(postgres.Programs(), "pg_ctl"), "stop", "--mode=fast", "--pgdata", n.data(),
 		fmt.Sprint("--timeout=", process.Patient(waitLimit).Seconds()))
 	command.Dir, command.SysProcAttr = n.dir, &syscall.SysProcAttr{Credential: n.spec.User}
 	if said, err := command.CombinedOutput(); err != nil {
@@ -156,27 +155,4 @@ func (n *node) awaitRole(ctx context.Context, role string) {
 		err := n.call(ctx, http.MethodGet, "/"+role, "")
 		return err == nil, fmt.Sprint(err)
 	}, n.process))
-}
-
-// giveToPostgres gives a folder to the user that PostgreSQL runs as, since it refuses root. The result is nil for the current user.
-func giveToPostgres(dir string) *syscall.Credential {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	account := must.Get(user.Lookup("postgres"))
-	uid, gid := must.Get(strconv.Atoi(account.Uid)), must.Get(strconv.Atoi(account.Gid))
-	must.Do(os.Chown(dir, uid, gid))
-	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-}
-
-// postgresPrograms is the directory that POSTGRES_BIN names, or else that of a PostgreSQL from Debian's packages.
-func postgresPrograms() string {
-	if named := os.Getenv("POSTGRES_BIN"); named != "" {
-		return named
-	}
-	found := must.Get(filepath.Glob("/usr/lib/postgresql/*/bin/initdb"))
-	if len(found) == 0 {
-		must.Do(errors.New("PostgreSQL is not installed: run conformance/postgres/install.sh, or set POSTGRES_BIN"))
-	}
-	return filepath.Dir(found[len(found)-1])
 }

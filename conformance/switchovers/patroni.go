@@ -15,6 +15,7 @@ import (
 	"conformance/hosts"
 	"conformance/must"
 	"conformance/options"
+	"conformance/postgres"
 	"conformance/process"
 )
 
@@ -64,7 +65,7 @@ func (p *patroni) start(ctx context.Context) {
 	must.Do(os.Chmod(p.dir, 0o755))
 	must.Do(os.CopyFS(filepath.Join(p.dir, packages), os.DirFS(filepath.Join(options.Root(), "bin/survivors/patroni"))))
 	must.Do(os.Mkdir(filepath.Join(p.dir, bytecode), 0o755))
-	giveToPostgres(filepath.Join(p.dir, bytecode))
+	postgres.Give(filepath.Join(p.dir, bytecode))
 
 	p.store = must.Get(cluster.StartServer(cluster.ServerOptions{Binary: options.Tool("etcd")}))
 	p.primary, p.standby = newNode("pg1", p.dir, p.store.Endpoint), newNode("pg2", p.dir, p.store.Endpoint)
