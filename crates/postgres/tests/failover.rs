@@ -221,7 +221,7 @@ async fn a_change_is_lossless_only_if_each_process_has_come_along_or_left_before
         let pair = Pair::start();
         let writer = as_member(open(&pair).await);
         assert!(matches!(append(&writer, 1, 1).await, Append::Committed));
-        let writer = Some(writer).filter(|_| !has_left_before);
+        let writer = (!has_left_before).then_some(writer);
         if has_left_before {
             pair.until(0, "SELECT count(*) = 0 FROM pg_locks WHERE locktype = 'advisory'");
         }

@@ -38,7 +38,7 @@ impl Process {
         self.is_connected = false;
         if let Some(heard) = self.heard.take() {
             self.judge.hear(lifetime, heard.into_iter(), is_shut_down);
-            self.saw_end_of = Some(lifetime).filter(|_| is_shut_down);
+            self.saw_end_of = is_shut_down.then_some(lifetime);
         }
     }
 }
