@@ -127,6 +127,11 @@ impl Bucket {
         self.store().is_receiving()
     }
 
+    /// See [`Store::may_miss`].
+    pub(crate) fn may_miss(&self) -> bool {
+        self.store().may_miss()
+    }
+
     fn store(&self) -> Arc<dyn Store> {
         Arc::clone(&self.shared.store.lock())
     }
@@ -229,6 +234,12 @@ impl Bucket {
             Ok(listed.into_iter().filter_map(relative).collect::<Vec<_>>())
         };
         Ok(self.send(Operation::List, folder, request).await?.unwrap_or_default())
+    }
+
+    /// True if a listing shows the object.
+    pub(crate) async fn is_listed(&self, key: &str) -> Result<bool, Error> {
+        let request = |store: Arc<dyn Store>, key: String| async move { store.lists(&key).await };
+        Ok(self.send(Operation::List, key, request).await?.unwrap_or_default())
     }
 
     /// Deletes an object if it exists.

@@ -7,7 +7,6 @@ use futures::future::{BoxFuture, join_all, try_join_all};
 use journal::JournalError;
 use journal::remote::Failure;
 use journal::remote::items::{Item, Items, Name, Purpose, Range};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::bucket::Bucket;
@@ -20,19 +19,12 @@ const MAX_WINDOW: usize = 32;
 /// The time after which a read of slots returns what it has, well within the caller's time-out.
 const READ_FOR: Duration = Duration::from_millis(400);
 
-/// For up to 15 minutes after versioning is turned on, S3 may answer that a new object does not
-/// exist: <https://docs.aws.amazon.com/AmazonS3/latest/userguide/manage-versioning-examples.html>.
-/// For this long after such an answer, each absence is confirmed by a listing.
-const MISSES_LAST: Duration = Duration::from_secs(20 * 60);
-
 /// The reads of an object that a listing shows, before the outcome counts as unknown.
 const LISTED_READS: usize = 4;
 
 /// [`Items`] below the prefix of a bucket.
 pub(crate) struct BucketItems {
     bucket: Bucket,
-    /// When a read last missed an object that existed.
-    missed: Mutex<Option<Instant>>,
 }
 
 pub(crate) fn key(name: &Name) -> String {
@@ -41,13 +33,7 @@ pub(crate) fn key(name: &Name) -> String {
 
 impl BucketItems {
     pub(crate) const fn new(bucket: Bucket) -> Self {
-        Self { bucket, missed: Mutex::new(None) }
-    }
-
-    /// Reads an object, and believes that it is missing unless the store has just been wrong.
-    async fn find(&self, name: Name, portion: Portion) -> Result<Option<Item>, Failure> {
-        let has_missed = self.missed.lock().is_some_and(|at| at.elapsed() < MISSES_LAST);
-        if has_missed { self.insist(name, portion).await } else { self.read(name, portion).await }
+        Self { bucket }
     }
 
     /// Reads an object, and reports it as missing only if a listing lacks it too.
@@ -56,8 +42,7 @@ impl BucketItems {
             if let Some(item) = self.read(name.clone(), portion).await? {
                 return Ok(Some(item));
             }
-            let listed = self.names(&name.partition).await?;
-            if listed.iter().all(|(_, listed)| *listed != name) {
+            if !self.bucket.is_listed(&key(&name)).await? {
                 return Ok(None);
             }
         }
@@ -153,19 +138,19 @@ impl Items for BucketItems {
     }
 
     fn get(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
-        self.find(name, Portion::Whole).boxed()
+        self.read(name, Portion::Whole).boxed()
     }
 
     fn header(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
-        self.find(name, Portion::Header).boxed()
+        self.read(name, Portion::Header).boxed()
     }
 
     fn look_again(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
         self.insist(name, Portion::Whole).boxed()
     }
 
-    fn note_miss(&self) {
-        *self.missed.lock() = Some(Instant::now());
+    fn may_miss(&self) -> bool {
+        self.bucket.may_miss()
     }
 
     fn range(&self, _: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {

@@ -8,11 +8,12 @@ use futures::TryStreamExt;
 use journal::Object;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzure;
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 
 use super::transport::Transport;
-use super::{Blob, Condition, Lifecycle, Store};
+use super::{Blob, Condition, Lifecycle, Store, is_in_folder};
 use crate::error::{Error, ErrorKind};
 use crate::refusal::Refusal;
 
@@ -139,6 +140,15 @@ impl Store for LibraryStore {
         Ok(objects.try_collect().await?)
     }
 
+    async fn lists(&self, key: &str) -> Result<bool, Error> {
+        let Client::S3 { plain, .. } = &self.client else { return is_in_folder(self, key).await };
+
+        // Unlike the library's other listings, this one takes a prefix that is no folder. Of all
+        // keys with that prefix, the key itself comes first.
+        let listed = plain.list_paginated(Some(key), PaginatedListOptions::default()).await?;
+        Ok(listed.result.objects.iter().any(|object| object.location.as_ref() == key))
+    }
+
     async fn delete(&self, key: &str) -> Result<(), Error> {
         self.client().delete(&path(key)?).await.map_err(|error| failed_delete(error, key))
     }
@@ -153,6 +163,10 @@ impl Store for LibraryStore {
 
     async fn lifecycle(&self) -> Lifecycle {
         self.transport.lifecycle()
+    }
+
+    fn may_miss(&self) -> bool {
+        self.transport.may_miss()
     }
 
     fn is_receiving(&self) -> bool {

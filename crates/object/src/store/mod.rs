@@ -61,6 +61,11 @@ pub(crate) trait Store: Send + Sync + 'static {
         Err(Error::new(ErrorKind::Unsupported, "the store cannot list all levels of a prefix"))
     }
 
+    /// True if a listing shows the object `key`.
+    async fn lists(&self, key: &str) -> Result<bool, Error> {
+        is_in_folder(self, key).await
+    }
+
     /// Deletes an object. May fail with `ErrorKind::NoKey`.
     async fn delete(&self, key: &str) -> Result<(), Error>;
 
@@ -74,6 +79,11 @@ pub(crate) trait Store: Send + Sync + 'static {
         Lifecycle::default()
     }
 
+    /// True while [`get`](Store::get) may answer that a new object does not exist.
+    fn may_miss(&self) -> bool {
+        false
+    }
+
     /// True while the body of a response is arriving slowly.
     fn is_receiving(&self) -> bool {
         false
@@ -81,4 +91,10 @@ pub(crate) trait Store: Send + Sync + 'static {
 
     /// The host and the product name of the store, as far as they are known.
     fn name(&self) -> String;
+}
+
+/// Looks for `key` in a listing of its whole folder.
+async fn is_in_folder(store: &(impl Store + ?Sized), key: &str) -> Result<bool, Error> {
+    let folder = key.trim_end_matches(|character| character != '/');
+    Ok(store.list(folder).await?.iter().any(|object| object.name == key))
 }

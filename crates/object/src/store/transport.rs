@@ -2,7 +2,7 @@
 //! responses itself, because the library's errors expose neither the status nor the store's error
 //! code.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -23,6 +23,10 @@ use super::patience::{Patience, STALL};
 use crate::error::{Error, ErrorKind};
 use crate::refusal::Refusal;
 
+/// The headers that name the version of an object.
+const S3_VERSION: &str = "x-amz-version-id";
+const AZURE_VERSION: &str = "x-ms-version-id";
+
 /// Bytes of an error response after which the rest is ignored.
 const MAX_ERROR_BODY: usize = 16 << 10;
 
@@ -30,6 +34,11 @@ const MAX_ERROR_BODY: usize = 16 << 10;
 /// second duration after each piece, which covers the turns of many transfers on one link.
 const SLOW_AFTER: Duration = Duration::from_millis(200);
 const ARRIVING_FOR: Duration = Duration::from_secs(5);
+
+/// For up to 15 minutes after versioning is turned on, S3 may answer that a new object does not
+/// exist: <https://docs.aws.amazon.com/AmazonS3/latest/userguide/manage-versioning-examples.html>.
+/// No response says when that was, so this time counts from the first version that a client sees.
+const MISSES_LAST: Duration = Duration::from_secs(20 * 60);
 
 /// Creates the HTTP clients of one store, and remembers what their responses have shown.
 #[derive(Clone, Debug)]
@@ -51,6 +60,8 @@ enum Peer {
 struct Seen {
     server: Mutex<String>,
     lifecycle: Mutex<Lifecycle>,
+    /// When a response has first named a version of an object in S3.
+    first_version: OnceLock<Instant>,
     patience: Patience,
     /// The time at which a piece of a slow body has last arrived.
     slow_piece: Mutex<Option<Instant>>,
@@ -81,6 +92,11 @@ impl Transport {
     /// True while the body of a response is arriving slowly.
     pub(crate) fn is_receiving(&self) -> bool {
         self.seen.slow_piece.lock().is_some_and(|at| at.elapsed() < ARRIVING_FOR)
+    }
+
+    /// True while versioning may have been turned on only lately: see [`MISSES_LAST`].
+    pub(crate) fn may_miss(&self) -> bool {
+        self.seen.first_version.get().is_some_and(|at| at.elapsed() < MISSES_LAST)
     }
 
     /// What the response to the last PUT has said about the bucket.
@@ -137,6 +153,10 @@ impl JudgingClient {
                 Peer::Store => refusal.of_store(),
                 Peer::TokenService => refusal.of_token_service(),
             });
+        }
+
+        if names_version(&head.headers, S3_VERSION) {
+            self.seen.first_version.get_or_init(Instant::now);
         }
 
         let body = self.receive(body, usize::MAX).await?;
@@ -239,13 +259,16 @@ fn check_listing(body: &str) -> Result<(), Error> {
 }
 
 fn lifecycle(headers: &HeaderMap) -> Lifecycle {
-    // With versioning suspended, S3 names every version "null" and keeps no more of them.
-    let version = header(headers, "x-amz-version-id").or(header(headers, "x-ms-version-id"));
     Lifecycle {
-        keeps_versions: version.is_some_and(|version| version != "null"),
+        keeps_versions: names_version(headers, S3_VERSION) || names_version(headers, AZURE_VERSION),
         expires_objects: header(headers, "x-amz-expiration")
             .is_some_and(|rule| rule.contains("expiry-date")),
     }
+}
+
+/// With versioning suspended, S3 names every version "null" and keeps no more of them.
+fn names_version(headers: &HeaderMap, name: &str) -> bool {
+    header(headers, name).is_some_and(|version| version != "null")
 }
 
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {

@@ -51,6 +51,10 @@ pub(super) struct State {
     pub(super) object_lock: bool,
     /// As Backblaze B2.
     pub(super) lacks_conditions: bool,
+    /// The keys that were written since versioning was turned on, if it is.
+    pub(super) versioned: Option<BTreeSet<String>>,
+    /// So many of the next reads of those keys are answered as if they did not exist.
+    pub(super) misses: usize,
     /// The keys in Glacier.
     pub(super) cold: BTreeSet<String>,
     /// Headers of the response to a PUT.
@@ -176,8 +180,13 @@ impl State {
         assert_eq!(request.uri().host(), Some("store.test"), "a request to an unexpected host");
         let path = percent_encoding::percent_decode_str(request.uri().path()).decode_utf8_lossy();
         let key = path.strip_prefix("/b/").unwrap_or_default();
-        Answer::Whole(match *request.method() {
+        let is_versioned = |state: &Self| state.versioned.iter().any(|keys| keys.contains(key));
+        let mut response = match *request.method() {
             Method::PUT => self.put(key, request),
+            Method::GET if self.misses > 0 && is_versioned(self) => {
+                self.misses -= 1;
+                error(404, "NoSuchKey", "")
+            }
             Method::GET if key.is_empty() => self.list(request.uri().query().unwrap()),
             Method::GET => self.get(key, request),
             Method::DELETE => {
@@ -185,7 +194,11 @@ impl State {
                 response(204, "")
             }
             _ => error(501, "NotImplemented", ""),
-        })
+        };
+        if response.status().is_success() && is_versioned(self) {
+            response.headers_mut().insert("x-amz-version-id", "3sL4kqtJ".parse().unwrap());
+        }
+        Answer::Whole(response)
     }
 
     fn put(&mut self, key: &str, request: &Request<Bytes>) -> Response<Bytes> {
@@ -210,6 +223,9 @@ impl State {
         }
 
         self.objects.insert(key.to_owned(), request.body().clone());
+        if let Some(keys) = &mut self.versioned {
+            keys.insert(key.to_owned());
+        }
         let mut stored = response(200, "");
         for (name, value) in &self.put_headers {
             stored.headers_mut().insert(*name, value.parse().unwrap());

@@ -9,12 +9,13 @@ use journal::{Append, Journal, JournalError, Nonce, Object, Slot};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
+use super::fake::Fake;
 use super::memory::{Defect, MemoryStore};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::journal::options;
 use crate::store::{Blob, Condition, Store};
-use crate::{Address, BucketJournal};
+use crate::{Address, BucketJournal, Operation};
 
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
@@ -105,11 +106,35 @@ async fn reads_that_miss_objects_are_not_taken_for_a_loss() {
         }
         assert!(matches!(outcome, Append::Committed), "{outcome:?}");
 
-        // Once a reader has caught the store missing an entry, it believes no missing slot.
-        reader.remember(Slot(slot - 1), Some(Nonce((slot - 1).into())));
+        reader.remember(Slot(slot), Some(Nonce(slot.into())));
         match reader.tail().await {
-            Ok(tail) => assert!(tail == Slot(slot + 1) || slot < 20, "{tail} after {slot}"),
+            Ok(tail) => assert_eq!(tail, Slot(slot + 1)),
             Err(why) => assert!(matches!(why, JournalError::Unavailable(_)), "{why}"),
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_tail_is_stale_after_versioning_was_turned_on() {
+    for misses in 1..=3 {
+        let fake = Fake::default();
+        let writer = fake.journal().await.unwrap();
+        assert!(matches!(append(&writer, 1).await, Append::Committed));
+        let reader = fake.journal().await.unwrap();
+        assert_eq!(reader.tail().await, Ok(Slot(2)));
+
+        fake.0.lock().versioned = Some(Default::default());
+        for slot in 2..5 {
+            assert!(matches!(append(&writer, slot).await, Append::Committed));
+            fake.0.lock().misses = misses;
+            assert_eq!(reader.tail().await, Ok(Slot(slot + 1)), "with {misses} misses");
+            fake.0.lock().misses = 0;
+        }
+
+        let listings = || reader.stats().requests(Operation::List);
+        sleep(Duration::from_secs(21 * 60)).await;
+        let before = listings();
+        assert_eq!(reader.tail().await, Ok(Slot(5)));
+        assert_eq!(listings(), before, "a read needs no listing again");
     }
 }

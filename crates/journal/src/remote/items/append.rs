@@ -13,6 +13,7 @@
 //! ([`TRUSTED_FOR`]): a failover or a restore takes longer, and requests fail meanwhile. That time
 //! decides only how likely a stray item is, and never what is acknowledged.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join;
@@ -50,12 +51,16 @@ pub(super) async fn append(
 
     // A trimmed slot may have been deleted, so creating it would prove nothing.
     let item = item_of(log, entry);
-    if slot < log.first() || !log.items.create(Purpose::Append, item.clone()).await? {
+    if slot < log.first() {
         return Ok(Created::Nothing);
     }
+    let is_created = log.items.create(Purpose::Append, item.clone()).await?;
 
-    // The item exists now, and no error may deny that.
-    if !confirm(log, &item, expected.predecessor).await.map_err(Failure::after_effect)? {
+    // The item exists now, perhaps from an earlier attempt, and no error may deny that.
+    warn_readers(log).await.map_err(Failure::after_effect)?;
+    if !is_created
+        || !confirm(log, &item, expected.predecessor).await.map_err(Failure::after_effect)?
+    {
         return Ok(Created::Nothing);
     }
 
@@ -74,6 +79,23 @@ fn item_of(log: &ItemLog, entry: Stored) -> Item {
     };
     let name = log.layout.slot(slot);
     Item { name, slot, nonce: entry.nonce, kind, body: entry.bytes, tag: None }
+}
+
+/// Rewrites the log's beginning once, if the service [may miss](super::Items::may_miss) new items.
+///
+/// A reader learns of that only from a response about a new item. One that misses this entry has
+/// had none, and would take its slot for the tail. But every search for the tail ends by reading
+/// the beginning, which is now a new item too, and which no reader believes to be missing.
+async fn warn_readers(log: &ItemLog) -> Result<(), Failure> {
+    if !log.items.may_miss() || log.has_warned_readers.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+
+    // If the replace fails, somebody else has just rewritten the item, which does as well.
+    let found = log.beginning(Purpose::Append).await?;
+    log.items.replace(Purpose::Append, log.beginning_item(&found.beginning, found.tag)).await?;
+    log.has_warned_readers.store(true, Ordering::Relaxed);
+    Ok(())
 }
 
 /// Returns true if an item that has just been created is an entry of the log.

@@ -61,6 +61,8 @@ pub(super) struct ItemLog {
     pub(super) found: AtomicU32,
     /// The last append, if it has succeeded.
     pub(super) appended: Mutex<Option<Appended>>,
+    /// This client has rewritten the beginning while the service may miss items.
+    pub(super) has_warned_readers: AtomicBool,
     extent: Mutex<Extent>,
     /// The last ping, or any quicker read since; `None` before the first response.
     distance: Mutex<Option<Duration>>,
@@ -79,6 +81,7 @@ impl ItemLog {
             has_searched: AtomicBool::new(false),
             trims: Mutex::default(),
             appended: Mutex::default(),
+            has_warned_readers: AtomicBool::new(false),
             has_trimmed_slots: AtomicBool::new(false),
             found: AtomicU32::new(0),
             connected: Default::default(),
@@ -163,7 +166,9 @@ impl ItemLog {
         let was_taken = slot < self.tail();
         let name = self.layout.slot(slot);
         let mut item = self.get(purpose, name.clone()).await?;
-        if item.is_none() && was_taken && slot >= self.read_first(purpose).await? {
+        if item.is_none()
+            && (self.items.may_miss() || (was_taken && slot >= self.read_first(purpose).await?))
+        {
             item = self.look_again(purpose, name).await?;
         }
 
@@ -249,14 +254,19 @@ impl ItemLog {
     /// Finds the first free slot. All slots before `from` must be taken.
     async fn find_tail(&self, mut from: u64) -> Result<u64, Failure> {
         loop {
+            let was_wary = self.items.may_miss();
             let End { slot, seal } = match self.end() {
                 Some(_) => End { slot: self.tail(), seal: None },
                 None => self.search(from).await?,
             };
 
             // The search may have ended at a slot that is free because it was deleted.
-            from = self.read_first(Purpose::Tail).await?;
-            if slot >= from {
+            let first = self.read_first(Purpose::Tail).await?;
+            from = from.max(first);
+
+            // That read may also have shown that the service misses items (`append.rs`).
+            let may_have_missed = self.items.may_miss() && !was_wary;
+            if slot >= first && !may_have_missed {
                 if let Some(seal) = seal {
                     self.saw(&seal);
                 }
@@ -387,9 +397,6 @@ impl ItemLog {
         // so the beginning is read last.
         if stored.is_none() && known.slot.0 >= self.read_first(purpose).await? {
             stored = nonce_of(self.look_again(purpose, self.layout.slot(known.slot.0)).await?);
-            if stored.is_some() {
-                self.items.note_miss();
-            }
         }
         let is_kept =
             known.slot.0 >= self.first() && known.slot.0 >= self.read_first(purpose).await?;

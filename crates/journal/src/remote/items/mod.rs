@@ -175,8 +175,12 @@ pub trait Items: Send + Sync + 'static {
         .boxed()
     }
 
-    /// Notes that a read has missed an entry which certainly existed.
-    fn note_miss(&self) {}
+    /// True while [`get`](Items::get) may miss an item that was written lately, so that only
+    /// [`look_again`](Items::look_again) shows a slot to be free. It turns true with the first
+    /// response about such an item.
+    fn may_miss(&self) -> bool {
+        false
+    }
 
     /// Like [`range`](Items::range) for a partition of slots. It may stop at the first free slot,
     /// or after any item.
