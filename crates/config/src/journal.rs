@@ -32,26 +32,33 @@ impl JournalPlace {
     /// # Errors
     /// If it names no journal, or holds a secret.
     pub fn parse(text: &str) -> Result<Self, String> {
+        Self::parse_as("--journal=", text)
+    }
+
+    /// As [`JournalPlace::parse`], for an address that was given in another way. An error begins
+    /// with `label` and the scheme.
+    ///
+    /// # Errors
+    /// As [`JournalPlace::parse`].
+    pub fn parse_as(label: &str, text: &str) -> Result<Self, String> {
         // The place may hold a password: only its scheme is ever shown.
-        match text.split([':', '/']).next().unwrap_or("") {
+        let scheme = text.split([':', '/']).next().unwrap_or("");
+        let place = match scheme {
             "file" if text == "file" => Ok(Self::File),
-            "file" => Err("--journal=file stands in --data-dir: write 'file' alone, and set \
-                           --data-dir to the directory you mean"
-                .to_owned()),
-            scheme @ ("postgres" | "postgresql") => match Database::parse(text) {
-                Ok(address) => Ok(Self::Postgres(Box::new(address))),
-                Err(why) => Err(format!("--journal={scheme}://...: {why}")),
-            },
-            "cosmos" => match Container::parse(text) {
-                Ok(address) => Ok(Self::Cosmos(Box::new(address))),
-                Err(why) => Err(format!("--journal=cosmos://...: {why}")),
-            },
-            scheme if Bucket::SCHEMES.contains(&scheme) => match Bucket::parse(text) {
-                Ok(address) => Ok(Self::Bucket(Box::new(address))),
-                Err(why) => Err(format!("--journal={scheme}://...: {why}")),
-            },
-            other => Err(format!("--journal={} is no journal: {THERE_ARE}", shown_scheme(other))),
-        }
+            "file" => {
+                return Err(format!(
+                    "{label}file stands in --data-dir: write 'file' alone, and set --data-dir to \
+                     the directory you mean"
+                ));
+            }
+            "postgres" | "postgresql" => Database::parse(text).map(Box::new).map(Self::Postgres),
+            "cosmos" => Container::parse(text).map(Box::new).map(Self::Cosmos),
+            _ if Bucket::SCHEMES.contains(&scheme) => {
+                Bucket::parse(text).map(Box::new).map(Self::Bucket)
+            }
+            _ => return Err(format!("{label}{} is no journal: {THERE_ARE}", shown_scheme(scheme))),
+        };
+        place.map_err(|why| format!("{label}{scheme}://...: {why}"))
     }
 
     /// True if several members can use the journal.

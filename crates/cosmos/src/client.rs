@@ -37,7 +37,7 @@ impl CosmosClient {
     #[boxed]
     pub async fn open(address: &Address, options: &Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
-        let wire = Arc::new(connect(address, options.deadline, &stats).await?);
+        let wire = Arc::new(connect(address, options.patience(), &stats).await?);
         let reload = wire.reload_periodically();
         tokio::spawn(options.failure.guard_task("the reload of the Cosmos DB account", reload));
         Ok(Self { container: wire, stats })

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use crate::container::Container;
 use crate::failure::Failure;
 use crate::guarantee::Guarantee;
-use crate::open::connect;
+use crate::open::{Patience, connect};
 use crate::stats::Stats;
 use crate::throughput::Throughput;
 
@@ -34,6 +34,8 @@ pub struct Options {
     pub cluster: String,
     /// The time limit for a response, and for the retries of an idempotent request.
     pub deadline: Duration,
+    /// For how long an account that is unavailable is waited for.
+    pub open_timeout: Duration,
     /// The runtime of the append task. The caller's own avoids waking another thread. `None` means
     /// the runtime on which the journal is opened.
     pub appends_from: Option<Handle>,
@@ -49,6 +51,12 @@ pub struct Options {
     pub remove_every: Duration,
 }
 
+impl Options {
+    pub(crate) const fn patience(&self) -> Patience {
+        Patience { deadline: self.deadline, open_timeout: self.open_timeout }
+    }
+}
+
 impl Default for Options {
     fn default() -> Self {
         let sizes = ItemSizes { inline: INLINE, chunk: CHUNK };
@@ -57,6 +65,7 @@ impl Default for Options {
             log: items.log,
             cluster: items.cluster,
             deadline: items.deadline,
+            open_timeout: Duration::from_secs(60),
             appends_from: None,
             failure: FailureSignal::default(),
             removes_on_demand: items.removes_on_demand,
@@ -89,7 +98,7 @@ impl CosmosJournal {
     #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let stats = Arc::<Stats>::default();
-        let wire = Arc::new(connect(&address, options.deadline, &stats).await?);
+        let wire = Arc::new(connect(&address, options.patience(), &stats).await?);
         let reload = wire.reload_periodically();
         tokio::spawn(options.failure.guard_task("the reload of the Cosmos DB account", reload));
         Self::over(wire, stats, options).await

@@ -10,14 +10,19 @@ use crate::failure::{Failure, FailureKind};
 use crate::stats::Stats;
 use crate::wire::ServiceContainer;
 
-/// How long opening waits for an unavailable account.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// The limits of one response, and of all attempts.
+#[derive(Clone, Copy)]
+pub(crate) struct Patience {
+    pub(crate) deadline: Duration,
+    pub(crate) open_timeout: Duration,
+}
+
 pub(crate) async fn connect(
     address: &Address,
-    deadline: Duration,
+    Patience { deadline, open_timeout }: Patience,
     stats: &Arc<Stats>,
 ) -> Result<ServiceContainer, Failure> {
     let began = Instant::now();
@@ -28,7 +33,7 @@ pub(crate) async fn connect(
                 Err(failure) => failure,
             };
         let is_transient = matches!(failure.kind, FailureKind::Ambiguous | FailureKind::Throttled);
-        if !is_transient || began.elapsed() >= OPEN_TIMEOUT {
+        if !is_transient || began.elapsed() >= open_timeout {
             return Err(failure);
         }
         tracing::warn!(error = %failure, "waiting for the account of the journal");

@@ -87,8 +87,7 @@ impl fmt::Display for JournalError {
             Self::Trimmed { first } => write!(f, "journal trimmed, begins at slot {first}"),
             Self::Damaged(reason) => write!(f, "journal damaged: {reason}"),
             Self::Diverged(reason) => write!(f, "the journal has lost entries: {reason}"),
-            Self::Occupied(reason) => write!(f, "journal occupied: {reason}"),
-            Self::Encrypted(reason) => f.write_str(reason),
+            Self::Occupied(reason) | Self::Encrypted(reason) => f.write_str(reason),
             Self::Failed(reason) => write!(f, "the journal's disk failed: {reason}"),
             Self::Unavailable(reason) => write!(f, "journal unavailable: {reason}"),
         }

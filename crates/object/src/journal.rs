@@ -27,9 +27,10 @@ pub(crate) const LOG: &str = "journal";
 /// The most bytes of an entry or a checkpoint in one object.
 pub(crate) const OBJECT_SIZE: usize = 4 << 20;
 
-/// The time that the start waits for a store that does not answer, the limit of each attempt, and
-/// the pause after it.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that the start of a member waits for a store that does not answer.
+pub const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The limit of each attempt in that time, and the pause after it.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const START_PAUSE: Duration = Duration::from_secs(1);
 
@@ -84,7 +85,7 @@ impl BucketJournal {
     pub async fn exists(address: &Address) -> Result<bool, JournalError> {
         let bucket = Bucket::open(address).map_err(Error::at_open)?;
         let beginning = Layout::new(LOG).map_err(Failure::into_journal)?.beginning();
-        wait_for_store(&bucket, &key(&beginning)).await.map_err(Error::at_open)?;
+        wait_for_store(&bucket, &key(&beginning), START_TIMEOUT).await.map_err(Error::at_open)?;
 
         let found = BucketItems::new(bucket.with_retries()).get(Purpose::Tail, beginning).await;
         Ok(found.map_err(Failure::into_journal)?.is_some())
@@ -97,7 +98,9 @@ impl BucketJournal {
     ) -> Result<Self, JournalError> {
         let layout = Layout::new(LOG).map_err(Failure::into_journal)?;
         let retrying = BucketItems::new(bucket.with_retries());
-        wait_for_store(&bucket, &key(&layout.beginning())).await.map_err(Error::at_open)?;
+        wait_for_store(&bucket, &key(&layout.beginning()), START_TIMEOUT)
+            .await
+            .map_err(Error::at_open)?;
         let exists = check_owner(&retrying, &layout, &options.cluster).await;
         if !exists.map_err(Failure::into_journal)? {
             probe::check(&bucket).await.map_err(Error::at_open)?;
@@ -152,14 +155,18 @@ impl Remote for BucketJournal {
 }
 
 /// Reads `key` until the store answers, whether or not the object exists.
-pub(crate) async fn wait_for_store(bucket: &Bucket, key: &str) -> Result<(), Error> {
+pub(crate) async fn wait_for_store(
+    bucket: &Bucket,
+    key: &str,
+    patience: Duration,
+) -> Result<(), Error> {
     let began = Instant::now();
     loop {
         let late = |_| {
             Err(Error::new(ErrorKind::Unknown, "the store does not answer: check the endpoint"))
         };
         match timeout(ATTEMPT_TIMEOUT, bucket.get(key, None)).await.unwrap_or_else(late) {
-            Err(error) if error.is_transient() && began.elapsed() < START_TIMEOUT => {
+            Err(error) if error.is_transient() && began.elapsed() < patience => {
                 tracing::warn!(%error, "waiting for the bucket of the journal");
                 sleep(START_PAUSE).await;
             }

@@ -24,7 +24,7 @@ mod stats;
 mod store;
 
 pub use address::bucket::Address;
-pub use journal::BucketJournal;
+pub use journal::{BucketJournal, START_TIMEOUT};
 pub use objects::BucketObjects;
 pub use prefix::Prefix;
 pub use stats::{Operation, Stats};

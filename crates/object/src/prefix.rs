@@ -1,5 +1,7 @@
 //! One client for the journals or archives of many stores, each below a prefix of its own.
 
+use std::time::Duration;
+
 use address::bucket::Address;
 use boxed::boxed;
 use journal::remote::items::ItemOptions;
@@ -30,15 +32,18 @@ impl Prefix {
         Self(self.0.join(segment))
     }
 
-    /// Tests that the store is safe for journals. Waits up to a minute for one that does not
+    /// Tests that the store is safe for journals. Waits up to `patience` for one that does not
     /// answer.
     ///
     /// # Errors
     /// If the bucket is unreachable, missing, full or not permitted, or ignores conditions.
     #[boxed]
-    pub async fn probe(&self) -> Result<(), JournalError> {
-        wait_for_store(&self.0, "~probe").await.map_err(Error::at_open)?;
-        probe::check(&self.0).await.map_err(Error::at_open)
+    pub async fn probe(&self, patience: Duration) -> Result<(), JournalError> {
+        match wait_for_store(&self.0, "~probe", patience).await {
+            Err(error) if error.is_transient() => Err(error.at_open()),
+            // The check meets any other error again, and knows better which right is missing.
+            _ => probe::check(&self.0).await.map_err(Error::at_open),
+        }
     }
 
     /// As [`BucketJournal::open_for`], in a store that has passed [`Prefix::probe`]. While the

@@ -57,7 +57,7 @@ impl Subcommand for MoveFlags {
     type Job = Arguments;
 
     fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
-        JournalPlace::parse(&self.to).map_err(|why| why.replacen("--journal", "--to", 1))?;
+        JournalPlace::parse_as("--to=", &self.to)?;
         Ok(Arguments { to: self.to, remote: self.remote.resolve(&[], sources)? })
     }
 }

@@ -40,7 +40,7 @@ impl Subcommand for TestBackendFlags {
     type Job = Arguments;
 
     fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
-        match JournalPlace::parse(&self.address)? {
+        match JournalPlace::parse_as("the address ", &self.address)? {
             JournalPlace::File => Err("a file journal has no address to try: give that of \
                                        PostgreSQL, Cosmos DB or a bucket"
                 .into()),

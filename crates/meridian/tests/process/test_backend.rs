@@ -1,4 +1,4 @@
-//! `meridian test-backend` on a bucket that is sound, and on some that are not.
+//! `meridian test-backend` on a backend that is sound, and on some that are not.
 
 use std::process::Command;
 
@@ -7,16 +7,20 @@ use serde_json::Value;
 use crate::flags::bucket::Bucket;
 
 /// Returns the exit code and the steps that have failed, each with its text.
-fn trial(bucket: &Bucket) -> (i32, Vec<String>, Value) {
+fn trial_of(address: &str) -> (i32, Vec<String>, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
-    let address = bucket.journal_flag().replace("--journal=", "");
-    let output = command.args(["test-backend", &address, "-w", "json"]).output().unwrap();
+    let output = command.args(["test-backend", address, "-w", "json"]).output().unwrap();
 
     let document: Value = serde_json::from_slice(&output.stdout).unwrap();
     let failed = document["steps"].as_array().unwrap().iter().filter(|it| it["passed"] == false);
     let failed = failed.map(|step| format!("{}: {}", step["name"], step["text"])).collect();
-    assert_eq!(bucket.keys_with(""), Vec::<String>::new(), "{document}");
     (output.status.code().unwrap(), failed, document)
+}
+
+fn trial(bucket: &Bucket) -> (i32, Vec<String>, Value) {
+    let result = trial_of(&bucket.journal_flag().replace("--journal=", ""));
+    assert_eq!(bucket.keys_with(""), Vec::<String>::new(), "{}", result.2);
+    result
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,4 +40,25 @@ async fn a_bucket_that_ignores_conditions_fails_even_if_only_racing_writers_show
         assert_eq!(exit_code, 1);
         assert!(failed[0].starts_with(step) && failed[0].contains("lose data"), "{failed:?}");
     }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_role_that_may_not_take_advisory_locks_fails() {
+    let server = std::env::var("MERIDIAN_TEST_POSTGRES").unwrap();
+    let run = |address: &str, statement: &str| {
+        let status = Command::new("psql").args(["-Xq", address, "-c", statement]).status();
+        assert!(status.unwrap().success(), "{statement}");
+    };
+    let name = format!("trial_{}", std::process::id());
+    run(&server, &format!("CREATE ROLE {name} LOGIN"));
+    run(&server, &format!("CREATE DATABASE {name} OWNER {name}"));
+    let database = server.replacen("/meridian", &format!("/{name}"), 1);
+    let as_role = database.replacen("postgres@", &format!("{name}@"), 1);
+    assert_eq!(trial_of(&as_role).1, Vec::<String>::new());
+
+    run(&database, "REVOKE ALL ON FUNCTION pg_advisory_lock_shared(bigint) FROM PUBLIC");
+    let (exit_code, failed, _) = trial_of(&as_role);
+    assert_eq!(exit_code, 1);
+    assert!(failed[0].contains("pg_advisory_lock_shared"), "{failed:?}");
 }

@@ -22,7 +22,7 @@ async fn erasing_a_store_leaves_its_neighbour_whose_name_begins_alike() {
     let store = MemoryStore::new(0.0);
     let keys = || Vec::from_iter(store.0.lock().objects.keys().cloned());
     let root = Prefix(store.bucket(&Handle::current()));
-    root.probe().await.unwrap();
+    root.probe(crate::START_TIMEOUT).await.unwrap();
     fill(&root.join("ab")).await;
     let neighbour = keys();
     fill(&root.join("a")).await;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use config::{Config, InitialClusterState};
-use journal::JournalError;
 use object_journal::{Address, BucketJournal};
 use offline::data_dir::DataDir;
 
@@ -33,10 +32,7 @@ pub(super) async fn open(
         Some(prefix) => prefix.journal(&cluster, context.failure).await,
         None => BucketJournal::open_for(address, &cluster, context.failure).await,
     };
-    let journal = opened.map_err(|error| match error {
-        JournalError::Occupied(why) => StartError(format!("--journal={address}: {why}")),
-        error => StartError(format!("--journal={address}: {error}")),
-    })?;
+    let journal = opened.map_err(|error| StartError(format!("--journal={address}: {error}")))?;
     tracing::info!(store = journal.store_name(), "opened the journal");
     let journal = Arc::new(journal);
     let objects = objects(config, Arc::<BucketJournal>::clone(&journal));

@@ -42,7 +42,7 @@ impl Clients {
             JournalPlace::Bucket(address) => {
                 let failed = |why| StartError(format!("--journal={address}: {why}"));
                 let prefix = Prefix::open(address).map_err(failed)?;
-                prefix.probe().await.map_err(failed)?;
+                prefix.probe(object_journal::START_TIMEOUT).await.map_err(failed)?;
                 clients.journal = Some(prefix);
             }
             JournalPlace::File | JournalPlace::Postgres(_) => {}

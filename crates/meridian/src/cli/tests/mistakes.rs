@@ -69,6 +69,7 @@ fn a_mistake_gets_advice_and_the_exit_code_of_its_command() {
         ("cosmos init cosmos://a/d/c --manual 100", 2, "at least 400"),
         ("cosmos init cosmos://a/d/c --manual 400 --no-throughput", 2, "exclude one another"),
         ("test-backend", 2, "missing ADDRESS"),
+        ("test-backend mysql://db/meridian", 2, "the address mysql"),
         ("test-backend file", 2, "no address to try"),
         ("completion csh", 2, "SHELL: expected one of bash"),
     ] {

@@ -24,7 +24,7 @@ const SMALL: usize = 1 << 10;
 const LARGE: usize = 1500 << 10;
 
 /// For how long an append without an outcome is repeated.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(20);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 const APPEND_PAUSE: Duration = Duration::from_millis(100);
 
 fn failed(error: JournalError) -> String {

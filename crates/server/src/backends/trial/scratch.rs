@@ -65,12 +65,13 @@ impl Scratch {
                 Backend::Postgres(address.clone(), pool.map_err(text)?)
             }
             JournalPlace::Cosmos(address) => {
-                let client = CosmosClient::open(address, &cosmos_journal::Options::default()).await;
-                Backend::Cosmos(client.map_err(text)?)
+                let options =
+                    cosmos_journal::Options { open_timeout: OPEN_TIMEOUT, ..Default::default() };
+                Backend::Cosmos(CosmosClient::open(address, &options).await.map_err(text)?)
             }
             JournalPlace::Bucket(address) => {
                 let prefix = Prefix::open(address).map_err(text)?.join(&log);
-                prefix.probe().await.map_err(text)?;
+                prefix.probe(OPEN_TIMEOUT).await.map_err(text)?;
                 Backend::Bucket(prefix)
             }
         };
