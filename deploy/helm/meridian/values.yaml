@@ -124,7 +124,7 @@ controller:
       cpu: 10m
       memory: 64Mi
 
-# 0 is etcd's default of 2 GiB. docs/deploy/checklist.md says how much memory the pod needs.
+# 0 is etcd's default of 2 GiB. docs/reference/sizing.md says how much memory the pod needs.
 quotaBackendBytes: 0
 autoCompaction:
   # periodic or revision; nothing is compacted while the retention is "0". kube-apiserver compacts itself.

@@ -13,7 +13,7 @@ use super::workload::Workload;
 use crate::oracle::history::{Call, EventKind, Log, Op, Revision};
 
 const MIB: u64 = 1 << 20;
-/// The part of a memory limit that is left to the program (`docs/deploy/checklist.md`), and the
+/// The part of a memory limit that is left to the program (`docs/reference/sizing.md`), and the
 /// least that values need of it.
 const PROGRAM: u64 = 32 * MIB;
 const VALUES: u64 = 16 * MIB;
@@ -72,7 +72,7 @@ pub(super) fn check(heap: &Account) -> Option<String> {
 /// unknown outcome.
 ///
 /// A compaction keeps the deletions at its revision. While keys fill the limit, the server then
-/// compacts one revision further to be rid of them (`docs/deploy/checklist.md`). Any other
+/// compacts one revision further to be rid of them (`docs/reference/sizing.md`). Any other
 /// compaction that nobody has asked for is still a finding.
 pub(super) fn allow_own_compactions(workload: &Workload, log: &Log) {
     let deletions = log.events.iter().filter(|event| event.kind == EventKind::Delete);
