@@ -59,7 +59,7 @@ async fn check(host: Option<&Host>) -> Result<(), Unready> {
 
     let engine = &door.services().engine;
     let failed = |reason| Err(Unready { check: "catalogue", reason });
-    if !engine.cluster().has_leader() {
+    if engine.cluster().awaits_leader() {
         return failed("the catalogue has no leader");
     }
     match timeout(READ_TIMEOUT, engine.linearizable_view()).await {

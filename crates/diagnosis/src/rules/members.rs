@@ -142,6 +142,8 @@ pub(super) fn check_leader(runtime: &Runtime, out: &mut Findings) {
 
     match status.role {
         Role::Detached => check_detached(runtime, out),
+        // Nobody can claim the lead then, and the finding about the journal has the remedy.
+        _ if status.journal_is_full => {}
         Role::Leader | Role::Follower | Role::Candidate if status.leader == MemberId(0) => out.add(
             Critical,
             Check::Leader,

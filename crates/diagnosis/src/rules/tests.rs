@@ -145,6 +145,11 @@ fn each_fault_of_a_running_member_has_one_finding() {
         assert_eq!(running(|it| it.status.shortage = Some(shortage)), "Critical writes");
     }
     assert_eq!(running(|it| it.status.journal_is_full = true), "Critical writes");
+    let leaderless_and_full = running(|it| {
+        it.status.journal_is_full = true;
+        it.status.leader = MemberId(0);
+    });
+    assert_eq!(leaderless_and_full, "Critical writes");
 
     let pressure = |pressure| running(|it| it.status.values.pressure = pressure);
     assert_eq!(pressure(Pressure::SlowDisk), "Warning memory");

@@ -42,6 +42,15 @@ impl Membership<'_> {
         self.shared.status.lock().leader.0 != 0
     }
 
+    /// True if this member knows no leader, and so is not ready. A full journal is no such case:
+    /// nobody can claim the lead there, and yet it answers reads, and refuses writes at once.
+    #[must_use]
+    pub fn awaits_leader(self) -> bool {
+        let applied = self.shared.status.lock().applied;
+        let is_full = self.shared.journal_room.is_full(applied, self.shared.clock.monotonic());
+        !self.has_leader() && !is_full
+    }
+
     /// True if every caller has to show that it uses this very journal.
     #[must_use]
     pub fn requires_introductions(self) -> bool {

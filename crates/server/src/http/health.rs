@@ -51,12 +51,8 @@ impl Check {
                 if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
             }
             Self::SerializableRead => read(services, true).await,
-            // The read would fail too, but only after longer than a probe waits. In a full journal
-            // nobody can claim the lead, and yet it answers reads.
-            Self::LinearizableRead
-                if !services.engine.cluster().has_leader()
-                    && !services.engine.status().journal_is_full =>
-            {
+            // The read would fail too, but only after longer than a probe waits.
+            Self::LinearizableRead if services.engine.cluster().awaits_leader() => {
                 Err("etcdserver: no leader".to_owned())
             }
             Self::LinearizableRead => read(services, false).await,

@@ -24,6 +24,7 @@ async fn it_serves_reads_and_leads_a_new_epoch_once_there_is_room() {
     assert_ne!(again.engine.status().role, Role::Leader);
     assert_eq!(again.engine.commit(put("key", "")).await.unwrap_err(), EngineError::NoSpace);
     assert!(again.engine.status().journal_is_full);
+    assert!(!again.engine.cluster().has_leader() && !again.engine.cluster().awaits_leader());
 
     journal.full.store(false, Ordering::SeqCst);
     until(|| again.engine.status().role == Role::Leader).await;
