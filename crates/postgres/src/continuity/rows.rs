@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::try_join;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 
@@ -59,14 +58,13 @@ impl OwnRow {
 /// Takes the process's lock for the rest of the session, and then writes its row. In this order,
 /// nobody can mark the row as left while the session lasts. Those who [`listen`] get its name.
 pub(super) async fn register(client: &Client, row: OwnRow) -> SqlResult<()> {
-    let lock = format!("SELECT pg_advisory_lock_shared({})", row.process.0);
-    let locked = async { Ok::<_, Failure>(client.batch_execute(&lock).await?) };
-    let insert = format!(
+    let statement = format!(
         "{UNHURRIED} {INSERT} SELECT $1, $2, $3, {NOW}, $4, {ACTIVE} FROM unhurried, \
-         pg_notify('{}', $2)",
+         pg_advisory_lock_shared({}), pg_notify('{}', $2)",
+        row.process.0,
         channel(row.lifetime)
     );
-    try_join(locked, run(client, &insert, row.values())).await.map(drop)
+    run(client, &statement, row.values()).await.map(drop)
 }
 
 /// Has the server announce each later registration to this session.
