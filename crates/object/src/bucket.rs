@@ -29,6 +29,9 @@ const RETRY_FOR: Duration = Duration::from_secs(10);
 /// The pauses between its attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
+/// The reads of an object that a listing shows, before the outcome counts as unknown.
+const LISTED_READS: usize = 16;
+
 /// Concurrent deletes of [`Bucket::clear`].
 const CONCURRENT_DELETES: usize = 16;
 
@@ -236,10 +239,19 @@ impl Bucket {
         Ok(self.send(Operation::List, folder, request).await?.unwrap_or_default())
     }
 
-    /// True if a listing shows the object.
-    pub(crate) async fn is_listed(&self, key: &str) -> Result<bool, Error> {
-        let request = |store: Arc<dyn Store>, key: String| async move { store.lists(&key).await };
-        Ok(self.send(Operation::List, key, request).await?.unwrap_or_default())
+    /// Reads an object, and reports it as missing only if a listing lacks it too.
+    pub(crate) async fn insist(&self, key: &str) -> Result<Option<Blob>, Error> {
+        let listing = |store: Arc<dyn Store>, key: String| async move { store.lists(&key).await };
+        for _ in 0..LISTED_READS {
+            if let Some(blob) = self.get(key, None).await? {
+                return Ok(Some(blob));
+            }
+            if self.send(Operation::List, key, listing).await? != Some(true) {
+                return Ok(None);
+            }
+        }
+        let why = format!("the store lists {}/{key} and does not return it", self.address());
+        Err(Error::new(ErrorKind::Unknown, why))
     }
 
     /// Deletes an object if it exists.

@@ -11,16 +11,13 @@ use tokio::time::Instant;
 
 use crate::bucket::Bucket;
 use crate::format::{ITEM_HEADER, Portion, decode_item, encode_item};
-use crate::store::Condition;
+use crate::store::{Blob, Condition};
 
 /// Concurrent reads of one range.
 const MAX_WINDOW: usize = 32;
 
 /// The time after which a read of slots returns what it has, well within the caller's time-out.
 const READ_FOR: Duration = Duration::from_millis(400);
-
-/// The reads of an object that a listing shows, before the outcome counts as unknown.
-const LISTED_READS: usize = 4;
 
 /// [`Items`] below the prefix of a bucket.
 pub(crate) struct BucketItems {
@@ -37,22 +34,19 @@ impl BucketItems {
     }
 
     /// Reads an object, and reports it as missing only if a listing lacks it too.
-    async fn insist(&self, name: Name, portion: Portion) -> Result<Option<Item>, Failure> {
-        for _ in 0..LISTED_READS {
-            if let Some(item) = self.read(name.clone(), portion).await? {
-                return Ok(Some(item));
-            }
-            if !self.bucket.is_listed(&key(&name)).await? {
-                return Ok(None);
-            }
-        }
-        Err(Failure::Unknown(format!("the store lists {} and does not return it", key(&name))))
+    async fn insist(&self, name: Name) -> Result<Option<Item>, Failure> {
+        let blob = self.bucket.insist(&key(&name)).await?;
+        blob.map(|blob| self.decode(name, blob, Portion::Whole)).transpose()
     }
 
     async fn read(&self, name: Name, portion: Portion) -> Result<Option<Item>, Failure> {
-        let key = key(&name);
         let limit = (portion == Portion::Header).then_some(ITEM_HEADER as u64);
-        let Some(blob) = self.bucket.get(&key, limit).await? else { return Ok(None) };
+        let blob = self.bucket.get(&key(&name), limit).await?;
+        blob.map(|blob| self.decode(name, blob, portion)).transpose()
+    }
+
+    fn decode(&self, name: Name, blob: Blob, portion: Portion) -> Result<Item, Failure> {
+        let key = key(&name);
         let item = decode_item(name, &blob.bytes, portion).ok_or_else(|| {
             JournalError::Damaged(format!(
                 "{}/{key} has a wrong checksum or was not written by Meridian: restore the \
@@ -60,7 +54,7 @@ impl BucketItems {
                 self.bucket.address()
             ))
         })?;
-        Ok(Some(Item { tag: Some(blob.version), ..item }))
+        Ok(Item { tag: Some(blob.version), ..item })
     }
 
     /// The names in a partition with their slots, by slot. Foreign names are left out.
@@ -84,8 +78,7 @@ impl BucketItems {
         let mut items = Vec::new();
         let mut bytes = 0;
         for names in names.chunks(window) {
-            let reads: Vec<_> =
-                names.iter().map(|(_, name)| self.insist(name.clone(), Portion::Whole)).collect();
+            let reads: Vec<_> = names.iter().map(|(_, name)| self.insist(name.clone())).collect();
             for item in try_join_all(reads).await?.into_iter().flatten() {
                 bytes += item.body.len();
                 items.push(item);
@@ -146,7 +139,7 @@ impl Items for BucketItems {
     }
 
     fn look_again(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<Option<Item>, Failure>> {
-        self.insist(name, Portion::Whole).boxed()
+        self.insist(name).boxed()
     }
 
     fn may_miss(&self) -> bool {

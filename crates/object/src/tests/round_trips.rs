@@ -138,3 +138,15 @@ async fn no_tail_is_stale_after_versioning_was_turned_on() {
         assert_eq!(listings(), before, "a read needs no listing again");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_journal_opens_just_after_versioning_was_turned_on() {
+    for misses in 1..=3 {
+        let fake = Fake::default();
+        fake.0.lock().versioned = Some(Default::default());
+        fake.0.lock().misses = misses;
+        let journal = fake.journal().await.unwrap();
+        assert_eq!(fake.0.lock().misses, 0);
+        assert!(matches!(append(&journal, 1).await, Append::Committed));
+    }
+}
