@@ -66,6 +66,11 @@ impl Error {
                 format!("{message}: name the CA with ?ca_file=FILE"),
             );
         }
+        // This is how rustls takes an answer that is no TLS.
+        if message.contains("InvalidContentType") {
+            let why = "the store does not speak TLS on this port: check the endpoint's scheme";
+            return Self::new(ErrorKind::Invalid, why);
+        }
         Self::new(ErrorKind::Unknown, message)
     }
 

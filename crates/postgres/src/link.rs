@@ -169,7 +169,13 @@ impl Link {
     ) -> SqlResult<Self> {
         let limit = address.timeouts.connect.saturating_add(SETUP_TIMEOUT);
         let opening = tokio::time::timeout(limit, Box::pin(Self::to(address, host, ip, purpose)));
-        let late = || Failure::new(FailureKind::Unreachable, format!("not ready within {limit:?}"));
+        let late = || {
+            let why = format!(
+                "not ready within {limit:?}: check that PostgreSQL listens on this port, and is \
+                 not overloaded"
+            );
+            Failure::new(FailureKind::Unreachable, why)
+        };
         opening.await.unwrap_or_else(|_| Err(late()))
     }
 

@@ -3,6 +3,7 @@
 //! The account's global address leads to one of its regions, and may go on doing so after that is
 //! lost. The regions' own addresses are therefore asked too when it does not answer at once.
 
+use std::error::Error;
 use std::time::Duration;
 
 use address::cosmos::Address;
@@ -110,7 +111,7 @@ impl AccountReader {
             answer.try_into_raw_response().await
         };
         let answer = match timeout(self.deadline, asked).await {
-            Ok(answer) => answer.map_err(|why| unreachable(why.to_string()))?,
+            Ok(answer) => answer.map_err(|why| unreachable(explain(&why)))?,
             Err(_) => return Err(unreachable(format!("not within {:?}", self.deadline))),
         };
         stats.charged(Purpose::Account, 0.0);
@@ -173,6 +174,19 @@ fn skew(headers: &Headers) -> Option<i64> {
     let ours = parse_rfc7231(&credentials::date()).ok()?;
     let ahead = (ours - theirs).whole_seconds();
     (ahead.abs() >= MAX_SKEW).then_some(ahead)
+}
+
+/// The cause of a request that has got no answer, and the remedy. The libraries' own errors around
+/// that cause only say that a request has failed.
+fn explain(error: &(dyn Error + 'static)) -> String {
+    let causes = std::iter::successors(Some(error), |error| (*error).source());
+    let cause = causes.last().unwrap_or(error).to_string();
+
+    // This is how rustls takes an answer that is no TLS.
+    if cause.contains("InvalidContentType") {
+        return "it does not speak TLS: for an emulator, add emulator=on to the address".to_owned();
+    }
+    format!("{cause}: check the account's name or port in the address, and the network")
 }
 
 fn wrong_clock(host: &str, ahead: i64) -> String {

@@ -1,5 +1,7 @@
 //! `meridian test-backend` on a backend that is sound, and on some that are not.
 
+use std::io::Write;
+use std::net::TcpListener;
 use std::process::Command;
 
 use serde_json::Value;
@@ -9,6 +11,7 @@ use crate::flags::bucket::Bucket;
 /// Returns the exit code and the steps that have failed, each with its text.
 fn trial_of(address: &str) -> (i32, Vec<String>, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    command.env("COSMOS_DISABLE_IMDS", "1");
     let output = command.args(["test-backend", address, "-w", "json"]).output().unwrap();
 
     let document: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -57,8 +60,34 @@ fn a_role_that_may_not_take_advisory_locks_fails() {
     let as_role = database.replacen("postgres@", &format!("{name}@"), 1);
     assert_eq!(trial_of(&as_role).1, Vec::<String>::new());
 
+    run(&database, "DELETE FROM meridian_object");
     run(&database, "REVOKE ALL ON FUNCTION pg_advisory_lock_shared(bigint) FROM PUBLIC");
     let (exit_code, failed, _) = trial_of(&as_role);
     assert_eq!(exit_code, 1);
     assert!(failed[0].contains("pg_advisory_lock_shared"), "{failed:?}");
+    run(&database, "DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM meridian_object); END $$");
+}
+
+#[test]
+fn a_port_without_tls_is_called_that() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let place = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            drop(stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n"));
+            drop(std::io::copy(&mut stream, &mut std::io::sink()));
+        }
+    });
+
+    let folder = tempfile::tempdir().unwrap();
+    let key = folder.path().join("key");
+    std::fs::write(&key, "a2V5").unwrap();
+    for address in [
+        format!("s3://b/p?endpoint=https://{place}&auth=none"),
+        format!("cosmos://{place}/d/c?key_file={}", key.display()),
+    ] {
+        let (exit_code, failed, _) = trial_of(&address);
+        assert_eq!(exit_code, 1);
+        assert!(failed[0].contains("does not speak TLS"), "{failed:?}");
+    }
 }
