@@ -59,7 +59,10 @@ async fn check(host: Option<&Host>) -> Result<(), Unready> {
 
     let engine = &door.services().engine;
     let failed = |reason| Err(Unready { check: "catalogue", reason });
-    if engine.cluster().awaits_leader() {
+
+    // A host that has started on a full journal could not register, so the others refuse its links.
+    let is_alone = || engine.status().cluster.members().len() == 1;
+    if !engine.cluster().has_leader() && (engine.cluster().awaits_leader() || !is_alone()) {
         return failed("the catalogue has no leader");
     }
     match timeout(READ_TIMEOUT, engine.linearizable_view()).await {
