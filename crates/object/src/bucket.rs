@@ -211,8 +211,18 @@ impl Bucket {
         }
     }
 
-    /// Reads an object, or its first `limit` bytes.
+    /// Reads an object, or its first `limit` bytes. While the store is known to miss new objects,
+    /// this [insists](Self::insist).
     pub(crate) async fn get(&self, key: &str, limit: Option<u64>) -> Result<Option<Blob>, Error> {
+        if self.may_miss() { self.insist(key, limit).await } else { self.glance(key, limit).await }
+    }
+
+    /// As [`Self::get`] with a single request, for a caller to whom a wrong `None` does no harm.
+    pub(crate) async fn glance(
+        &self,
+        key: &str,
+        limit: Option<u64>,
+    ) -> Result<Option<Blob>, Error> {
         self.send(
             Operation::Get,
             key,
@@ -240,10 +250,14 @@ impl Bucket {
     }
 
     /// Reads an object, and reports it as missing only if a listing lacks it too.
-    pub(crate) async fn insist(&self, key: &str) -> Result<Option<Blob>, Error> {
+    pub(crate) async fn insist(
+        &self,
+        key: &str,
+        limit: Option<u64>,
+    ) -> Result<Option<Blob>, Error> {
         let listing = |store: Arc<dyn Store>, key: String| async move { store.lists(&key).await };
         for _ in 0..LISTED_READS {
-            if let Some(blob) = self.get(key, None).await? {
+            if let Some(blob) = self.glance(key, limit).await? {
                 return Ok(Some(blob));
             }
             if self.send(Operation::List, key, listing).await? != Some(true) {

@@ -1,7 +1,7 @@
 //! Classifies failed requests by what is known about their effect.
 
-use std::fmt;
 use std::time::Duration;
+use std::{fmt, io};
 
 use journal::JournalError;
 use journal::remote::Failure;
@@ -65,6 +65,11 @@ impl Error {
                 ErrorKind::Invalid,
                 format!("{message}: name the CA with ?ca_file=FILE"),
             );
+        }
+        let kind = cause.downcast_ref::<io::Error>().map(io::Error::kind);
+        if kind == Some(io::ErrorKind::ConnectionRefused) {
+            let why = format!("{message}: check the endpoint, and that the store runs");
+            return Self::new(ErrorKind::Unknown, why);
         }
         // This is how rustls takes an answer that is no TLS.
         if message.contains("InvalidContentType") {

@@ -35,7 +35,7 @@ impl BucketItems {
 
     /// Reads an object, and reports it as missing only if a listing lacks it too.
     async fn insist(&self, name: Name) -> Result<Option<Item>, Failure> {
-        let blob = self.bucket.insist(&key(&name)).await?;
+        let blob = self.bucket.insist(&key(&name), None).await?;
         blob.map(|blob| self.decode(name, blob, Portion::Whole)).transpose()
     }
 
@@ -99,8 +99,14 @@ impl BucketItems {
         let mut bytes = 0;
         let mut window = 4;
         loop {
-            let read =
-                |slot| self.read(Name::of_slot(range.partition.clone(), slot), Portion::Whole);
+            // A read of slots may lag, so a missed one only ends it early.
+            let read = |slot| {
+                let name = Name::of_slot(range.partition.clone(), slot);
+                async move {
+                    let blob = self.bucket.glance(&key(&name), None).await?;
+                    blob.map(|blob| self.decode(name, blob, Portion::Whole)).transpose()
+                }
+            };
             let reads: Vec<_> = slots.by_ref().take(window).map(read).collect();
             let is_last = reads.len() < window;
             for result in join_all(reads).await {

@@ -87,8 +87,7 @@ impl BucketJournal {
         let beginning = Layout::new(LOG).map_err(Failure::into_journal)?.beginning();
         wait_for_store(&bucket, &key(&beginning), START_TIMEOUT).await.map_err(Error::at_open)?;
 
-        let found = BucketItems::new(bucket.with_retries()).get(Purpose::Tail, beginning).await;
-        Ok(found.map_err(Failure::into_journal)?.is_some())
+        Ok(bucket.with_retries().insist(&key(&beginning), None).await?.is_some())
     }
 
     pub(crate) async fn open_in(

@@ -16,11 +16,12 @@ use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use journal::{JournalError, Object, Objects, Pieces, cut_to};
+use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
 use crate::error::{Error, ErrorKind};
 use crate::format::{MANIFEST_MAGIC, Manifest, PartOwner};
-use crate::store::Condition;
+use crate::store::{Blob, Condition};
 
 /// Bytes of a part.
 pub(crate) const PART: usize = 8 << 20;
@@ -40,6 +41,8 @@ pub struct BucketObjects {
     bucket: Bucket,
     /// Set when the store has refused a conditional write and accepted it without the condition.
     lacks_conditions: Arc<AtomicBool>,
+    /// The key that was last found missing.
+    missing: Arc<Mutex<String>>,
 }
 
 impl std::fmt::Debug for BucketObjects {
@@ -58,7 +61,11 @@ impl BucketObjects {
     }
 
     pub(crate) fn new(bucket: &Bucket) -> Self {
-        Self { bucket: bucket.with_retries(), lacks_conditions: Arc::default() }
+        Self {
+            bucket: bucket.with_retries(),
+            lacks_conditions: Arc::default(),
+            missing: Arc::default(),
+        }
     }
 
     async fn write(&self, key: String, pieces: Pieces) -> Result<(), JournalError> {
@@ -152,8 +159,23 @@ impl BucketObjects {
         Ok(written)
     }
 
+    /// Reads an object. A restore may not have met any new object yet, and so does not know
+    /// whether the store misses those. It therefore insists. But a leader asks for one missing
+    /// object each second, which must not cost a listing each time.
+    async fn find(&self, key: &str) -> Result<Option<Blob>, Error> {
+        if *self.missing.lock() == key {
+            return self.bucket.get(key, None).await;
+        }
+
+        let found = self.bucket.insist(key, None).await?;
+        if found.is_none() {
+            key.clone_into(&mut self.missing.lock());
+        }
+        Ok(found)
+    }
+
     async fn read(&self, key: String, range: Range<u64>) -> Result<Option<Pieces>, JournalError> {
-        let Some(blob) = self.bucket.get(&key, None).await? else { return Ok(None) };
+        let Some(blob) = self.find(&key).await? else { return Ok(None) };
         if !blob.bytes.starts_with(MANIFEST_MAGIC) {
             return Ok(Some(cut_to(range, 0, stream::once(ready(Ok(blob.bytes))).boxed())));
         }
@@ -164,7 +186,7 @@ impl BucketObjects {
             let key = manifest.part_key(&key, number);
             let length = manifest.size.saturating_sub(number * PART as u64).min(PART as u64);
             async move {
-                let part = this.bucket.get(&key, None).await?.map(|part| part.bytes);
+                let part = this.bucket.insist(&key, None).await?.map(|part| part.bytes);
                 part.filter(|part| part.len() as u64 == length).ok_or_else(|| this.damaged(&key))
             }
         };

@@ -64,9 +64,7 @@ async fn check_conditions(bucket: &Bucket, key: &str) -> Result<u8, Error> {
 }
 
 async fn read(bucket: &Bucket, key: &str) -> Result<Blob, Error> {
-    // Only a store that is known to miss new objects for a while gets a second chance.
-    let blob =
-        if bucket.may_miss() { bucket.insist(key).await? } else { bucket.get(key, None).await? };
+    let blob = bucket.get(key, None).await?;
     blob.ok_or_else(|| unsafe_store(bucket, "does not return an object that was just written"))
 }
 

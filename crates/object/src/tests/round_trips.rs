@@ -148,5 +148,9 @@ async fn a_journal_opens_just_after_versioning_was_turned_on() {
         let journal = fake.journal().await.unwrap();
         assert_eq!(fake.0.lock().misses, 0);
         assert!(matches!(append(&journal, 1).await, Append::Committed));
+
+        // A process that starts has seen no version yet, and so believes its first reads.
+        fake.0.lock().misses = 2 * misses;
+        assert_eq!(fake.journal().await.unwrap().tail().await, Ok(Slot(2)));
     }
 }

@@ -90,6 +90,29 @@ async fn a_cold_object_is_named_and_can_be_listed_deleted_and_restored() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_archive_is_read_whole_just_after_versioning_was_turned_on() {
+    let fake = Fake::default();
+    fake.0.lock().versioned = Some(Default::default());
+    let writer = fake.archive(S3);
+    put(&writer, "x", "content").await.unwrap();
+
+    for reader in [writer, fake.archive(S3)] {
+        fake.0.lock().misses = 3;
+        assert_eq!(get(&reader, "x").await.unwrap(), b"content");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_confirms_the_same_missing_object_only_once() {
+    let bucket = Fake::default().bucket(S3);
+    let archive = crate::BucketObjects::new(&bucket);
+    for _ in 0..3 {
+        assert!(archive.get("challenge").await.unwrap().is_none());
+    }
+    assert_eq!(bucket.stats().requests(crate::Operation::List), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn versions_and_expiry_rules_are_reported_once() {
     let expiry = r#"expiry-date="Fri, 23 Dec 2030 00:00:00 GMT", rule-id="old""#;
     for (header, warning) in [

@@ -106,7 +106,8 @@ impl ItemLog {
             let range = Range { partition, from: 0, to: segment_end(0), most: 1, bytes: 1 };
             let held = self.repeat(|| self.items.range(Purpose::Tail, range.clone())).await?;
             // Another member may have created the beginning and appended in the meantime.
-            if !held.is_empty() && self.find_beginning(Purpose::Tail).await?.is_none() {
+            let beginning = self.layout.beginning();
+            if !held.is_empty() && self.look_again(Purpose::Tail, beginning).await?.is_none() {
                 let log = &self.options.log;
                 let why = format!("log {log:?} has items and no mark; restore a backup");
                 return Err(JournalError::Damaged(why).into());
@@ -166,9 +167,7 @@ impl ItemLog {
         let was_taken = slot < self.tail();
         let name = self.layout.slot(slot);
         let mut item = self.get(purpose, name.clone()).await?;
-        if item.is_none()
-            && (self.items.may_miss() || (was_taken && slot >= self.read_first(purpose).await?))
-        {
+        if item.is_none() && was_taken && slot >= self.read_first(purpose).await? {
             item = self.look_again(purpose, name).await?;
         }
 

@@ -175,9 +175,8 @@ pub trait Items: Send + Sync + 'static {
         .boxed()
     }
 
-    /// True while [`get`](Items::get) may miss an item that was written lately, so that only
-    /// [`look_again`](Items::look_again) shows a slot to be free. It turns true with the first
-    /// response about such an item.
+    /// True while the service may miss items that were written lately. It turns true with the
+    /// first response about such an item. [`get`](Items::get) makes up for that only from then on.
     fn may_miss(&self) -> bool {
         false
     }
