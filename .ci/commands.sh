@@ -27,6 +27,12 @@ debian() { # PACKAGE...
 
 install_basics() { debian curl iproute2 jq mount openssl; }
 
+# The workspace of bench/ may read the go.mod of more modules than conformance/ alone does.
+download_go_modules() {
+  go -C conformance mod download
+  go -C bench list -deps -test ./... >/dev/null
+}
+
 # `cargo build` would compile the dependencies again, with other features than the tests have.
 build_debug() {
   [[ -z ${MERIDIAN:-} ]] || return 0
@@ -53,7 +59,7 @@ install_deploy_tools() {
   debian procps systemd
   conformance/build-tools.sh etcdctl
   conformance/build-kubernetes.sh kube-apiserver kubectl kubeadm
-  conformance/objectstore/install.sh seaweedfs
+  conformance/backends/objectstore/install.sh seaweedfs
   deploy/azure/check/models.sh
   deploy/azure/bicep.sh --version
 
@@ -79,6 +85,7 @@ lint_controller() {
 lint_go() {
   git ls-files '*.go' | xargs gofmt -l | diff /dev/null -
   GOGC=400 go -C conformance vet ./...
+  GOGC=400 go -C bench vet ./...
 }
 
 lint_shell() {
@@ -93,6 +100,9 @@ lint_dependencies() {
 }
 
 # --- checks
+
+# The workspace of bench/ holds both Go modules.
+test_go() { env -u MERIDIAN go -C bench test -vet=off -count=1 ./... ../conformance/...; }
 
 judge() { conformance/bin/judge "$@" -installed; }
 quick() { judge "$@" -meridian "$debug" -seed "$GATE_SEED" -quick; }

@@ -1,56 +1,41 @@
 package main
 
 import (
-	"context"
-
-	"conformance/accounts"
-	"conformance/backup"
-	"conformance/bench"
-	"conformance/bench/controlplane"
-	"conformance/bench/service"
-	"conformance/certificates"
-	"conformance/chart"
-	"conformance/client"
-	"conformance/clients"
-	"conformance/controller"
-	"conformance/cosmos"
-	"conformance/differential"
-	"conformance/doctor"
-	"conformance/encryption"
-	"conformance/etcdctl"
-	"conformance/flags"
-	"conformance/gateway"
-	"conformance/greedy"
-	"conformance/http2"
-	"conformance/imports"
-	"conformance/inputs"
-	"conformance/journals"
-	"conformance/kill"
-	"conformance/kubeadm"
-	"conformance/kubernetes"
-	"conformance/metrics"
-	"conformance/moves"
-	"conformance/postgres/faults"
-	"conformance/recipes"
-	"conformance/regions"
-	"conformance/services"
-	"conformance/sick"
-	"conformance/snapshot"
-	"conformance/storm"
-	"conformance/survivors"
-	"conformance/switchovers"
+	"conformance/backends/cosmos"
+	"conformance/backends/doctor"
+	"conformance/backends/postgres/faults"
+	"conformance/backends/regions"
+	"conformance/backends/switchovers"
+	"conformance/compatibility/certificates"
+	"conformance/compatibility/client"
+	"conformance/compatibility/clients"
+	"conformance/compatibility/differential"
+	"conformance/compatibility/etcdctl"
+	"conformance/compatibility/flags"
+	"conformance/compatibility/gateway"
+	"conformance/compatibility/http2"
+	"conformance/compatibility/inputs"
+	"conformance/compatibility/metrics"
+	"conformance/compatibility/services"
+	"conformance/data/backup"
+	"conformance/data/encryption"
+	"conformance/data/imports"
+	"conformance/data/journals"
+	"conformance/data/kill"
+	"conformance/data/moves"
+	"conformance/data/snapshot"
+	"conformance/data/survivors"
+	"conformance/harness/runner"
+	"conformance/k8s/chart"
+	"conformance/k8s/controller"
+	"conformance/k8s/kubeadm"
+	"conformance/k8s/kubernetes"
+	"conformance/k8s/recipes"
+	"conformance/service/accounts"
+	"conformance/service/greedy"
+	"conformance/service/sick"
+	"conformance/service/storm"
 )
-
-// area is a set of checks or benchmarks that runs by itself.
-type area struct {
-	name string
-	// takes and quick are roughly how long it takes on two cores, in full and with -quick.
-	takes, quick string
-	proves       string
-	// needs are scripts of this folder, with their arguments, that install what is missing; more are those that a full run needs too.
-	needs, more []string
-	run         func(context.Context) error
-}
 
 const (
 	etcd         = "build-tools.sh etcd"
@@ -58,9 +43,8 @@ const (
 	apiServer    = "build-kubernetes.sh kube-apiserver"
 	controllers  = "build-kubernetes.sh kube-apiserver kube-controller-manager kube-scheduler"
 	controlPlane = controllers + " kubectl"
-	database     = "postgres/install.sh"
-	seaweedFS    = "objectstore/install.sh seaweedfs"
-	kwok         = "build-module.sh sigs.k8s.io/kwok/cmd/kwok@v0.8.0"
+	database     = "backends/postgres/install.sh"
+	seaweedFS    = "backends/objectstore/install.sh seaweedfs"
 )
 
 func with(scripts ...string) []string { return scripts }
@@ -69,7 +53,7 @@ func with(scripts ...string) []string { return scripts }
 var inAccounts = []string{"random", "kubernetes", "client", "services", "gateway"}
 
 // To add an area, give its package a Main, list it here, and give it a step in .ci/steps.
-var areas = []area{
+var areas = []runner.Area{
 	{"random", "8 min", "2 min", "random requests get the answers of a real etcd: every field, code, text and watch event",
 		with(etcd), nil, differential.Main},
 	{"kubernetes", "5 min", "2 min", "a control plane works on it over mutual TLS and survives its outages",
@@ -86,13 +70,13 @@ var areas = []area{
 	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.99 % succeed within 5 s (as root)",
 		with(database, apiServer), nil, storm.Main},
 	{"controller", "2 min", "1 min", "an Account resource gives a Secret on which an API server runs; drift, renewal, deletion policies, outages, kill -9",
-		with(apiServer+" kubectl", database, "controller/build.sh"), with(apiServer + " kube-controller-manager"), controller.Main},
+		with(apiServer+" kubectl", database, "k8s/controller/build.sh"), with(apiServer + " kube-controller-manager"), controller.Main},
 	{"regions", "5 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
 		with(database), with(apiServer), regions.Main},
 	{"etcdctl", "2 min", "2 min", "every command and flag of etcdctl prints what it prints on etcd, in every format", with(tools), nil, etcdctl.Main},
 	{"client", "3 min", "3 min", "the official Go client and its recipes work", nil, nil, client.Main},
 	{"clients", "1 min", "1 min", "official Go clients 3.3 to 3.7 and gRPC for other languages work in every way to connect",
-		with("clients/build.sh " + clients.Quick), with("clients/build.sh " + clients.More), clients.Main},
+		with("compatibility/clients/build.sh " + clients.Quick), with("compatibility/clients/build.sh " + clients.More), clients.Main},
 	{"services", "1 min", "1 min", "locks, elections, member calls and downgrades are answered as by etcd; twenty clients contend", with(etcd), nil, services.Main},
 	{"gateway", "1 min", "1 min", "the JSON gateway answers as etcd's, byte for byte", with(etcd), nil, gateway.Main},
 	{"http2", "1 min", "1 min", "the HTTP/2 server passes h2spec", nil, nil, http2.Main},
@@ -100,26 +84,26 @@ var areas = []area{
 	{"certificates", "", "", "some hundred certificates and chains are taken and refused as by etcd", with(etcd), nil, certificates.Main},
 	{"metrics", "1 min", "1 min", "the series that dashboards read and the pages that probes ask are etcd's", with(etcd), nil, metrics.Main},
 	{"flags", "2 min", "2 min", "every flag, default and key of the configuration file is etcd's; so are refusals and exit codes", with(etcd), nil, flags.Main},
-	{"encryption", "8 min", "8 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database, "objectstore/install.sh azurite"), nil, encryption.Main},
+	{"encryption", "8 min", "8 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database, "backends/objectstore/install.sh azurite"), nil, encryption.Main},
 	{"doctor", "1 min", "1 min", "`meridian doctor` finds each wrong set-up of PostgreSQL and Cosmos DB, and nothing in a right one", with(database), nil, doctor.Main},
 	{"kill", "5 min", "1 min", "no acknowledged write is lost, changed or invented by kill -9", nil, nil, kill.Main},
 	{"disk", "6 min", "3 min", "nor by a disk that is full, read-only or gone with the power (as root)", nil, nil, kill.Disk},
 	{"snapshot", "1 min", "1 min", "a snapshot is, entry by entry, the file that etcd makes, and an etcd restored from it answers alike", with(tools), nil, snapshot.Main},
 	{"restore", "3 min", "3 min", "what an etcd holds, stopped, killed or saved, is what Meridian answers after `meridian restore`, and back", with(tools), nil, restore},
 	{"backup", "", "", "an archive in each object store outlasts faults, and restores into every journal and into etcd",
-		with(tools, database, "objectstore/install.sh azurite"), with("objectstore/install.sh moto seaweedfs gcs"), backup.Main},
+		with(tools, database, "backends/objectstore/install.sh azurite"), with("backends/objectstore/install.sh moto seaweedfs gcs"), backup.Main},
 	{"moves", "10 min", "1 min", "a store moved from etcd to Meridian and back is the same store at every stage", with(tools), nil, moves.Main},
 	{"import", "5 min", "1 min", "`meridian import` takes over from three etcds under load, from kine and from a tenant; etcd's directory is converted and reverted; -parts selects",
 		with("build-tools.sh etcd etcdutl", apiServer), with(database, "build-kine.sh"), imports.Main},
 	{"move", "3 min", "2 min", "`meridian move` takes a store through every journal under load, and no client notices; wrong targets are refused; the leader is killed",
 		with(database), with(seaweedFS), journals.Main},
 	{"survivors", "4 min", "4 min", "Patroni, Lua in nginx and holders of a lock run on through conversion, rollbacks, revert, import and restores",
-		with(etcd, database, "survivors/install.sh"), nil, survivors.Main},
+		with(etcd, database, "data/survivors/install.sh"), nil, survivors.Main},
 	{"chart", "10 min", "1 min", "the Helm chart's pods run as rendered; Helm installs, scales and upgrades them, and no request fails; -parts selects (as root)",
-		with("chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS,
-			"chart/build-types.sh", "controller/build.sh"), chart.Main},
+		with("k8s/chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS,
+			"k8s/chart/build-types.sh", "k8s/controller/build.sh"), chart.Main},
 	{"recipes", "2 min", "1 min", "the recipes for Kamaji, vCluster, k0smotron and HyperShift give an API server its account; Kamaji's calls are answered as by etcd",
-		with(etcd, apiServer+" kubectl", "controller/build.sh"), with(database, "recipes/build-schemas.sh"), recipes.Main},
+		with(etcd, apiServer+" kubectl", "k8s/controller/build.sh"), with(database, "k8s/recipes/build-schemas.sh"), recipes.Main},
 	{"kubeadm", "12 min", "30 s", "the real kubeadm creates, replaces, upgrades and resets a stacked control plane on PostgreSQL, as its manual page says (as root)",
 		with("build-tools.sh etcdctl", apiServer+" kubeadm", database), nil, kubeadm.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
@@ -129,27 +113,10 @@ var areas = []area{
 	{"cosmos-kubernetes", "5 min", "3 min", "a control plane on them; the leader killed, the write region moved", with(apiServer), with(controlPlane), kubernetes.OnCosmos},
 	{"postgres-repair", "4 min", "3 min", "running API servers and informers end up right after an asynchronous failover and `meridian repair`", with(apiServer, database), with(controlPlane), kubernetes.AfterRepair},
 	{"switchovers", "12 min", "2 min", "twenty switchovers of a real Patroni change no revision of 100 accounts; a failover that loses writes is noticed; -parts selects",
-		with(etcd, database, "survivors/install.sh"), nil, switchovers.Main},
+		with(etcd, database, "data/survivors/install.sh"), nil, switchovers.Main},
 	{"bucket", "20 min", "5 min", "three members on Azurite, moto, SeaweedFS and fake-gcs-server with faults; refusals; SIGTERM", with(seaweedFS + " azurite moto gcs"), nil, onBucket},
 	{"bucket-kubernetes", "5 min", "3 min", "a control plane on a bucket 20 ms away; the leader and the store killed", with(apiServer, seaweedFS), with(controlPlane), kubernetes.OnBucket},
 	{"cosmos-contract", "2 min", "2 min", "the backend's own tests of what every journal promises, on the emulated account", nil, nil, contract},
 	{"cosmos-account", "", "", "starts an emulated account to try Meridian on, prints its address and waits", nil, nil, cosmos.Serve},
 	{"planted", "5 min", "5 min", "the judges themselves: each fault planted in what they judge is found", with(tools), nil, planted},
-
-	{"bench", "15 min", "2 min", "speed and memory beside etcd", with(etcd), with(tools), bench.Speed},
-	{"bench-size", "20 min", "2 min", "a store grown until it breaks, beside etcd", with(etcd), nil, bench.Size},
-	{"bench-disk", "20 min", "1 min", "a store larger than memory, beside etcd", with(etcd), nil, bench.Disk},
-	{"bench-encryption", "4 min", "1 min", "CPU per put without and with encryption, in pairs", nil, nil, encryption.Cost},
-	{"bench-idle", "5 min", "1 min", "what a hundred thousand idle streams cost", with(etcd), nil, bench.Idle},
-	{"bench-cluster", "18 min", "4 min", "the load of a Kubernetes cluster of 1,000 nodes, on etcd and on Meridian", with(etcd, controllers, kwok), nil, controlplane.Main},
-	{"bench-members", "36 min", "6 min", "the same on three etcds, and on three members with each journal", with(etcd, controllers, kwok, database, seaweedFS), nil, controlplane.Members},
-	{"accounts-bench", "8 min", "2 min", "a service beside etcd: moves, failures, cost, creation, API servers, fairness; -parts selects", with(etcd), with(apiServer, seaweedFS), service.Main},
-	{"regions-bench", "9 min", "4 min", "a far member beside a far etcd: round trips for each request, healing, joining, leadership, bytes, observers", with(etcd, database), nil, regions.Bench},
-	{"bench-postgres", "20 min", "3 min", "members on PostgreSQL beside three etcds, kine and a bare INSERT", with(etcd, database), nil, bench.OnPostgres},
-	{"bench-core", "2 min", "20 s", "the puts and gets of one core, by h2load", with(etcd, "bench/install-h2load.sh"), nil, bench.Core},
-	{"bench-join", "60 min", "3 min", "a large store on PostgreSQL and a bucket: bytes uploaded, and a new member beside a new etcd", with(etcd, database, seaweedFS), nil, bench.Join},
-	{"bench-nodes", "90 min", "2 min", "the most Kubernetes nodes that etcd, kine and Meridian hold with a p99 under 100 ms", with(etcd, database), nil, bench.Capacity},
-	{"train", "2 min", "2 min", "the work from which an instrumented server makes the profile for a release", with(database), nil, bench.Train},
-	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
-	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},
 }

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"conformance/must"
+	"conformance/harness/must"
+	"conformance/harness/options"
 )
 
 // expectStep fails unless a step of the gate or the long run has a command that begins with the pattern.
@@ -22,12 +23,12 @@ func expectStep(t *testing.T, command string) {
 
 func TestEveryAreaThatChecksHasAStep(t *testing.T) {
 	for _, a := range areas {
-		if strings.Contains(a.name, "bench") || a.name == "train" || a.name == "cosmos-account" {
+		if a.Name == "cosmos-account" {
 			continue
 		}
-		expectStep(t, "(quick|full) "+a.name+"$")
-		if slices.Contains(inAccounts, a.name) {
-			expectStep(t, "(quick|full) "+a.name+" -account")
+		expectStep(t, "(quick|full) "+a.Name+"$")
+		if slices.Contains(inAccounts, a.Name) {
+			expectStep(t, "(quick|full) "+a.Name+" -account")
 		}
 	}
 }
@@ -39,5 +40,15 @@ func TestEveryTestFileOfTheDashboardHasAStep(t *testing.T) {
 	}
 	for _, file := range files {
 		expectStep(t, "browser .* "+strings.TrimSuffix(filepath.Base(file), ".test.js"))
+	}
+}
+
+func TestEveryScriptThatAnAreaNeedsExists(t *testing.T) {
+	for _, a := range areas {
+		for _, script := range slices.Concat(a.Needs, a.More) {
+			if _, err := os.Stat(filepath.Join(options.Root(), strings.Fields(script)[0])); err != nil {
+				t.Errorf("%s: %v", a.Name, err)
+			}
+		}
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"conformance/cluster"
-	"conformance/must"
-	"conformance/objectstore"
-	"conformance/options"
-	"conformance/postgres/faults"
-	"conformance/process"
+	"conformance/backends/objectstore"
+	"conformance/backends/postgres/faults"
+	"conformance/harness/cluster"
+	"conformance/harness/must"
+	"conformance/harness/options"
+	"conformance/harness/process"
 )
 
 // onBucket is the area bucket. A full run adds the faults of members, and the backend's contract suites.

@@ -11,16 +11,16 @@ import (
 	"path/filepath"
 	"time"
 
-	"conformance/client"
-	"conformance/cluster"
-	"conformance/cosmos"
-	"conformance/differential"
-	"conformance/kill"
-	"conformance/must"
-	"conformance/options"
-	"conformance/postgres"
-	"conformance/postgres/faults"
-	"conformance/process"
+	"conformance/backends/cosmos"
+	"conformance/backends/postgres"
+	"conformance/backends/postgres/faults"
+	"conformance/compatibility/client"
+	"conformance/compatibility/differential"
+	"conformance/data/kill"
+	"conformance/harness/cluster"
+	"conformance/harness/must"
+	"conformance/harness/options"
+	"conformance/harness/process"
 )
 
 // onPostgres compares three members with etcd on random requests, then kills the leader and the primary under load.
@@ -157,7 +157,7 @@ func cargoTest(ctx context.Context, variable, filter string) error {
 
 // restore runs the script that restores stores of an etcd.
 func restore(ctx context.Context) error {
-	command := process.Command(ctx, "restore/run.sh")
+	command := process.Command(ctx, "data/restore/run.sh")
 	command.Env = append(command.Env, "MERIDIAN="+options.Parse(nil).Meridian)
 	return shown(command)
 }

@@ -51,7 +51,7 @@ boot() {
 launch() {
   [ "$(id -u)" -eq 0 ] || { echo "namespaces and mounts need root" >&2; exit 1; }
   "$here/../conformance/build-tools.sh" etcdctl
-  "$here/../conformance/objectstore/install.sh" seaweedfs
+  "$here/../conformance/backends/objectstore/install.sh" seaweedfs
 
   # systemd takes over the control group that it finds itself in, so it gets an empty one.
   group=$(findmnt -n -t cgroup2 -o TARGET | head -1)/meridian-check-$$

@@ -1,5 +1,5 @@
 // The decoders and the manifests. k8s.io/api ships an object of every kind with all fields set, in protobuf and in JSON,
-// and conformance/kubevalues reads YAML with the code of kubectl.
+// and conformance/k8s/kubevalues reads YAML with the code of kubectl.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -24,7 +24,7 @@ function shown(object) {
 
 /** @type {(command: string, input?: string) => string} */
 const kubevalues = (command, input = "") =>
-  execFileSync("sh", ["-c", `. ./go-env.sh && go run ./kubevalues ${command}`], {
+  execFileSync("sh", ["-c", `. ./go-env.sh && go run ./k8s/kubevalues ${command}`], {
     cwd: "../conformance",
     input,
     encoding: "utf8",

@@ -16,6 +16,6 @@ need() { # PROGRAM:DEBIAN_PACKAGE...
   [ ${#missing[@]} -eq 0 ] || fail "tools are missing: apt-get install ${missing[*]}"
 }
 
-build_helm() { command -v helm >/dev/null || "$root/conformance/chart/install.sh"; }
+build_helm() { command -v helm >/dev/null || "$root/conformance/k8s/chart/install.sh"; }
 is_native() { [ "$1" = "$(uname -m)" ]; }
 debian_arch() { case $1 in x86_64) echo amd64 ;; aarch64) echo arm64 ;; esac; }

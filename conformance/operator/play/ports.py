@@ -1,4 +1,4 @@
-"""Reserves ports in the same way as conformance/process/ports.go, so that both can run at once."""
+"""Reserves ports as conformance/harness/process/ports.go does, so that both can run at once."""
 
 import fcntl
 import os

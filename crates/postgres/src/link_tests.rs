@@ -15,7 +15,8 @@ fn server() -> Address {
 async fn all_addresses_of_a_name_are_tried_until_one_takes_writes() {
     let address = server();
     let host = address.hosts.first().expect("one").clone();
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/postgres/server.sh");
+    let script =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/backends/postgres/server.sh");
     let port = host.port.to_string();
     let made = Command::new(script).args(["standby", &port, "127.0.0.2"]).output().expect(script);
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));

@@ -1,5 +1,5 @@
 //! Compares chain verification with the results of Go's `crypto/x509` in `answers.txt`, which
-//! `conformance/certificates` writes (`UPDATE=1 go test ./certificates`).
+//! `conformance/compatibility/certificates` writes (`UPDATE=1 go test` in that folder).
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;

@@ -1,4 +1,4 @@
-// Decodes Kubernetes' protobuf storage format into the object that its JSON would give. conformance/kubeschema
+// Decodes Kubernetes' protobuf storage format into the object that its JSON would give. conformance/k8s/kubeschema
 // generates the schema. A field that it lacks appears under its number, as an `UnknownField`.
 
 /** @import { Wire } from "./protobuf.js" */

@@ -21,7 +21,9 @@ fn every_pitfall_has_its_test() {
     let rust: String =
         sources().iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
     let mut go = String::new();
-    for folder in ["client", "differential", "kill", "kubernetes"] {
+    let judges =
+        ["compatibility/client", "compatibility/differential", "data/kill", "k8s/kubernetes"];
+    for folder in judges {
         for entry in fs::read_dir(root().join("conformance").join(folder)).expect("a judge") {
             let path = entry.expect("an entry").path();
             if path.extension().is_some_and(|extension| extension == "go") {

@@ -1,4 +1,4 @@
-//! The JSON gateway over real sockets. `conformance/gateway` compares it with etcd's.
+//! The JSON gateway over real sockets. `conformance/compatibility/gateway` compares it with etcd's.
 
 mod calls;
 mod document;

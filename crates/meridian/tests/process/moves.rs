@@ -1,5 +1,5 @@
 //! What a move of the journal leaves behind when it is interrupted, and the commands that meet it.
-//! `conformance/journals` moves stores under load.
+//! `conformance/data/journals` moves stores under load.
 
 use std::fs;
 use std::process::{Command, Stdio};

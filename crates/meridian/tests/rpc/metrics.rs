@@ -1,5 +1,6 @@
 //! Compares metric names, types and labels with `series.txt`, recorded from etcd 3.7.1 with
-//! `--metrics=extensive` after mixed traffic. `conformance/metrics` compares with a live etcd.
+//! `--metrics=extensive` after mixed traffic. `conformance/compatibility/metrics` compares with a
+//! live etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

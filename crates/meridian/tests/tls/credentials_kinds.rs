@@ -1,5 +1,6 @@
 //! Certificates as tutorials and CAs make them for etcd, and those that neither etcd nor this
-//! server takes. `conformance/certificates` compares some hundred more with a real etcd.
+//! server takes. `conformance/compatibility/certificates` compares some hundred more with a real
+//! etcd.
 
 use std::sync::Arc;
 

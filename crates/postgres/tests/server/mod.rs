@@ -86,9 +86,11 @@ pub(crate) fn port() -> String {
     url.split(':').nth(2).and_then(|rest| rest.split('/').next()).expect("a port").to_owned()
 }
 
-/// Runs `conformance/postgres/server.sh`, which installs missing programs, and returns its output.
+/// Runs `conformance/backends/postgres/server.sh`, which installs missing programs, and returns its
+/// output.
 pub(crate) fn script(command: &str, port: &str, arguments: &[&str]) -> String {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/postgres/server.sh");
+    let script =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../conformance/backends/postgres/server.sh");
     let output = std::process::Command::new(script).args([command, port]).args(arguments).output();
     let output = output.expect(script);
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-# The rules of the ClusterRole of meridian-controller. conformance/controller gives it exactly these.
+# The rules of the ClusterRole of meridian-controller. conformance/k8s/controller gives it exactly these.
 
 # It patches an Account only for its finalizer and the annotation meridian.internal/record.
 - apiGroups: [meridian.internal]

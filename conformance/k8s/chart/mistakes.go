@@ -1,0 +1,187 @@
+package chart
+
+import (
+	"maps"
+	"regexp"
+	"strings"
+
+	"conformance/harness/must"
+)
+
+// plainMembers stop soon, because these parts count no failed requests while pods are replaced.
+var plainMembers = values{"mode=cluster,replicas=2,tls.enabled=false,peerTLS.enabled=false,shutdownDelaySeconds=0"}
+
+// mistakes are those of an operator with Helm. None may end in an empty store that is served.
+func (r *run) mistakes() {
+	release := r.newRelease("mistakes")
+	address := clientAddress(release.namespace)
+
+	// The installation lacks its Secrets, and is repeated as an upgrade. That must still create the store.
+	release.values = shortWaits.with(plainMembers...).with(r.postgres().values...).with("journal.token=mistakes")
+	must.Get(r.helm(release.values, "install", releaseName, chartFolder, "--namespace", release.namespace))
+	must.Do(release.tryUpgrade())
+	release.createSecrets(release.namespace, r.postgres().secrets)
+	release.awaitRollout()
+	r.putAndGet(address, nil)
+
+	// The next upgrade takes the permission to create a store away, and restarts nothing.
+	before := release.serverAddresses()
+	release.upgrade("metrics.dashboard.enabled=true")
+	expect(!release.mayCreate(), "the pods may still create a store")
+	expect(maps.Equal(before, release.serverAddresses()), "the upgrade has replaced pods")
+
+	expectRefusal("hosts in place of a cluster", release.tryUpgrade("mode=hosts,tls.enabled=true"), "install a second release")
+	expectRefusal("a file in place of a database", release.tryUpgrade(
+		"mode=single,replicas=1,journal.url=file,journal.token=,journal.credentialsSecret.name=,journal.caSecret.name="), "install a second release")
+	r.sql("CREATE DATABASE other OWNER meridian_secret")
+	mistyped := "journal.url=" + strings.TrimSuffix(postgresURL, "meridian") + "other"
+	confirmation := confirmationIn(release.tryUpgrade(mistyped))
+	expectRefusal("a mistyped token, although confirmed", release.tryUpgrade("journal.token=mitsakes", confirmation), "another token is another store")
+
+	// The operator confirms the mistake. One pod is replaced and refuses to start, and the other goes on.
+	must.Do(release.tryUpgrade(mistyped, confirmation))
+	release.awaitRefusedStart()
+	r.expectGreeting(address, nil)
+	must.Get(r.helm(nil, "rollback", releaseName, "--namespace", release.namespace))
+	release.awaitRollout()
+
+	// The same database under another address is accepted once it is confirmed.
+	moved := "journal.url=" + strings.Replace(postgresURL, backendHost, backendHost+":"+postgresPort, 1)
+	release.upgrade(moved, confirmationIn(release.tryUpgrade(moved)))
+	r.expectGreeting(address, nil)
+
+	// An installation on a store that should exist does not create one either.
+	release.uninstall()
+	must.Get(r.helm(release.values.with("journal.create=false,journal.token=mitsakes"), "install", releaseName, chartFolder, "--namespace", release.namespace))
+	release.awaitRefusedStart()
+	expectRefusal("a permission by an upgrade", release.tryUpgrade("journal.create=true,journal.token=mitsakes"), "install it again with journal.create=true")
+	release.uninstall()
+	release.install(release.values.with("journal.create=false"))
+	r.expectGreeting(address, nil)
+	release.uninstall()
+}
+
+// gitOps applies what `helm template` renders, for which every revision is an installation and nothing can be looked up.
+func (r *run) gitOps() {
+	release := r.newRelease("gitops")
+	address := clientAddress(release.namespace)
+	release.createSecrets(release.namespace, r.postgres().secrets)
+	correct := shortWaits.with(plainMembers...).with(r.postgres().values...).with("journal.token=gitops")
+	apply := func(v values) error {
+		manifest := must.Get(r.template(chartFolder, release.namespace, v, "--skip-tests"))
+		_, err := r.command(manifest, "kubectl", "apply", "--filename=-")
+		return err
+	}
+
+	must.Do(apply(correct))
+	release.awaitRollout()
+	r.putAndGet(address, nil)
+
+	// kubectl goes on after the object that is refused, so the pods do get the mistake.
+	expectRefusal("a mistyped token", apply(correct.with("journal.token=gitpos")), "immutable")
+	release.awaitRefusedStart()
+	r.expectGreeting(address, nil)
+	must.Do(apply(correct))
+	release.awaitRollout()
+
+	expectRefusal("a file in place of a database", apply(plain), `StatefulSet "`+fullName+`" is invalid`)
+	expectRefusal("hosts in place of a cluster", apply(correct.with("mode=hosts,tls.enabled=true")), `StatefulSet "`+fullName+`" is invalid`)
+	must.Do(apply(correct))
+	release.deletePods()
+	r.expectGreeting(address, nil)
+
+	release.kubectl("", "delete", "statefulset", fullName)
+	release.awaitNoPods()
+}
+
+// confirmationIn returns the value that a refusal offers as the way to go ahead.
+func confirmationIn(refusal error) string {
+	expectRefusal("a change that needs a confirmation", refusal, ".replaces=")
+	return regexp.MustCompile(`\w+\.replaces=[\w-]+`).FindString(refusal.Error())
+}
+
+// permission sees that the right to create a store ends with the first upgrade or the release, and that no rollback returns it.
+func (r *run) permission() {
+	release := r.newRelease("permission")
+	release.createSecrets(release.namespace, r.postgres().secrets)
+	release.install(plainMembers.with(r.postgres().values...).with("replicas=1,journal.token=permission"))
+	expect(release.mayCreate(), "the installation has left no permission")
+
+	// This is what --rollback-on-failure does after a first upgrade that fails.
+	must.Do(release.tryUpgrade("image.repository=missing"))
+	must.Get(r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace))
+	expect(!release.mayCreate(), "the rollback has brought the permission back")
+	release.awaitRollout()
+	release.uninstall()
+
+	must.Get(r.helm(release.values, "install", releaseName, chartFolder, "--namespace", release.namespace))
+	release.uninstall()
+	expect(!release.mayCreate(), "the permission has outlasted the release")
+}
+
+func (r *release) mayCreate() bool {
+	return strings.Contains(r.kubectl("", "get", "configmaps"), "first-start")
+}
+
+// omissions are upgrades that forget a value. No pod is needed, because the chart looks only at the StatefulSet.
+func (r *run) omissions() {
+	release := r.newRelease("omissions")
+	release.values = plain.with("image.repository=missing,persistence.size=1.5Gi,archive.claimName=backups,archive.retention=30d,encryption.secretName=keys")
+	must.Get(r.helm(release.values, "install", releaseName, chartFolder, "--namespace", release.namespace))
+	must.Do(release.tryUpgrade())
+
+	for change, words := range map[string]string{
+		"archive.claimName=,archive.retention=": "repeat archive.url or archive.claimName",
+		"archive.claimName=other":               "repeat archive.url or archive.claimName",
+		"archive.retention=":                    "to 30d as before",
+		"encryption.secretName=":                "repeat encryption.secretName",
+		"persistence.size=2Gi":                  "keep persistence.size=1536Mi",
+		"persistence.storageClassName=fast":     "keep persistence.storageClassName",
+	} {
+		expectRefusal(change, release.tryUpgrade(change), words)
+	}
+
+	for _, change := range []string{"archive.claimName=,archive.url=az://backups?account=a", "encryption.secretName="} {
+		release.values = release.values.with(change, confirmationIn(release.tryUpgrade(change)))
+		must.Do(release.tryUpgrade())
+	}
+
+	// Credentials are no part of an archive's identity, and the old confirmation does not cover the next change.
+	must.Do(release.tryUpgrade("archive.credentialsSecret.name=azure,archive.retention=7d"))
+	expectRefusal("another bucket", release.tryUpgrade("archive.url=az://backups?account=b"), "add archive.replaces=")
+	release.uninstall()
+}
+
+// namesake installs the same values in a second namespace. Its pods join the store, and must not end those of the first.
+func (r *run) namesake() {
+	same := plainMembers.with(r.postgres().values...).with("replicas=1,journal.token=namesake")
+	releases := []*release{r.newRelease("production"), r.newRelease("staging")}
+	for _, release := range releases {
+		release.createSecrets(release.namespace, r.postgres().secrets)
+		release.install(same)
+	}
+
+	r.putAndGet(clientAddress("production"), nil)
+	r.expectGreeting(clientAddress("staging"), nil)
+	for _, release := range releases {
+		pod := release.kubelet.podsIn(release.namespace)[0]
+		expect(pod.Containers()[0].Exits == 0, "the pod in %s has ended", release.namespace)
+		release.uninstall()
+	}
+}
+
+// awaitRefusedStart waits until a pod has found its journal empty and has ended, and the Service has only the other pods.
+func (r *release) awaitRefusedStart() {
+	r.await("a pod to refuse the empty journal", func() (bool, string) {
+		refused := false
+		ready := map[string]bool{}
+		for _, pod := range r.kubelet.podsIn(r.namespace) {
+			if strings.Contains(pod.Output(), "holds no cluster with the token") {
+				refused = true
+			} else if pod.Ready() {
+				ready[pod.Address] = true
+			}
+		}
+		return refused && r.proxies.serves(serviceName(fullName, r.namespace), ready), ""
+	})
+}

@@ -1,0 +1,73 @@
+package storm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"conformance/harness/hosts"
+)
+
+// count is a number of requests, and how many of them have failed at the first call and with retries.
+type count struct{ requests, failedFirst, failedFinally int }
+
+func (c count) with(o outcome) count {
+	c.requests++
+	if o.first != nil {
+		c.failedFirst++
+	}
+	if o.final != nil {
+		c.failedFinally++
+	}
+	return c
+}
+
+// share is the percentage that is left without so many. It is rounded down, so that a goal is never met by rounding.
+func (c count) share(failed int) float64 {
+	const steps = 100 * 10_000
+	return float64((c.requests-failed)*steps/max(c.requests, 1)) / 10_000
+}
+
+// tally counts the outcomes of a schedule. It may be read once that has ended.
+type tally struct {
+	mu  sync.Mutex
+	all count
+	// byPhase goes by the time at which a request was issued, and byError by the error of its first call.
+	byPhase, byError map[string]count
+	longestLag       time.Duration
+}
+
+func newTally() *tally { return &tally{byPhase: map[string]count{}, byError: map[string]count{}} }
+
+func (t *tally) note(phase string, o outcome) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.all = t.all.with(o)
+	t.byPhase[phase] = t.byPhase[phase].with(o)
+	if o.first != nil {
+		gist := hosts.Gist(o.first)
+		t.byError[gist] = t.byError[gist].with(o)
+	}
+	t.longestLag = max(t.longestLag, o.lag)
+}
+
+func (t *tally) print(whose string) {
+	fmt.Printf("\n%s: %d requests, of which the latest was sent %.2f s after its time\n", whose, t.all.requests, t.longestLag.Seconds())
+	fmt.Printf("  succeeded within %v at the first call: %.4f %%\n", requestLimit, t.all.share(t.all.failedFirst))
+	fmt.Printf("  succeeded within %v with retries:      %.4f %%\n", requestLimit, t.all.share(t.all.failedFinally))
+	printCounts("issued during", t.byPhase)
+	printCounts("error of the first call", t.byError)
+}
+
+func printCounts(heading string, counts map[string]count) {
+	if len(counts) == 0 {
+		return
+	}
+	fmt.Printf("  %8s %12s %19s  %s\n", "requests", "failed first", "failed with retries", heading)
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		c := counts[name]
+		fmt.Printf("  %8d %12d %19d  %s\n", c.requests, c.failedFirst, c.failedFinally, name)
+	}
+}
