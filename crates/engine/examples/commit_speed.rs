@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use engine::{Engine, Options, Parts, SystemClock, Threads};
+use engine::{Engine, Options, Parts, SystemClock};
 use journal::{FileJournal, FileOptions, Journal, MemoryJournal};
 use state::{Command, MemberId, Put};
+use storage::Threads;
 use tokio::runtime::{Builder, Runtime};
 
 const KEYS: u64 = 100_000;

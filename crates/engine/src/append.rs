@@ -16,10 +16,10 @@ use futures::future::BoxFuture;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
 use rand::Rng;
 use state::{Command, Entry, Level, Outcome, State};
+use storage::OpenError;
+use storage::entries::read_entry;
 
 use crate::clock::Clock;
-use crate::entries::read_entry;
-use crate::error::OpenError;
 use crate::provenance::Provenance;
 
 /// The pauses before an append is repeated.

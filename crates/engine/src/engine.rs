@@ -4,20 +4,20 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use basics::EngineError;
 use budget::MemoryBudget;
 use journal::FailureSignal;
 use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
+use storage::Spawner;
 use tokio::sync::{mpsc, watch};
 
 use crate::commit::{self, Committed, Shared};
-use crate::error::EngineError;
 use crate::leases::Leases;
 use crate::observer::CommitTimes;
 use crate::options::AutoCompaction;
 use crate::provenance::Provenance;
 use crate::readers::Readers;
 use crate::replication::{Change, DriverSlot, Membership};
-use crate::spawner::Spawner;
 use crate::status::Status;
 use crate::watch::{Hub, Stream};
 

@@ -25,8 +25,7 @@ use std::fmt;
 
 use futures::{StreamExt, stream};
 use journal::{JournalError, Objects};
-
-use crate::entries::object_names;
+use storage::entries::object_names;
 
 /// The beginning of the name of the object that records an incarnation. The name is all that it
 /// holds.

@@ -13,12 +13,12 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use basics::EngineError;
 use bytes::Bytes;
 use futures::future::{Either, select};
 use state::{Command, LeaseId, Reply, State, View};
 
 use crate::commit::{Renewal, Shared};
-use crate::error::EngineError;
 use crate::replication::{DriverHandle, DriverSlot, LeaseRequest, LeaseResponse};
 
 /// The commit loop copies the keys of a lease up to this size, in which each counts a little more

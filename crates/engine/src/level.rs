@@ -6,9 +6,8 @@
 //! leader raises the cluster's level, by an entry, when all have published a higher one.
 //! `docs/internals/replication.md` lists the levels.
 
+use basics::EngineError;
 use state::{Cluster, Command, Entry, Level, Member, MemberId};
-
-use crate::error::{EngineError, NEWER, OpenError};
 
 /// Describes the member that keeps the cluster below `level`, if there is one.
 #[must_use]
@@ -45,26 +44,6 @@ pub(crate) fn check_command(
         None => format!("the cluster's is {current} and about to rise"),
     };
     Err(EngineError::HeldBack(format!("this takes level {required}: {cause}")))
-}
-
-/// Rejects stored data above this member's `own_level`. `subject` names the data in the error.
-pub fn check_stored(
-    required: Level,
-    own_level: Level,
-    subject: impl std::fmt::Display,
-) -> Result<(), OpenError> {
-    if required <= own_level {
-        return Ok(());
-    }
-    let remedy = if own_level < Level::NEWEST {
-        format!(
-            "this member is held at level {own_level}: a level cannot be lowered, so start it \
-             without --hold-level"
-        )
-    } else {
-        format!("this program goes up to level {own_level}: {NEWER}")
-    };
-    Err(OpenError::Entry(format!("{subject} takes level {required}, and {remedy}")))
 }
 
 /// True if every member can apply the entry, which may itself raise the cluster's level.

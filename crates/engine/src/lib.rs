@@ -1,6 +1,7 @@
 //! Orders commands, appends them to the journal, applies them and publishes the result.
 //!
 //! [`Engine`] is the entry point. The crate has no network code: gRPC is an adapter above it.
+//! Checkpoints and value files are in the crate `storage` below it.
 //!
 //! # Where to begin reading
 //!
@@ -13,22 +14,15 @@
 //! | Why does an idle account cost no time? | `commit::rest` |
 //! | When does a lease end? | `leases` |
 //! | How does a watcher get its events? | `watch` |
-//! | Where do checkpoints and values go? | `checkpoint`, `values` |
-//! | What if a file is damaged, or the disk is full? | `damage`, `space` |
 //! | When was a revision made, and by whom? | `provenance` |
 //! | How is a store rolled back? | `timeline` |
 
 pub mod append;
-mod archive;
-pub mod checkpoint;
 mod clock;
 mod commit;
 mod compactor;
-pub mod damage;
-mod duty;
 mod engine;
-pub mod entries;
-pub mod error;
+mod entries;
 mod held_views;
 pub mod incarnation;
 mod leader_history;
@@ -39,27 +33,21 @@ mod moving;
 mod observer;
 mod open;
 mod options;
-mod progress;
 pub mod provenance;
 mod readers;
 pub mod recover;
 mod refusal;
 pub mod replication;
-mod space;
-mod spawner;
 mod status;
 mod store_id;
 pub mod timeline;
-pub mod values;
 pub mod watch;
 
-pub use archive::Archive;
-pub use checkpoint::CheckpointKeys;
+pub use basics::EngineError;
 pub use clock::{Clock, SystemClock};
 pub use commit::Committed;
 pub use encryption::Encryption;
 pub use engine::Engine;
-pub use error::{EngineError, OpenError};
 pub use held_views::{HeldView, HeldViews};
 pub use incarnation::{Database, Incarnation};
 pub use leader_history::{LeaderChange, LeaderHistory};
@@ -69,11 +57,5 @@ pub use open::{Parts, Tasks, run};
 pub use options::{AutoCompaction, Options, StartCheck};
 pub use readers::Readers;
 pub use refusal::WritesRefused;
-pub use space::limit_open_value_files;
-pub use spawner::{Spawner, Threads};
 pub use status::{Status, StopReason};
 pub use store_id::{JournalContents, StoreId};
-pub use values::{
-    DamageReport, MemoryShares, Pressure, ValueFolder, ValueOptions, ValueStatus,
-    container_memory_limit,
-};

@@ -28,9 +28,10 @@
 //! # Across a restart
 //!
 //! A member records the slot and nonce of its last applied entry in its data directory
-//! (`checkpoint/applied.rs`): every [`record_applied_every`](crate::Options::record_applied_every)
-//! while it runs, and once more when it stops. At the next start, [`check_after_restart`] has the
-//! new client compare that entry before anything is replayed.
+//! (`storage/src/checkpoint/applied.rs`): every
+//! [`record_applied_every`](crate::Options::record_applied_every) while it runs, and once more when
+//! it stops. At the next start, [`check_after_restart`] has the new client compare that entry
+//! before anything is replayed.
 //!
 //! # Followers and a new leader
 //!
@@ -82,10 +83,8 @@ use std::path::Path;
 
 use journal::remote::EntryId;
 use journal::{Journal, Slot};
-
-use crate::checkpoint;
-use crate::entries::tail;
-use crate::error::OpenError;
+use storage::entries::tail;
+use storage::{OpenError, checkpoint};
 
 /// Fails with [`Diverged`](journal::JournalError::Diverged) if the journal lacks what this member
 /// had applied before its restart: the entry that `folder` records, or the slot of its

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use basics::EngineError;
 use boxed::boxed;
 use journal::{Objects, Slot};
 use state::{Command, State};
+use storage::checkpoint;
 use tokio::sync::oneshot;
 
-use crate::checkpoint;
 use crate::engine::Engine;
-use crate::error::EngineError;
 use crate::replication::{Change, ClusterOptions};
 
 /// The time in which the requests that already wait for the driver get their answers.

@@ -17,14 +17,15 @@ use futures::FutureExt;
 use futures::future::{self, BoxFuture, OptionFuture, select};
 use journal::{Journal, JournalError};
 use state::{MemberId, State};
+use storage::checkpoint::{self, Checkpointer, Written};
+use storage::damage::{self, Admission, Copies, Scrubber};
+use storage::values::Mover;
+use storage::{Guarded, OpenError, Spawner};
 
-use crate::checkpoint::{self, Checkpointer, Written};
 use crate::clock::Clock;
 use crate::commit::{self, Applier, Continuity, Node, Shared};
 use crate::compactor::Notebook;
-use crate::damage::{self, Admission, Copies, Scrubber};
 use crate::engine::Engine;
-use crate::error::OpenError;
 use crate::incarnation::{self, Witness};
 use crate::observer::Observer;
 use crate::options::{Options, StartCheck};
@@ -32,9 +33,7 @@ use crate::recover::{Recovered, RecoveredMember};
 use crate::replication::{
     ClusterOptions, DriverSlot, Introduction, Joined, Regime, join, keep_shared_checkpoint,
 };
-use crate::spawner::{Guarded, Spawner};
 use crate::status::Status;
-use crate::values::Mover;
 use crate::watch::Hub;
 use crate::{compactor, recover};
 
@@ -124,14 +123,14 @@ impl Engine {
 
         let alone = if cluster.is_none() { folder } else { None };
         let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
-        let scrubber = Scrubber::new(&found.values, &options, copies, &spawner);
+        let scrubber = Scrubber::new(&found.values, &options.storage(), copies, &spawner);
         let notebook = Notebook::new(folder, Arc::clone(&spawner));
         let checkpointer = Checkpointer::new(
             checkpoints,
             Arc::clone(&journal),
             objects.clone(),
             Arc::clone(&spawner),
-            &options,
+            &options.storage(),
             checkpoint,
             found.tail_bytes,
         );
@@ -205,7 +204,8 @@ impl Parts {
         let folder = self.checkpoints.as_deref();
         let own_level = options.level;
         let any_objects = objects.clone().or_else(|| options.later_objects.clone());
-        let copies = folder.map(|folder| Copies::new(journal, any_objects, folder, options));
+        let copies =
+            folder.map(|folder| Copies::new(journal, any_objects, folder, options.storage()));
 
         checkpoint::recycle_unfinished(folder, &options.reserve);
         let introduction = cluster.as_ref().map(Introduction::new);

@@ -9,13 +9,12 @@ use futures::future::BoxFuture;
 use journal::FailureSignal;
 use journal::file::Reserve;
 use state::{Level, View};
+use storage::values::ValueOptions;
+use storage::{Archive, OpenError};
 use tokio::sync::watch;
 
-use crate::archive::Archive;
-use crate::error::OpenError;
 use crate::incarnation::Database;
 use crate::readers::Readers;
-use crate::values::ValueOptions;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
 #[derive(Clone, Debug)]
@@ -108,6 +107,22 @@ impl Default for Options {
             encryption: Encryption::default(),
             failure: FailureSignal::default(),
             may_rest: None,
+        }
+    }
+}
+
+impl Options {
+    /// The part that concerns the member's files.
+    pub(crate) fn storage(&self) -> storage::Options {
+        storage::Options {
+            checkpoint_after: self.checkpoint_after,
+            record_applied_every: self.record_applied_every,
+            level: self.level,
+            reserve: self.reserve.clone(),
+            memory_limit: self.values.memory_limit,
+            archive: self.archive.clone(),
+            encryption: self.encryption.clone(),
+            may_rest: self.may_rest.is_some(),
         }
     }
 }

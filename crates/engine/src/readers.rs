@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use state::Allowance;
+use storage::values::MemoryShares;
 use tokio::sync::Semaphore;
 
 use crate::held_views::HeldViews;
-use crate::values::MemoryShares;
 
 /// What a response needs to be made piece by piece within the memory limit. Clones share it.
 #[derive(Clone)]

@@ -7,7 +7,7 @@
 //! * The journal's database has lost entries that this member had applied. The start fails
 //!   (`lost_entries.rs`).
 //! * The journal was trimmed past the member's checkpoint. The member fetches a shared one, and
-//!   that one's value files while it serves (`values/downloads.rs`).
+//!   that one's value files while it serves (`storage/src/values/downloads.rs`).
 //! * An entry begins a timeline with a base. That base becomes the member's checkpoint.
 //! * A local file is damaged. It is replaced by a copy, if there is one.
 //!
@@ -28,21 +28,18 @@ use journal::file::{Disk, RealDisk, Reserve};
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
+use storage::checkpoint::{self, Written, base, repaired, salvaged};
+use storage::damage::{Copies, spare};
+use storage::entries::{check_origin, check_stored, decode, object_names, read, tail};
+use storage::values::{DAMAGED, ValueFolder, fetch_awaited};
+use storage::{OpenError, ProgressLog, REPLACE, Spawner, without_remedy};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
-use crate::checkpoint::{self, Repair, Written, base, repaired, salvaged};
 use crate::clock::{Clock, timestamp};
-use crate::damage::{Copies, spare};
-use crate::entries::{check_origin, decode, object_names, read, tail};
-use crate::error::{OpenError, REPLACE, without_remedy};
-use crate::level::check_stored;
 use crate::lost_entries::{check_after_restart, remember_after_restart};
 use crate::options::Options;
-use crate::progress::ProgressLog;
 use crate::provenance::Provenance;
-use crate::spawner::Spawner;
-use crate::values::{DAMAGED, ValueFolder, fetch_awaited};
 
 /// Bytes of entries read at a time.
 const READ_BYTES: usize = 8 << 20;
@@ -550,9 +547,9 @@ pub fn from_checkpoint(
         progress.update(file.len().saturating_sub(done));
         loaded(done, file.len());
     })?;
-    if let Some(Repair { damage, pages }) = loaded.repair {
-        tracing::warn!(damage, "mended the checkpoint from its parity");
-        if let Err(error) = pages.write_to(&path) {
+    if let Some(repair) = loaded.repair {
+        tracing::warn!(damage = repair.damage, "mended the checkpoint from its parity");
+        if let Err(error) = repair.write_to(&path) {
             tracing::warn!(%error, "cannot write the mended pages of the checkpoint back");
         }
     }

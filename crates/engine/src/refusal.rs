@@ -3,9 +3,9 @@
 
 use journal::file::Shortage;
 use state::AlarmType;
+use storage::values::Pressure;
 
 use crate::status::Status;
-use crate::values::Pressure;
 
 /// A reason for which puts and lease grants are refused, while reads, deletes and compaction go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

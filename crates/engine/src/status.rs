@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use journal::file::Shortage;
 use state::{Alarm, Cluster, Epoch, MemberId, Revision, Slot, State, Timestamp};
+use storage::values::{DamageReport, ValueStatus};
 
 use crate::leader_history::LeaderHistory;
-use crate::values::{DamageReport, ValueStatus};
 
 /// A member's role in the current epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

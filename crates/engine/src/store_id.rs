@@ -11,9 +11,8 @@ use bytes::Bytes;
 use futures::future::try_join;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
-
-use crate::entries::tail;
-use crate::error::OpenError;
+use storage::OpenError;
+use storage::entries::tail;
 
 /// The object that holds the identity.
 const OBJECT: &str = "store.id";

@@ -6,14 +6,14 @@
 
 use std::fmt;
 
+use basics::EngineError;
 use futures::executor::block_on;
 use state::{Base, Command, Epoch, Refusal, Reply, Revision, State, Timeline};
+use storage::checkpoint::base::Bases;
+use storage::values::ValueFolder;
 
-pub use crate::checkpoint::base::Bases;
 use crate::engine::Engine;
-use crate::error::EngineError;
 use crate::level::check_command;
-use crate::values::ValueFolder;
 
 /// A member holds this many copies of the earlier state for a moment: the base, its own checkpoint
 /// of it, and values that do not fit into memory.
@@ -52,20 +52,18 @@ impl fmt::Display for RollbackError {
 
 impl std::error::Error for RollbackError {}
 
-impl Bases {
-    /// Checks that this member's disk has room for a rollback to `earlier`.
-    ///
-    /// # Errors
-    /// If it has not.
-    pub fn check_room(&self, earlier: &State) -> Result<(), RollbackError> {
-        let needed = earlier.sizes().in_use * COPIES_ON_DISK;
-        match self.available_bytes() {
-            Some(available) if available < needed => Err(RollbackError::Refused(format!(
-                "the data directory has {available} bytes free, and needs {needed}: make room on \
-                 every member"
-            ))),
-            _ => Ok(()),
-        }
+/// Checks that this member's disk has room for a rollback to `earlier`.
+///
+/// # Errors
+/// If it has not.
+pub fn check_room(bases: &Bases, earlier: &State) -> Result<(), RollbackError> {
+    let needed = earlier.sizes().in_use * COPIES_ON_DISK;
+    match bases.available_bytes() {
+        Some(available) if available < needed => Err(RollbackError::Refused(format!(
+            "the data directory has {available} bytes free, and needs {needed}: make room on \
+             every member"
+        ))),
+        _ => Ok(()),
     }
 }
 

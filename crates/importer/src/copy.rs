@@ -11,13 +11,13 @@ use std::io::{BufWriter, Write};
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
-use engine::values::Scratch;
 use observe::progress::Lines;
 use offline::restore::Database;
 use prost::Message;
 use state::{
     ImportPhase, ImportStep, ImportedRecord, ImportedVersion, KvRef, ModRevision, Revision,
 };
+use storage::values::Scratch;
 use wire::etcdserverpb::RangeRequest;
 use wire::mvccpb::KeyValue;
 

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
-use engine::values::Scratch;
 use observe::progress::Lines;
 use offline::restore::Database;
 use remote::Failure;
+use storage::values::Scratch;
 use tokio::time::timeout;
 use wire::etcdserverpb::SnapshotResponse;
 

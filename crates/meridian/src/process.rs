@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use config::{Config, Notice};
-use engine::values::Scratch;
 use journal::StoreFailure;
 use observe::logs::{LAST, Terminals};
 use server::member::{MemberError, PANICKED};
 use server::start::StartError;
+use storage::values::Scratch;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 

@@ -202,7 +202,7 @@ fn server_status(sources: &Sources<'_>, out: &mut Exposition) {
     damage(&status.damage, out);
 }
 
-fn damage(report: &engine::DamageReport, out: &mut Exposition) {
+fn damage(report: &storage::values::DamageReport, out: &mut Exposition) {
     let help = "Versions of keys whose value cannot be read.";
     out.single("meridian_values_damaged", Gauge, help, report.damaged);
     let help = "Damaged values that were replaced by a good copy.";

@@ -91,6 +91,7 @@ pub const OWN_CRATES: &[&str] = &[
     "server",
     "services",
     "state",
+    "storage",
 ];
 /// Prefixes of crates that log only with `--log-level=debug`. They warn about errors that they
 /// retry or that Meridian reports itself.

@@ -23,8 +23,8 @@ impl fmt::Display for StoreError {
 
 impl std::error::Error for StoreError {}
 
-impl From<engine::OpenError> for StoreError {
-    fn from(error: engine::OpenError) -> Self {
+impl From<storage::OpenError> for StoreError {
+    fn from(error: storage::OpenError) -> Self {
         Self(error.to_string())
     }
 }

@@ -20,17 +20,17 @@ use bytes::Bytes;
 use encryption::Encryption;
 use engine::SystemClock;
 use engine::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
-use engine::checkpoint::salvaged;
-use engine::damage::spare;
-use engine::error::{OpenError, REPLACE, without_remedy};
-use engine::level::check_stored;
 use engine::recover;
-use engine::values::{DAMAGED, FailedReads, ValueFolder};
 use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
     Revision, State, StoredValues, Txn, Undecided,
 };
+use storage::checkpoint::salvaged;
+use storage::damage::spare;
+use storage::entries::check_stored;
+use storage::values::{DAMAGED, FailedReads, ValueFolder};
+use storage::{OpenError, REPLACE, without_remedy};
 
 use crate::data_dir::DataDir;
 use crate::data_dir::names::CHECKPOINTS;

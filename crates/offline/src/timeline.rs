@@ -13,16 +13,16 @@ use boxed::boxed;
 use encryption::Encryption;
 use engine::Clock;
 use engine::append::append_and_apply;
-use engine::checkpoint::base::{self, Bases};
-use engine::checkpoint::{self, Written, repaired};
-use engine::entries::tail;
 use engine::incarnation::{self, Database};
 use engine::recover;
-use engine::values::ValueFolder;
 use journal::{Journal, Objects};
 use state::{
     Base, Checkpoint, Command, FirstRevision, Identity, Level, Slot, State, Superseded, Timeline,
 };
+use storage::checkpoint::base::{self, Bases};
+use storage::checkpoint::{self, Written, repaired};
+use storage::entries::tail;
+use storage::values::ValueFolder;
 
 use crate::restore::StoreError;
 

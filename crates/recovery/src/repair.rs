@@ -11,12 +11,12 @@ use std::path::Path;
 
 use boxed::boxed;
 use encryption::Encryption;
-use engine::checkpoint::{self, PRESERVED, repaired};
 use journal::remote::EntryId;
 use journal::{Journal, JournalError};
 use offline::restore::StoreError;
 use offline::timeline::{Begun, OpenStore, SharedStore};
 use state::{KvRef, Revision, Slot, State, View};
+use storage::checkpoint::{self, PRESERVED, repaired};
 
 use crate::difference::Difference;
 use crate::install::{Installed, install};

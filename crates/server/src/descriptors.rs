@@ -39,7 +39,7 @@ pub fn connection_limit() -> usize {
 /// Holds the value files to their share. Call again after the process's limit has changed.
 pub fn limit_value_files() {
     let share = Shares::of_process().value_files;
-    engine::limit_open_value_files(usize::try_from(share).unwrap_or(usize::MAX));
+    storage::limit_open_value_files(usize::try_from(share).unwrap_or(usize::MAX));
 }
 
 #[cfg(test)]

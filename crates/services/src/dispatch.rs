@@ -10,7 +10,6 @@ use budget::MemoryBudget;
 use bytes::Bytes;
 use diagnosis::{Asker, Examiner, Surroundings};
 use engine::Engine;
-use engine::timeline::Bases;
 use futures::{FutureExt, TryStreamExt, stream};
 use grpc::{
     CallMemory, Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service,
@@ -19,6 +18,7 @@ use grpc::{
 use http2::Fields;
 use observe::metrics::{Meter, Metrics, Settings};
 use observe::spans::CallSpan;
+use storage::checkpoint::base::Bases;
 use wire::doctor::Diagnosis;
 use wire::etcdserverpb as pb;
 use wire::status;

@@ -11,14 +11,16 @@ use backup::{
     TimelineId,
 };
 use bytes::Bytes;
-use engine::timeline::{Bases, RollbackError};
-use engine::{Clock, Engine, SystemClock, ValueFolder};
+use engine::timeline::RollbackError;
+use engine::{Clock, Engine, SystemClock};
 use futures::stream;
 use grpc::{Code, Messages, Status, frame};
 use recovery::partial::{Partial, Previewed, Scope};
 use recovery::targets::Member;
 use recovery::{Content, Present, Revisions, Source};
 use state::{Checkpoint, Revision, State, Timestamp, View};
+use storage::checkpoint::base::Bases;
+use storage::values::ValueFolder;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wire::timeline::rollback_response::Step;

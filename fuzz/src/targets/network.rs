@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{Engine, Options, Parts, SystemClock, Threads};
+use engine::{Engine, Options, Parts, SystemClock};
 use futures::{StreamExt, stream};
 use grpc::{Context, Decoder, Messages, MethodKind, Service};
 use journal::MemoryJournal;
@@ -15,6 +15,7 @@ use prost::Message;
 use security::Passwords;
 use services::{Authentication, Identity, Limits, Method, Services};
 use state::MemberId;
+use storage::Threads;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use wire::etcdserverpb as pb;

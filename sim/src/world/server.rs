@@ -282,7 +282,7 @@ impl Spec {
             observer,
             options: Options {
                 checkpoint_after: self.config.checkpoint_after,
-                values: engine::ValueOptions {
+                values: storage::values::ValueOptions {
                     recent_bytes: self.config.recent_bytes,
                     memory_limit: self.config.memory_limit,
                     ..Default::default()

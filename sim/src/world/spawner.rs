@@ -60,7 +60,7 @@ impl SimSpawner {
     }
 }
 
-impl engine::Spawner for SimSpawner {
+impl storage::Spawner for SimSpawner {
     fn run(&self, name: &'static str, work: Work) -> io::Result<()> {
         let mut work = Some(work);
         let once = move || {

@@ -6,10 +6,11 @@ use crate::{is_test, production, root, sources};
 
 /// The floors of ARCHITECTURE.md, from the bottom. A crate may use only those of lower floors, so
 /// the crates of one floor are compiled side by side.
-const FLOORS: [&[&str]; 12] = [
+const FLOORS: [&[&str]; 13] = [
     &["basics", "boxed", "text", "bolt", "http2", "tls"],
     &["state", "journal", "address", "account", "budget"],
     &["postgres", "cosmos", "object", "encryption", "etcd-db", "wire", "config", "fairness"],
+    &["storage"],
     &["engine", "security"],
     &["backup", "offline", "observe", "remote"],
     &["grpc", "audit", "diagnosis", "importer", "recovery"],
@@ -26,7 +27,7 @@ const BACKENDS: [&str; 3] = ["postgres", "cosmos", "object"];
 /// The crates whose independence is part of the design, with all of ours that they may use. For
 /// example, the engine knows no backend and no network, and a backend does not know what an entry
 /// holds.
-const NARROW: [(&str, &[&str]); 10] = [
+const NARROW: [(&str, &[&str]); 11] = [
     ("state", &["basics"]),
     ("journal", &["basics"]),
     ("etcd-db", &["basics", "bolt", "state"]),
@@ -34,8 +35,9 @@ const NARROW: [(&str, &[&str]); 10] = [
     ("cosmos", &["basics", "boxed", "address", "journal", "text"]),
     ("object", &["basics", "boxed", "address", "journal", "text"]),
     ("encryption", &["basics", "boxed", "journal"]),
-    ("engine", &["basics", "boxed", "budget", "state", "journal", "encryption"]),
-    ("backup", &["basics", "boxed", "state", "journal", "encryption", "engine"]),
+    ("storage", &["basics", "boxed", "budget", "state", "journal", "encryption"]),
+    ("engine", &["basics", "boxed", "budget", "state", "journal", "encryption", "storage"]),
+    ("backup", &["basics", "boxed", "state", "journal", "encryption", "storage", "engine"]),
     (
         "offline",
         &[
@@ -44,6 +46,7 @@ const NARROW: [(&str, &[&str]); 10] = [
             "state",
             "journal",
             "encryption",
+            "storage",
             "engine",
             "bolt",
             "etcd-db",

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use account::AccountId;
 use diagnosis::Asker;
-use engine::Pressure;
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
+use storage::values::Pressure;
 use tokio::time::Instant;
 use wire::doctor::Diagnosis;
 

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use engine::{Archive, OpenError, ValueFolder};
 use journal::{Record, Slot};
 use state::State;
+use storage::values::ValueFolder;
+use storage::{Archive, OpenError};
 use tokio::runtime::Handle;
 
 use super::restore::restore_into;

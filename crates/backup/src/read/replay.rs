@@ -4,10 +4,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use engine::{OpenError, ValueFolder};
 use futures::{StreamExt, stream};
 use journal::Slot;
 use state::{CheckpointLoader, Command, DecodeError, Entry, Level, Revision, State, Timestamp};
+use storage::OpenError;
+use storage::values::ValueFolder;
 
 use super::moment::ClockStep;
 use crate::catalog::{Checkpoint, Step, Timeline, last_good};

@@ -1,8 +1,8 @@
 //! Rebuilds the state at a point in time.
 
 use boxed::boxed;
-use engine::values::{Scratch, ValueFolder};
 use state::{Revision, State, Timestamp};
+use storage::values::{Scratch, ValueFolder};
 
 use super::doubt::Doubt;
 use super::replay::{Goal, Progress, Replay, has_reached};

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use boxed::boxed;
-use engine::ValueFolder;
 use futures::{StreamExt, stream};
+use storage::values::ValueFolder;
 
 use super::replay::{Goal, OnRead, Progress, Replay};
 use crate::catalog::{Catalog, Timeline};

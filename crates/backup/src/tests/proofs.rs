@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use engine::ValueOptions;
 use journal::Objects;
+use storage::values::ValueOptions;
 
 use super::support::{Fault, pass, simulate};
 use crate::Target;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use encryption::Encryption;
-use engine::{Clock, Engine, OpenError, Parts, StartCheck, StoreId, Threads};
+use engine::{Clock, Engine, Parts, StartCheck, StoreId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
@@ -18,6 +18,7 @@ use journal::{
 };
 use parking_lot::Mutex;
 use state::{Command, MemberId, Put, Revision, State, Timestamp, View};
+use storage::{OpenError, Threads};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 

@@ -1,9 +1,9 @@
 //! Histories that follow one another, and clusters that are not related.
 
 use encryption::Encryption;
-use engine::timeline::Bases;
 use journal::Objects;
 use state::{Command, Revision, Timeline, Timestamp};
+use storage::checkpoint::base::Bases;
 
 use super::support::{Fault, Member, World, contents, pass, simulate};
 use crate::{Error, Selection, Target, TimelineId};

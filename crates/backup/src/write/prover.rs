@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use basics::Backoff;
 use boxed::boxed;
-use engine::{ValueFolder, ValueOptions};
 use journal::file::{Disk, RealDisk};
 use state::{Digest, Revision};
+use storage::values::{ValueFolder, ValueOptions};
 use tokio::time::sleep;
 
 use super::checkpoint::Pinned;

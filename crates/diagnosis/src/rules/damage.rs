@@ -1,7 +1,7 @@
 //! Rules for values that are damaged, or have not arrived.
 
-use engine::DamageReport;
 use state::DamagedValue;
+use storage::values::DamageReport;
 use wire::doctor::Severity::{Critical, Warning};
 
 use crate::check::Check;

@@ -4,8 +4,9 @@
 
 use basics::human_size;
 use basics::settings::WhenFull;
-use engine::{Pressure, StopReason, WritesRefused};
+use engine::{StopReason, WritesRefused};
 use state::{AlarmType, ImportPhase, LONG_REVISIONS};
+use storage::values::Pressure;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use crate::check::Check;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use basics::settings::WhenFull;
 use encryption::rotation::Phase;
+use engine::EngineError;
 use engine::replication::Role;
-use engine::{EngineError, Pressure};
 use journal::file::Shortage;
 use journal::remote::Outage;
 use observe::connections::Presented;
@@ -17,6 +17,7 @@ use observe::limits::Limits;
 use observe::usage::{Point, PrefixUsage, Report, Size};
 use security::Validity;
 use state::{Alarm, AlarmType, Level, MemberId};
+use storage::values::Pressure;
 use wire::doctor::{Diagnosis, Finding, Severity};
 use wire::grpc::{Code, Status};
 

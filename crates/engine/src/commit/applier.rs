@@ -12,17 +12,17 @@ use std::time::Duration;
 use budget::{Charge, Purpose};
 use journal::remote::EntryId;
 use state::{Command, Entry, Outcome, Reply, State};
+use storage::Duty;
+use storage::checkpoint::{Checkpointer, SaveError, Written};
+use storage::damage::Scrubber;
+use storage::values::{FailedReads, MoveResult, Mover};
 
 use super::backlog::is_compaction;
 use super::shared::Shared;
-use crate::checkpoint::{Checkpointer, SaveError, Written};
-use crate::damage::Scrubber;
-use crate::duty::Duty;
 use crate::entries::Stored;
 use crate::held_views::Tolerance;
 use crate::observer::{Applied, Checkpointed, Observer};
 use crate::status::{Activity, Status};
-use crate::values::{FailedReads, MoveResult, Mover};
 use crate::watch::Hub;
 
 /// The records that one step of a compaction visits between two entries.

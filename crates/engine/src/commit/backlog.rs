@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Command, Origin};
 
 use super::inbox::{Committed, ForwardedId, Inbox, Load, Pending, Query, Source, Waiter};
-use crate::error::EngineError;
 
 /// The commands of one entry, with their senders.
 #[derive(Default)]

@@ -4,6 +4,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Command, Entry, Epoch, Outcome};
 
 use super::applier::EntryTimes;
@@ -11,7 +12,6 @@ use super::backlog::Batch;
 use super::node::Node;
 use super::pipeline::InFlight;
 use crate::entries::Stored;
-use crate::error::EngineError;
 use crate::status::Role;
 
 /// Decides what a member does with its backlog, and sees every entry that it applies. The commit

@@ -8,9 +8,8 @@
 use std::time::Duration;
 
 use state::{Command, State};
-
-use crate::duty::Duty;
-use crate::values::Mover;
+use storage::Duty;
+use storage::values::Mover;
 
 /// A compaction that was proposed and has had no effect is proposed again after this long.
 const RETRY: Duration = Duration::from_secs(5);

@@ -18,6 +18,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::{Journal, JournalError, Objects};
 use state::{Cluster, Command, Epoch, Level, Timeline};
 
@@ -25,7 +26,6 @@ use super::backlog::Batch;
 use super::continuity::{Doubt, Footing};
 use super::node::Node;
 use super::shared::Shared;
-use crate::error::EngineError;
 use crate::incarnation::{self, Continuation, Incarnation};
 use crate::level::{check_command, next_level};
 use crate::status::{Role, StopReason};

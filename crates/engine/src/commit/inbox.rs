@@ -8,11 +8,11 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use basics::EngineError;
 use parking_lot::{Mutex, MutexGuard};
 use state::{Command, Outcome, State, View};
 use tokio::sync::oneshot;
 
-use crate::error::EngineError;
 use crate::observer::CommitTimes;
 
 /// A read of the state machine itself, run by the commit loop.

@@ -16,9 +16,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use state::LeaseId;
+use storage::Duty;
 use tokio::sync::Notify;
-
-use crate::duty::Duty;
 
 /// Revocations of expired leases in flight at a time, so that a mass expiry shares the journal with
 /// other traffic (etcd: 500 every 500 ms).

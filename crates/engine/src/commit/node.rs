@@ -4,9 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::file::Reserve;
 use journal::{Journal, Nonce};
 use state::{Command, Entry, Epoch, Outcome, State};
+use storage::Duty;
 use tokio::time::Instant;
 
 use super::applier::{Applier, EntryTimes};
@@ -17,9 +19,7 @@ use super::outages::{JournalAnswers, Outages};
 use super::pipeline::{InFlight, Pipeline};
 use super::quota::{Quota, check_shortage};
 use super::shared::Shared;
-use crate::duty::Duty;
 use crate::entries::{Stored, is_void};
-use crate::error::EngineError;
 use crate::level;
 use crate::observer::CommitTimes;
 use crate::provenance::Source;

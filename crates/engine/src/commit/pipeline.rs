@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use basics::EngineError;
 use futures::future::{self, BoxFuture};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
@@ -24,7 +25,6 @@ use super::backlog::{Batch, is_compaction};
 use super::inbox::{Load, Waiter};
 use super::shared::Shared;
 use crate::append::{AppendOutcome, append_until_known, random_nonce};
-use crate::error::EngineError;
 
 /// The pause before a slot that the journal refused is tried again.
 const REFUSED_PAUSE: Duration = Duration::from_millis(200);

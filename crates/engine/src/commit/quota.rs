@@ -8,17 +8,17 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use basics::EngineError;
 use budget::MemoryBudget;
 use journal::file::Shortage;
 use state::{
     Alarm, AlarmAction, AlarmType, Command, MemberId, OpReply, Outcome, Refusal, Reply, Revision,
     State, TxnReply,
 };
+use storage::values::Pressure;
 
 use super::backlog::is_compaction;
 use super::shared::Shared;
-use crate::error::EngineError;
-use crate::values::Pressure;
 
 /// How often a write that waits for memory looks again.
 const MEMORY_POLL: Duration = Duration::from_millis(5);

@@ -13,12 +13,12 @@
 use std::future::pending;
 use std::time::Duration;
 
+use storage::Duty;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::coordinator::Coordinator;
 use super::node::Node;
-use crate::duty::Duty;
 
 /// A later duty is waited for in several steps, because a lease may last longer than a timer can.
 const LONGEST_REST: Duration = Duration::from_secs(365 * 24 * 60 * 60);

@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::{JournalError, StoreFailure};
 use state::Timeline;
 use tokio::time::{Interval, MissedTickBehavior};
@@ -23,7 +24,6 @@ use super::outages::TICK;
 use super::pipeline::{InFlight, transient};
 use super::rest::{Rest, Waking};
 use crate::append::AppendOutcome;
-use crate::error::EngineError;
 use crate::status::{Role, StopReason};
 
 /// How long a shutdown waits for the appends in flight.

@@ -3,8 +3,11 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use basics::EngineError;
 use parking_lot::Mutex;
 use state::{Auth, AuthChange, Command, Identity, KeyRange, Level, Outcome, State, View};
+use storage::damage::Admission;
+use storage::values::keys_may_grow;
 use tokio::sync::{MutexGuard, Notify, oneshot, watch};
 
 use super::continuity::Continuity;
@@ -12,15 +15,12 @@ use super::inbox::{Committed, Inbox};
 use super::journal_room::JournalRoom;
 use super::lease_clock::LeaseClock;
 use crate::clock::Clock;
-use crate::damage::Admission;
-use crate::error::EngineError;
 use crate::level;
 use crate::observer::CommitTimes;
 use crate::options::{AutoCompaction, Options};
 use crate::provenance::Provenance;
 use crate::readers::Readers;
 use crate::status::Status;
-use crate::values::keys_may_grow;
 
 /// The way into the commit loop and everything that it publishes. Readers use it without waiting
 /// for the loop.

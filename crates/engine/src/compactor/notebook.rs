@@ -11,10 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use state::{Revision, Timestamp};
+use storage::Spawner;
+use storage::checkpoint::REVISION_TIMES;
 use tokio::sync::oneshot;
-
-use crate::checkpoint::REVISION_TIMES;
-use crate::spawner::Spawner;
 
 /// At most this many notes span the retention.
 const MAX_NOTES: u64 = 64;

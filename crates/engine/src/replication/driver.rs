@@ -11,8 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::{Journal, JournalError, Record, Slot};
 use state::{AlarmAction, AlarmType, Cluster, Command, Entry, MemberId, Outcome};
+use storage::Spawner;
+use storage::entries::decode;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 use super::attendance::Attendance;
@@ -25,9 +28,7 @@ use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
 use super::roster::{Roster, Situation};
 use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal, TICK};
-use crate::entries::{Stored, decode};
-use crate::error::EngineError;
-use crate::spawner::Spawner;
+use crate::entries::Stored;
 use crate::status::{Role, StopReason};
 
 /// The messages buffered for slow followers. One that lags further reads the journal.

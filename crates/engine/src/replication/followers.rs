@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Command, Entry, MemberId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc::error::TrySendError;
@@ -23,7 +24,6 @@ use super::message::{
     FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Position, Reach, Wants,
 };
 use super::protocol::{Event, Forwarded};
-use crate::error::EngineError;
 
 /// The lease requests and confirmations of one follower that may wait at a time.
 const MAX_REQUESTS: usize = 1_024;

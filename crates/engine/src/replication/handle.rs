@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use basics::Backoff;
+use basics::{Backoff, EngineError};
 use journal::{Journal, JournalError, Nonce, Record};
 use parking_lot::Mutex;
 use state::{MemberId, Slot};
@@ -24,7 +24,6 @@ use super::options::{ConnectError, PeerConnection};
 use super::place::Standing;
 use super::protocol::Event;
 use crate::commit::Shared;
-use crate::error::EngineError;
 use crate::status::StopReason;
 
 /// The inputs that may wait for the driver. Further senders wait.

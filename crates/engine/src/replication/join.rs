@@ -24,6 +24,8 @@ use state::{
     Cluster, Command, Entry, Epoch, Identity, Level, Member, MemberId, Outcome, Presence, Refusal,
     Reply, State,
 };
+use storage::OpenError;
+use storage::entries::{check_stored, decode};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::changes::log_own_removal;
@@ -35,9 +37,7 @@ use super::process::Registration;
 use super::seat::{Answer, Plan, Seat, is_other_cluster, shares_url};
 use crate::append::append_and_note;
 use crate::clock::Clock;
-use crate::entries::{decode, is_void};
-use crate::error::OpenError;
-use crate::level::check_stored;
+use crate::entries::is_void;
 use crate::provenance::Provenance;
 use crate::recover::Recovered;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use basics::EngineError;
 use boxed::boxed;
 use state::{Level, MemberId};
 use tokio::sync::{mpsc, oneshot};
@@ -11,7 +12,6 @@ use super::message::{FollowerMessage, Hello, LeaderMessage};
 use super::place::Standing;
 use super::{admission, followers};
 use crate::commit::Shared;
-use crate::error::EngineError;
 use crate::status::Role;
 
 /// This member's part in its cluster, from [`Engine::cluster`](crate::Engine::cluster). A

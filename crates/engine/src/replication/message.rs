@@ -9,12 +9,12 @@
 
 use std::time::Duration;
 
+use basics::EngineError;
 use bytes::Bytes;
 use journal::{Nonce, Slot};
 use state::{Command, Entry, Epoch, LeaseId, MemberId, Timestamp};
 
 use super::place::Standing;
-use crate::error::EngineError;
 
 /// The first message of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,8 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::Journal;
 use state::{Command, Entry, Epoch};
+use storage::Spawner;
 use tokio::sync::{mpsc, oneshot};
 
 use super::driver::Driver;
@@ -17,8 +19,6 @@ use super::options::ClusterOptions;
 use super::seat::{Plan, Seat};
 use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Standalone};
 use crate::entries::Stored;
-use crate::error::EngineError;
-use crate::spawner::Spawner;
 use crate::status::Role;
 
 /// A request to change the regime. Dropping it tells the sender that it has failed.

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use journal::{Journal, JournalError, Objects};
 use state::Command;
+use storage::checkpoint::can_rebuild;
+use storage::values::REPORTED;
 use tokio::time::{Instant, sleep};
 
 use super::handle::DriverSlot;
 use super::membership::Membership;
-use crate::checkpoint::can_rebuild;
 use crate::commit::Shared;
 use crate::status::Role;
-use crate::values::REPORTED;
 
 /// The longest pause between two turns.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -21,10 +21,10 @@
 use std::collections::BTreeMap;
 
 use state::{Cluster, Command, Level, Member, MemberId, Presence, Start};
+use storage::OpenError;
 
 use super::options::{ClusterOptions, FoundingMember, Listing, LocalMember};
 use super::process::{Registration, displaced};
-use crate::error::OpenError;
 
 /// The `--name` of a member that was given none. Several members may have it, so it identifies
 /// none.

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use engine::{Encryption, OpenError, Options};
+use engine::{Encryption, Options};
 use journal::{Journal, MemoryJournal};
 use offline::restore::Destination;
 use state::{Command, Entry, Epoch, MemberId, Revision, Slot, State};
+use storage::OpenError;
 
 use crate::support::{Node, TestJournal, eventually, memory, put, put_on, reopen, until};
 

@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 use std::{fs, io};
 
-use engine::{EngineError, Options, ValueOptions, WritesRefused};
+use engine::{EngineError, Options, WritesRefused};
 use futures::future::join_all;
 use journal::file::{Disk, DiskFaults, FaultyDisk, Footprint, Operation, Reserve, UnsyncedDisk};
 use journal::{FileJournal, FileOptions, JournalError};
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use state::Command;
+use storage::values::ValueOptions;
 use tempfile::TempDir;
 
 use crate::support::{Node, delete, memory, put, put_on, until};

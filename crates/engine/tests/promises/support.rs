@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::{Clock, Committed, Engine, EngineError, OpenError, Options, Parts, Spawner, Threads};
+use engine::{Clock, Committed, Engine, EngineError, Options, Parts};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
@@ -16,6 +16,7 @@ use state::{
     Allowance, Command, DeleteRange, Digest, Entry, KeyRange, KeyValue, LeaseId, MemberId, Outcome,
     Pause, Put, Records, Reply, State, Timestamp, Turn, Values,
 };
+use storage::{OpenError, Spawner, Threads};
 use tokio::task::JoinHandle;
 
 /// A clock that only the test advances.

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use basics::settings::PROGRAM_MEMORY;
 use budget::{MEMBER_BYTES, MemoryPool};
-use engine::{Engine, EngineError, OpenError, Options, Pressure, ValueOptions};
+use engine::{Engine, EngineError, Options};
 use futures::future::join_all;
 use journal::MemoryJournal;
 use state::{Command, Revision};
+use storage::OpenError;
+use storage::values::{Pressure, ValueOptions};
 use tempfile::TempDir;
 
 use crate::support::{Node, delete, get, memory, put, until};

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::ValueHint;
-use engine::values::Scratch;
+use storage::values::Scratch;
 
 use super::contract::{Sources, UsageError};
 use super::memory::MemoryFlags;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use basics::settings::MIN_MEMORY_LIMIT;
-use engine::values::Scratch;
+use storage::values::Scratch;
 
 use super::contract::Sources;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use config::Config;
-use engine::{Engine, Options, SystemClock, Threads};
+use engine::{Engine, Options, SystemClock};
 use futures::FutureExt;
 use journal::{MemoryJournal, StoreFailure};
 use meridian::cli::{Invocation, from_process};
@@ -22,6 +22,7 @@ use server::serve::{Encryption, Listener, Socket, Traffic};
 use server::start::start_on;
 use services::Services;
 use state::{MemberId, View};
+use storage::Threads;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -7,9 +7,11 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Encryption, Engine, Options, Parts, SystemClock, Threads, ValueOptions};
+use engine::{Encryption, Engine, Options, Parts, SystemClock};
 use journal::{FileJournal, FileOptions};
 use state::{Compare, CompareResult, CompareTarget, KeyRange, MemberId, Op, Put, Txn};
+use storage::Threads;
+use storage::values::ValueOptions;
 use tempfile::TempDir;
 use wire::etcdserverpb as pb;
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Engine, Options, Parts, SystemClock, Threads};
+use engine::{Engine, Options, Parts, SystemClock};
 use grpc::{Peer, Settings, serve_connection};
 use http::uri::PathAndQuery;
 use journal::file::OnFlush;
@@ -15,6 +15,7 @@ use prost::Message;
 use server::http::{Access, Pages};
 use services::{Authentication, Identity, Limits, ServerState, Services};
 use state::MemberId;
+use storage::Threads;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::replication::{ClusterOptions, FoundingMember, Joining, LocalMember, Place};
-use engine::{Engine, Options, Parts, SystemClock, Threads};
+use engine::{Engine, Options, Parts, SystemClock};
 use futures::FutureExt;
 use grpc::Settings;
 use journal::{Journal, MemoryJournal, MemoryObjects};
@@ -20,6 +20,7 @@ use server::serve::{Encryption, Listener, Socket, Traffic};
 use services::VERSION;
 use services::{Authentication, Identity, Limits, Services};
 use state::MemberId;
+use storage::Threads;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;

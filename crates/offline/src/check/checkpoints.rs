@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use encryption::Encryption;
-use engine::checkpoint::{self, Loaded};
-use engine::error::{OpenError, REPLACE, without_remedy};
-use engine::values::ValueFolder;
 use journal::JournalError;
 use state::State;
+use storage::checkpoint::{self, Loaded};
+use storage::values::ValueFolder;
+use storage::{OpenError, REPLACE, without_remedy};
 
 use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::restore::StoreError;

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use engine::checkpoint;
 use journal::file::{Disk, ReadOnlyDisk};
+use storage::checkpoint;
 
 use super::Report;
 use crate::data_dir::names;

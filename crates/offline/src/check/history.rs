@@ -6,14 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use encryption::Encryption;
-use engine::checkpoint::Written;
-use engine::entries;
-use engine::error::OpenError;
 use engine::recover;
-use engine::values::ValueFolder;
 use journal::file::{Readable, RecordPlace, Survey};
 use journal::{Journal, JournalError, Record, Slot};
 use state::{Command, Digest, Entry, Epoch, Level, MemberId, State};
+use storage::checkpoint::Written;
+use storage::values::ValueFolder;
+use storage::{OpenError, entries};
 
 use super::{Finding, Progress, Reached, Report, Severity, log, values};
 use crate::restore::StoreError;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use encryption::Encryption;
-use engine::damage::spare;
-use engine::values::{self, DamageReport, ValueFolder};
 use state::{DamagedValue, State, StoredValues, Undecided};
+use storage::damage::spare;
+use storage::values::{self, DamageReport, ValueFolder};
 
 use super::{Finding, Progress, Report, Severity};
 

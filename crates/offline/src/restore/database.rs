@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 
 use bolt::{Cursor, Reader};
 use bytes::BytesMut;
-use engine::checkpoint::unforeseeable_hash;
-use engine::values::ValueFolder;
 use etcd_db::meta::{self, Meta};
 use etcd_db::{Malformed, Pair, Surroundings, alarm, auth, bucket, key, lease, member};
 use state::{
     ClusterVersion, Import, ImportError, ImportedAuth, KvRef, ModRevision, Revision, State,
 };
+use storage::checkpoint::unforeseeable_hash;
+use storage::values::ValueFolder;
 pub use transcribe::Transcribed;
 
 use super::{Destination, Progress, StoreError};

@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
-use engine::checkpoint::{self, ParallelWriter, Saved};
 use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Slot, State};
+use storage::checkpoint::{self, ParallelWriter, Saved};
 
 use super::StoreError;
 use crate::data_dir::DataDir;

@@ -13,10 +13,10 @@ pub mod wal;
 
 pub use database::{Database, Loaded, Transcribed};
 pub use destination::Destination;
-pub use engine::checkpoint::Saved;
 pub use member::{Member, Translate};
 pub use own::{Directory, checkpoint};
 pub use shared::{EmptyJournal, ReservedJournal};
+pub use storage::checkpoint::Saved;
 
 pub use crate::error::StoreError;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use boxed::boxed;
 use encryption::Encryption;
-use engine::checkpoint::{self, Written};
-use engine::level::check_stored;
-use engine::values::ValueFolder;
-use engine::{entries, recover};
+use engine::recover;
 use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{Entry, Level, State};
+use storage::checkpoint::{self, Written};
+use storage::entries::{self, check_stored};
+use storage::values::ValueFolder;
 
 use super::{Progress, StoreError};
 use crate::data_dir::DataDir;

@@ -14,12 +14,12 @@ use boxed::boxed;
 use bytes::Bytes;
 use encryption::Encryption;
 use engine::StoreId;
-use engine::checkpoint;
-use engine::entries::RESTORING;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
 use state::{Digest, Entry, State};
+use storage::checkpoint;
+use storage::entries::RESTORING;
 use tokio::sync::watch;
 
 use super::{Destination, Progress, StoreError};

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use engine::{Engine, Options, Parts, SystemClock, Threads};
+use engine::{Engine, Options, Parts, SystemClock};
 use futures::future::BoxFuture;
 use journal::file::UnsyncedDisk;
 use journal::{
@@ -13,6 +13,7 @@ use journal::{
 use offline::check::{Report, check};
 use offline::restore::StoreError;
 use state::{Command, DeleteRange, Digest, KeyRange, LeaseId, MemberId, Put, Revision};
+use storage::Threads;
 
 pub(crate) const SEGMENT: u64 = 32 << 10;
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use backup::Progress;
 use engine::Engine;
-use engine::timeline::{Bases, RollbackError};
+use engine::timeline::{RollbackError, check_room};
 use state::{Revision, State};
+use storage::checkpoint::base::Bases;
 
 use crate::install::{Delivery, Target};
 use crate::plan::{Content, Plan};
@@ -47,7 +48,7 @@ impl Target for Member {
     async fn prepare(&mut self, plan: &mut Plan) -> Result<Option<Revision>, RollbackError> {
         let since = plan.revision();
         let Content::Whole(earlier) = &mut plan.source.content else { return Err(no_state()) };
-        self.bases.check_room(earlier)?;
+        check_room(&self.bases, earlier)?;
 
         self.takeover = std::mem::take(&mut plan.takeover);
         self.takeover.begin(&self.engine, &*self.is_wanted).await?;

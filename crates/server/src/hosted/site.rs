@@ -174,7 +174,7 @@ impl Site {
     #[must_use]
     pub fn keeps_lost_entries(&self, store: StoreName) -> bool {
         let folder = self.0.directory.folder(store);
-        let saved = DataDir::at(&folder).checkpoints().join(engine::checkpoint::PRESERVED);
+        let saved = DataDir::at(&folder).checkpoints().join(storage::checkpoint::PRESERVED);
         folder.join(DIVERGED).exists() || saved.exists()
     }
 
@@ -314,7 +314,7 @@ impl Site {
     pub async fn is_whole_in_backend(&self, store: StoreName) -> Result<bool, MemberError> {
         let Opened { journal, objects, .. } = self.open_journal(store).await?;
         let objects = objects.expect("a shared journal stores objects");
-        let is_whole = engine::checkpoint::can_rebuild(&*journal, &*objects).await;
+        let is_whole = storage::checkpoint::can_rebuild(&*journal, &*objects).await;
         Ok(is_whole.map_err(StartError::from)?)
     }
 

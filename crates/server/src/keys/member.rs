@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use encryption::rotation::{Membership, StorageError, Store};
-use engine::{CheckpointKeys, Engine};
+use engine::Engine;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use state::Command;
+use storage::checkpoint::CheckpointKeys;
 
 /// A running member and its checkpoints.
 pub struct EngineStore {

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use engine::{Engine, OpenError, StopReason};
+use engine::{Engine, StopReason};
 use journal::{JournalError, StoreFailure};
+use storage::OpenError;
 
 /// Exit code: the journal lacks entries that this member has applied, or that the archive has. A
 /// restart does not help.

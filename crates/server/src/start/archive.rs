@@ -10,12 +10,13 @@ use backup::{
 };
 use config::{ArchiveSettings, ArchiveUrl, Config};
 use encryption::{ArchiveKeys, Encryption};
-use engine::{Engine, OpenError, StartCheck, StoreId};
+use engine::{Engine, StartCheck, StoreId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join3};
 use journal::{Journal, Objects};
 use offline::data_dir::Archive;
 use state::View;
+use storage::OpenError;
 
 use super::StartError;
 use super::clients::Clients;
@@ -178,7 +179,7 @@ impl BoundArchive {
     }
 
     /// Lets the engine heal damaged values from the archive.
-    pub(super) fn copy(&self) -> Arc<dyn engine::Archive> {
+    pub(super) fn copy(&self) -> Arc<dyn storage::Archive> {
         let store = self.binding.store.clone();
         Arc::new(backup::ArchiveCopy::new(store, tokio::runtime::Handle::current()))
     }

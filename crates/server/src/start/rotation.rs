@@ -5,12 +5,13 @@ use std::sync::Arc;
 use config::Config;
 use encryption::rotation::{Rotation, Status, Storage};
 use encryption::{ArchiveKeys, Encryption};
-use engine::{CheckpointKeys, Engine};
+use engine::Engine;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Journal, Objects};
 use observe::metrics::Metrics;
 use offline::data_dir::DataDir;
+use storage::checkpoint::CheckpointKeys;
 
 use super::journal::Opened;
 use crate::keys::{EngineStore, RotationTask, encrypt_old_data};

@@ -11,14 +11,15 @@ use boxed::boxed;
 use config::{AutoCompaction, Config, Identity as Ids};
 use encryption::Encryption;
 use engine::replication::{Peers, Process};
-use engine::timeline::Bases;
-use engine::{Engine, JournalContents, Options, StoreId, SystemClock, Threads};
+use engine::{Engine, JournalContents, Options, StoreId, SystemClock};
 use futures::future::{OptionFuture, join};
 use journal::file::Reserve;
 use journal::{FailureSignal, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Role, Start};
 use state::MemberId;
+use storage::Threads;
+use storage::checkpoint::base::Bases;
 
 use super::archive::{self, BoundArchive};
 use super::clients::Clients;

@@ -10,7 +10,7 @@ use backup::Clearance;
 use config::{Config, JournalPlace, Parsed};
 use encryption::rotation::{self, Rotation};
 use engine::replication::Process;
-use engine::{CheckpointKeys, Engine, StopReason, Tasks};
+use engine::{Engine, StopReason, Tasks};
 use futures::future::BoxFuture;
 use journal::{FailureSignal, JournalError, Objects};
 use object_journal::service;
@@ -19,6 +19,7 @@ use server::keys::EngineStore;
 use server::member::MemberError;
 use server::start::{Encrypted, Storage, Supplied, Supplier};
 use state::Revision;
+use storage::checkpoint::CheckpointKeys;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -6,11 +6,11 @@ use std::time::Duration;
 use backup::Archiver;
 use engine::Engine;
 use engine::replication::{ConnectError, Hello, PeerConnection, Peers};
-use engine::timeline::Bases;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use state::MemberId;
+use storage::checkpoint::base::Bases;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use basics::EngineError;
 use bytes::Bytes;
 use journal::{JournalError, Nonce, Slot};
 use state::{Cluster, Command, Digest, Entry, Epoch, Level, MemberId, Outcome, State};
 
 use crate::commit::ForwardedId;
 use crate::entries::Stored;
-use crate::error::EngineError;
 use crate::replication::message::{
     FollowerMessage, Hello, LeaderMessage, LeaseRequest, LeaseResponse, Reach, Report,
 };

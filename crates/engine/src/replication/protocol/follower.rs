@@ -22,6 +22,7 @@
 
 use std::time::Duration;
 
+use basics::EngineError;
 use journal::{JournalError, Slot};
 use state::{Entry, Outcome};
 
@@ -36,7 +37,6 @@ use super::leases::{LeaseRequests, Route};
 use super::reports::Reports;
 use super::sources::Sources;
 use crate::entries::Stored;
-use crate::error::EngineError;
 use crate::replication::message::{FollowerMessage, LeaderMessage, Overview, Reach};
 use crate::replication::place::Standing;
 use crate::status::Role;

@@ -17,11 +17,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Entry, Epoch, Outcome};
 
 use super::event::{Action, Numbered, Step};
 use crate::entries::is_void;
-use crate::error::EngineError;
 use crate::replication::message::FollowerMessage;
 
 /// A follower forwards no further batch while this many commands are outstanding.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Cluster, Command, MemberId, Origin};
 
 use super::catch_up::{CatchUp, EntrySource, SLOW_POLL};
@@ -15,7 +16,6 @@ use super::event::{Action, Event, Forwarded, Step};
 use super::geography::Geography;
 use super::placement::Placement;
 use crate::commit::ForwardedId;
-use crate::error::EngineError;
 use crate::level::{check_command, next_level};
 use crate::replication::message::{LeaderMessage, Overview};
 use crate::replication::place::Standing;

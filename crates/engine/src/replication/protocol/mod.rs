@@ -35,6 +35,7 @@ mod sources;
 
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Cluster, Entry, Epoch, Level, Outcome, Slot, State};
 
 use self::catch_up::{CatchUp, SLOW_POLL};
@@ -52,7 +53,6 @@ use super::message::LeaderMessage;
 use super::place::{Place, Standing};
 use crate::commit::JournalAnswers;
 use crate::entries::Stored;
-use crate::error::EngineError;
 use crate::level::{held_back, next_level};
 use crate::status::{Role, StopReason};
 

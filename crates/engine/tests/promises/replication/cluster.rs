@@ -9,12 +9,13 @@ use engine::replication::{
     ClusterOptions, ConnectError, FoundingMember, Hello, Joining, LocalMember, PeerConnection,
     Peers, Place, Processes, Role,
 };
-use engine::{Clock, Engine, OpenError, Options, Parts, Threads};
+use engine::{Clock, Engine, Options, Parts};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{Journal, MemoryObjects};
 use parking_lot::Mutex;
 use state::{ClusterVersion, Digest, Level, MemberId, Slot, Timestamp};
+use storage::{OpenError, Threads};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::OpenError;
 use engine::replication::{Hello, Role};
 use futures::{StreamExt, stream};
 use journal::{Append, Journal, JournalError, MemoryJournal, Objects, Slot};
 use state::Level;
+use storage::OpenError;
 
 use super::cluster::{Cluster, assert_agree};
 use crate::support::{memory, put};

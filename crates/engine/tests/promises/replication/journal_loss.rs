@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use engine::{EngineError, OpenError, StopReason};
+use engine::{EngineError, StopReason};
 use futures::future::join_all;
 use journal::{Journal, JournalError, MemoryJournal, Nonce, Slot};
+use storage::OpenError;
 
 use super::cluster::{Cluster, TestMember, assert_agree};
 use super::journal_link;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::Options;
 use engine::replication::{Joining, LocalMember};
-use engine::{OpenError, Options};
 use journal::{Journal, MemoryJournal};
 use state::{Level, MemberId};
+use storage::OpenError;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, TestMember, local_member};

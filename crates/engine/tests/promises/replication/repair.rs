@@ -4,12 +4,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{OpenError, StopReason, SystemClock};
+use engine::{StopReason, SystemClock};
 use journal::{JournalError, MemoryJournal, Slot};
 use offline::timeline::{Begun, SharedStore};
 use recovery::repair::{Keep, MemberSide, Repair};
 use recovery::{Changes, Difference, Installed};
 use state::{Level, Revision};
+use storage::OpenError;
 
 use super::cluster::{Cluster, TestMember, assert_agree};
 use crate::support::put;

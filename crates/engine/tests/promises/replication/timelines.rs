@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use engine::incarnation::Continuation;
 use engine::replication::Hello;
-use engine::timeline::{Bases, RollbackError};
+use engine::timeline::RollbackError;
 use engine::{Database, EngineError, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
 use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
+use storage::checkpoint::base::Bases;
 use tokio::sync::mpsc;
 
 use super::cluster::{TestMember, assert_agree};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use backup::{Selection, TimelineId};
 use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
-use engine::values::Scratch;
+use storage::values::Scratch;
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::memory::MemoryFlags;

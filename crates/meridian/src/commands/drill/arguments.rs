@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use backup::Selection;
 use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
-use engine::values::Scratch;
+use storage::values::Scratch;
 
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::memory::MemoryFlags;

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use backup::{Selection, Store};
 use config::Identity;
 use encryption::Encryption;
-use engine::values::Scratch;
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
 use offline::restore::{self, Destination, StoreError};
 use recovery::targets::Directory;
 use recovery::{Present, Revisions, Source};
 use state::{Revision, Timestamp};
+use storage::values::Scratch;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use backup::Selection;
 use config::{ArchiveUrl, Config, Identity, Listen};
-use engine::values::Scratch;
 use recovery::Revisions;
+use storage::values::Scratch;
 
 /// The store that a restore reads.
 #[derive(Debug)]

@@ -1,9 +1,9 @@
 //! Converts an etcd database to a checkpoint while it is read, without holding the keys in memory.
 
 use bytes::Bytes;
-use engine::checkpoint::{ParallelWriter, unforeseeable_hash};
 use etcd_db::{bucket, key};
 use state::{Digest, KvRef, Revision, State, StreamError, StreamedCheckpoint, Timestamp};
+use storage::checkpoint::{ParallelWriter, unforeseeable_hash};
 
 use super::{Database, note_keyless, note_missing_leases, refused};
 use crate::restore::{Destination, Progress, StoreError};

@@ -63,12 +63,12 @@ pub(in crate::start) async fn check_arrival(
     let backend = switch.current()?;
     let names = async {
         match backend.objects() {
-            Some(objects) => engine::entries::object_names(&**objects).await,
+            Some(objects) => storage::entries::object_names(&**objects).await,
             None => Ok(Vec::new()),
         }
     };
     // The switch follows a seal when it is asked for the tail.
-    let (tail, names) = futures::future::join(engine::entries::tail(switch), names).await;
+    let (tail, names) = futures::future::join(storage::entries::tail(switch), names).await;
     tail.map_err(|error| StartError(error.to_string()))?;
 
     let next = switch.current()?;

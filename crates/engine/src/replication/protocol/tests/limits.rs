@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use basics::EngineError;
 use state::{Command, Epoch, MemberId, Put, Slot, State};
 
 use super::cluster::{add, entry};
 use super::config;
-use crate::error::EngineError;
 use crate::replication::protocol::{Action, Event, Local, Numbered, Protocol};
 use crate::replication::{LeaseRequest, LeaseResponse};
 

@@ -1,0 +1,110 @@
+//! Tells a member whose files hold a lost history that an operator has ended that history.
+//!
+//! Such a member cannot reach the entry of the new timeline, because the journal does not continue
+//! its files. So a repair also leaves a notice beside the journal, which names the timeline's first
+//! revision. A member that has never reached that revision gives up its files and loads the store
+//! like a new member.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use futures::{StreamExt, stream};
+use journal::file::{Disk, RealDisk, Reserve};
+use journal::{JournalError, Objects};
+use state::Revision;
+
+use super::file::TIMELINE;
+use super::{applied, shared};
+use crate::entries::object_names;
+use crate::error::OpenError;
+
+/// The beginning of a notice's name, which is all that it holds.
+const NOTICE: &str = "store.timeline.";
+
+/// Leaves the notice of a timeline whose entry is committed. Before that, it would make members
+/// give up the files that a second attempt at the repair needs.
+pub async fn announce(objects: &dyn Objects, first: Revision) -> Result<(), JournalError> {
+    match objects.put(&format!("{NOTICE}{first}"), stream::empty().boxed()).await {
+        Ok(()) | Err(JournalError::Occupied(_)) => {}
+        Err(error) => return Err(error),
+    }
+
+    // Older notices go only now, so that there is no moment without one.
+    for older in notices(objects).await?.into_iter().filter(|older| *older < first) {
+        objects.delete(&format!("{NOTICE}{older}")).await?;
+    }
+    Ok(())
+}
+
+/// The first revision of the last repair.
+pub async fn last(objects: &dyn Objects) -> Result<Option<Revision>, JournalError> {
+    Ok(notices(objects).await?.into_iter().max())
+}
+
+/// As [`last`], among the `names` of a listing.
+pub fn last_among(names: &[String]) -> Option<Revision> {
+    names.iter().filter_map(|name| revision_of(name)).max()
+}
+
+/// Removes the member's state from `folder` if it is from before the repair at revision `first`.
+///
+/// The copy that a member has kept of a lost history stays.
+pub fn obey(folder: &Path, first: Revision) -> Result<(), OpenError> {
+    if entered(folder) >= first {
+        return Ok(());
+    }
+
+    tracing::warn!(
+        revision = %first,
+        "the store was repaired or replaced: loading its new timeline"
+    );
+    // The record of the last applied entry goes too. It names an entry of the lost history, for
+    // which recovery would refuse the journal again.
+    let remove = || {
+        shared::clear(folder, &Reserve::default())?;
+        applied::remove(folder)?;
+        RealDisk.sync_dir(folder)
+    };
+
+    remove().map_err(|error| OpenError::Io(format!("cannot clear {}: {error}", folder.display())))
+}
+
+/// Notes that the member's state has reached the timeline that begins at `first`.
+pub fn enter(folder: &Path, first: Revision) {
+    if entered(folder) >= first {
+        return;
+    }
+    // Without the note, the member only loads the store once more at its next start.
+    if let Err(error) = write(folder, first) {
+        tracing::warn!(folder = %folder.display(), %error, "cannot record the member's timeline");
+    }
+}
+
+/// The first revision of the newest timeline that the member has noted; 0 if there is none.
+pub fn entered(folder: &Path) -> Revision {
+    let text = fs::read_to_string(path(folder)).unwrap_or_default();
+    text.trim().parse().map(Revision).unwrap_or_default()
+}
+
+fn write(folder: &Path, first: Revision) -> io::Result<()> {
+    RealDisk.create_dir(folder)?;
+    let new = path(folder).with_extension("new");
+    let mut file = fs::File::create(&new)?;
+    writeln!(file, "{first}")?;
+    file.sync_all()?;
+    fs::rename(new, path(folder))?;
+    RealDisk.sync_dir(folder)
+}
+
+fn path(folder: &Path) -> PathBuf {
+    folder.join(TIMELINE)
+}
+
+async fn notices(objects: &dyn Objects) -> Result<Vec<Revision>, JournalError> {
+    Ok(object_names(objects).await?.iter().filter_map(|name| revision_of(name)).collect())
+}
+
+fn revision_of(notice: &str) -> Option<Revision> {
+    notice.strip_prefix(NOTICE)?.parse().ok().map(Revision)
+}

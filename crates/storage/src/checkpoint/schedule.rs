@@ -1,0 +1,116 @@
+//! Decides which checkpoints of a store with value files the leader shares. No I/O.
+//!
+//! Sharing often keeps the journal short, which a new member has to replay. Sharing seldom saves
+//! uploads, because each shared checkpoint repeats all keys, and a rewritten value file repeats its
+//! live values. So there are two rules:
+//!
+//! * Once a sixteenth of the store has changed, a checkpoint is shared if that uploads at most
+//!   twice the bytes that have changed. The sixteenth keeps the number of packs low.
+//! * Once as much has changed as the store holds, it is shared whatever it costs. This count is
+//!   kept in the checkpoint, so that restarts cannot put the trim of the journal off for ever.
+
+/// The part of the store that has to change before a checkpoint is worth sharing.
+const CHANGED_PART: u64 = 16;
+/// The bytes that may be uploaded for each one that has changed.
+const UPLOADED_PER_CHANGED: u64 = 2;
+
+/// Whether the checkpoint that begins now is to be shared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sharing {
+    NotYet,
+    /// If that uploads no more than these bytes.
+    Within(u64),
+    Due,
+}
+
+/// Counts the journal's growth since the last shared checkpoint.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    /// The least journal bytes between two checkpoints.
+    after: u64,
+    /// Journal bytes until a checkpoint is shared whatever it costs.
+    due_in: u64,
+    /// Journal bytes that no shared checkpoint is known to cover.
+    unshared: u64,
+    /// The value of `unshared` when the last checkpoint began.
+    before_job: u64,
+    /// The last checkpoint was [`Sharing::Due`].
+    was_due: bool,
+}
+
+impl Schedule {
+    pub(super) const fn new(after: u64, due_in: u64) -> Self {
+        Self { after, due_in, unshared: 0, before_job: 0, was_due: false }
+    }
+
+    pub(super) const fn due_in(&self) -> u64 {
+        self.due_in
+    }
+
+    #[inline]
+    pub(super) const fn appended(&mut self, bytes: u64) {
+        self.due_in = self.due_in.saturating_sub(bytes);
+        self.unshared = self.unshared.saturating_add(bytes);
+    }
+
+    /// Decides for a checkpoint of a store of `size` bytes. `is_needed` overrules the counts.
+    pub(super) fn begin(&mut self, size: u64, is_needed: bool) -> Sharing {
+        self.before_job = self.unshared;
+        self.was_due = is_needed || self.due_in == 0;
+        if self.was_due {
+            self.due_in = self.after.max(size);
+            return Sharing::Due;
+        }
+        if self.unshared < self.after.max(size / CHANGED_PART) {
+            return Sharing::NotYet;
+        }
+        Sharing::Within(self.unshared.saturating_mul(UPLOADED_PER_CHANGED))
+    }
+
+    /// Notes that the last checkpoint, of a store of `size` bytes, has been shared.
+    pub(super) fn shared(&mut self, size: u64) {
+        self.leave_to_leader();
+        self.due_in = self.after.max(size).saturating_sub(self.unshared);
+    }
+
+    /// Notes that the last checkpoint could not be written, so that the next takes its place.
+    pub(super) const fn failed(&mut self) {
+        if self.was_due {
+            self.due_in = 0;
+        }
+    }
+
+    /// Notes that a follower has written a checkpoint. It does not know what the leader shares, and
+    /// assumes that it is everything.
+    pub(super) fn leave_to_leader(&mut self) {
+        self.unshared = self.unshared.saturating_sub(std::mem::take(&mut self.before_job));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_allowed_upload_grows_with_the_changes_until_sharing_is_due() {
+        let mut schedule = Schedule::new(10, 1600);
+        let mut after = |bytes| {
+            schedule.appended(bytes);
+            schedule.begin(1600, false)
+        };
+        assert_eq!(after(99), Sharing::NotYet);
+        assert_eq!(after(1), Sharing::Within(200));
+        assert_eq!(after(700), Sharing::Within(1600));
+        assert_eq!(after(800), Sharing::Due);
+    }
+
+    #[test]
+    fn what_is_appended_during_an_upload_counts_for_the_next() {
+        let mut schedule = Schedule::new(10, 1600);
+        schedule.appended(500);
+        schedule.begin(1600, false);
+        schedule.appended(150);
+        schedule.shared(1600);
+        assert_eq!((schedule.begin(1600, false), schedule.due_in()), (Sharing::Within(300), 1450));
+    }
+}

@@ -1,0 +1,36 @@
+//! Keeps a member's state on its disk: checkpoints, value files, and the space for both.
+//!
+//! The journal has every change, and this crate has what the changes have led to. It runs no loop
+//! of its own. The engine's commit loop owns a [`Checkpointer`](checkpoint::Checkpointer), a
+//! [`Mover`](values::Mover) and a [`Scrubber`](damage::Scrubber), which give their blocking work to
+//! a [`Spawner`]. Commands that work on a store at rest use the same readers and writers.
+//!
+//! # Where to begin reading
+//!
+//! | question | module |
+//! |---|---|
+//! | When is a checkpoint written, and why does a crash lose nothing? | `checkpoint` |
+//! | Where do the values of a large store go? | `values` |
+//! | What if a file is damaged? | `damage` |
+//! | What if the disk is full? | `space` |
+//! | How are the entries after a checkpoint read? | `entries` |
+
+mod archive;
+pub mod checkpoint;
+pub mod damage;
+mod duty;
+pub mod entries;
+mod error;
+mod options;
+mod progress;
+mod space;
+mod spawner;
+pub mod values;
+
+pub use archive::Archive;
+pub use duty::Duty;
+pub use error::{OpenError, REPLACE, without_remedy};
+pub use options::Options;
+pub use progress::ProgressLog;
+pub use space::limit_open_value_files;
+pub use spawner::{Guarded, Spawner, Threads};

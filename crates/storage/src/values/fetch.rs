@@ -1,0 +1,121 @@
+//! Copies one value file from its pack into a member's folder.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use boxed::boxed;
+use futures::{StreamExt, TryStreamExt, stream};
+use journal::file::{Disk, RealDisk};
+use journal::{JournalError, Objects, Pieces};
+
+use super::format;
+use super::place::{Place, REPORTED};
+use crate::error::OpenError;
+use crate::progress::ProgressLog;
+
+/// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
+const SYNC_EVERY: usize = 8 << 20;
+
+/// How a download has ended, if another attempt would end the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fetched {
+    /// The file is durable under its name.
+    Whole,
+    /// The pack is gone or damaged. The values have to be healed like those of a lost file.
+    Lost,
+}
+
+/// Fetches all files that `folder` awaits, for a reader that cannot wait for them later. One that
+/// is lost stays missing, which the reader of the checkpoint reports.
+#[boxed]
+pub async fn fetch_awaited(objects: &dyn Objects, folder: &Path) -> Result<(), OpenError> {
+    let places = Place::awaited_in(folder);
+    let mut left = places.iter().map(|place| place.bytes).sum();
+    let mut progress = ProgressLog::new("fetching value files", left);
+    for place in &places {
+        fetch(objects, place, folder).await?;
+        left -= place.bytes;
+        progress.update(left);
+    }
+    Place::await_in(folder, &[]).map_err(|error| cannot_save(folder, &error))
+}
+
+/// Downloads a file. It gets its name only when it is whole, verified and synced.
+pub(super) async fn fetch(
+    objects: &dyn Objects,
+    place: &Place,
+    folder: &Path,
+) -> Result<Fetched, OpenError> {
+    let range = place.offset..place.offset + place.bytes;
+    let pieces = match objects.get_range(&place.pack, range).await {
+        Ok(None) => return Ok(Fetched::Lost),
+        Err(JournalError::Damaged(_)) => return report_damage(objects, place).await,
+        Ok(Some(pieces)) => pieces,
+        Err(error) => return Err(error.into()),
+    };
+
+    // The download of an engine that has stopped may still be writing the same file.
+    let path = format::path_of(folder, place.id);
+    let unfinished = path.with_extension(format!("{:08x}.unfinished", rand::random::<u32>()));
+    let mut fetched = copy(pieces, place, &unfinished).await;
+    if let Ok(Fetched::Whole) = fetched {
+        let named = fs::rename(&unfinished, &path).and_then(|()| RealDisk.sync_dir(folder));
+        fetched = named.map(|()| Fetched::Whole).map_err(|error| cannot_save(folder, &error));
+    }
+
+    // After the rename there is no such file, and the next start removes one that stays.
+    drop(fs::remove_file(&unfinished));
+    match fetched? {
+        Fetched::Whole => Ok(Fetched::Whole),
+        Fetched::Lost => report_damage(objects, place).await,
+    }
+}
+
+async fn report_damage(objects: &dyn Objects, place: &Place) -> Result<Fetched, OpenError> {
+    match objects.put(&format!("{}{REPORTED}", place.pack), stream::empty().boxed()).await {
+        Ok(()) | Err(JournalError::Occupied(_)) => Ok(Fetched::Lost),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn copy(mut pieces: Pieces, place: &Place, path: &Path) -> Result<Fetched, OpenError> {
+    let failed = |error| cannot_save(path.parent().unwrap_or(path), &error);
+    let created = File::options().write(true).create_new(true).mode(0o600).open(path);
+    let mut file = created.map_err(failed)?;
+
+    let mut bytes = 0;
+    let mut checksum = 0;
+    let mut unsynced = 0;
+    loop {
+        let piece = match pieces.try_next().await {
+            Ok(Some(piece)) => piece,
+            Ok(None) => break,
+            Err(JournalError::Damaged(_)) => return Ok(Fetched::Lost),
+            Err(error) => return Err(error.into()),
+        };
+        bytes += piece.len() as u64;
+        checksum = crc32c::crc32c_append(checksum, &piece);
+        file.write_all(&piece).map_err(failed)?;
+
+        unsynced += piece.len();
+        if unsynced >= SYNC_EVERY {
+            file.sync_data().map_err(failed)?;
+            unsynced = 0;
+        }
+    }
+
+    if bytes != place.bytes || checksum != place.checksum {
+        return Ok(Fetched::Lost);
+    }
+    file.sync_all().map_err(failed)?;
+    Ok(Fetched::Whole)
+}
+
+fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
+    OpenError::Io(format!(
+        "cannot save a value file in {}: {error}; make room there",
+        folder.display()
+    ))
+}
