@@ -32,7 +32,7 @@ use storage::checkpoint::{self, Written, base, repaired, salvaged};
 use storage::damage::{Copies, spare};
 use storage::entries::{check_origin, check_stored, decode, object_names, read, tail};
 use storage::values::{DAMAGED, ValueFolder, fetch_awaited};
-use storage::{OpenError, ProgressLog, REPLACE, Spawner, without_remedy};
+use storage::{OpenError, ProgressLog, REPLACE, Spawner};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
@@ -157,11 +157,11 @@ pub(crate) async fn recover_member(
             None => match replace_checkpoint(copies, spawner, &damage).await {
                 Ok(()) => true,
                 Err(why) if error.is_some() && options.archive.is_some() => {
-                    return Err(OpenError::Checkpoint(format!(
-                        "{}; fetching a copy has failed too: {why}. End that error and start \
-                         again, or {REPLACE}",
-                        without_remedy(&damage)
-                    )));
+                    let remedy = format!(
+                        "fetching a copy has failed too: {why}. End that error and start again, \
+                         or {REPLACE}"
+                    );
+                    return Err(OpenError::damaged_with_remedy(damage, &remedy));
                 }
                 Err(_) => false,
             },
@@ -241,7 +241,7 @@ fn prepare_to_serve(
     if basics::planted("damage-refuses-start")
         && state::StoredValues::of(&recovered.state.view()).damaged().next().is_some()
     {
-        return Err(OpenError::Checkpoint("a value is damaged".to_owned()));
+        return Err(OpenError::damaged("a value is damaged".to_owned()));
     }
 
     // Only now is it known which checkpoint counts, and so which value files are not needed.
@@ -253,14 +253,14 @@ fn prepare_to_serve(
     Ok(recovered)
 }
 
-/// The damage for which a member should replace its files before it serves.
+/// The damage for which a member should replace its files before it serves, without a remedy.
 fn damage_of(
     result: &Result<Recovered, OpenError>,
     can_fetch: impl FnOnce() -> bool,
 ) -> Option<String> {
     let found = match result {
         Ok(found) => found,
-        Err(OpenError::Checkpoint(damage)) => return Some(damage.clone()),
+        Err(OpenError::Checkpoint(fault)) => return Some(fault.cause.clone()),
         Err(_) => return None,
     };
     if let Some(undecided) = found.state.undecided() {
@@ -287,7 +287,6 @@ async fn replace_checkpoint(
     spawner: &dyn Spawner,
     damage: &str,
 ) -> Result<(), OpenError> {
-    let damage = without_remedy(damage);
     tracing::warn!(damage, "looking for a copy of the state because a local file is damaged");
 
     let (done, result) = oneshot::channel();
@@ -318,10 +317,7 @@ async fn discard(
 
     let discarded = checkpoint::discard_local(folder, journal, objects).await?;
     if discarded {
-        tracing::warn!(
-            damage = without_remedy(damage),
-            "fetching the state again because a local file is damaged"
-        );
+        tracing::warn!(damage, "fetching the state again because a local file is damaged");
     }
     Ok(discarded)
 }
@@ -391,11 +387,12 @@ pub async fn recover(
                 return Err(checkpoint::unreachable(objects, first, begun).await);
             }
             Err(OpenError::Journal(JournalError::Trimmed { first })) => {
-                return Err(OpenError::Checkpoint(format!(
+                let cause = format!(
                     "the journal begins at slot {first}, and the checkpoint that reaches it is \
-                     missing from {}; {REPLACE}",
+                     missing from {}",
                     folder.unwrap_or(Path::new("the data directory")).display()
-                )));
+                );
+                return Err(OpenError::damaged_with_remedy(cause, REPLACE));
             }
             // Without a folder there is no room for a base.
             Ok(found) if found.state.superseded().is_some() => {

@@ -4,8 +4,6 @@
 //! member obeys that entry when it reaches it, so safety does not depend on any member being
 //! stopped. `offline::timeline` appends the same entry to the journal itself.
 
-use std::fmt;
-
 use basics::EngineError;
 use futures::executor::block_on;
 use state::{Base, Command, Epoch, Refusal, Reply, Revision, State, Timeline};
@@ -20,14 +18,20 @@ use crate::level::check_command;
 const COPIES_ON_DISK: u64 = 3;
 
 /// The reason why a rollback did not succeed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackError {
     /// Nothing has changed. The text has the cause and the remedy.
+    #[error("nothing was rolled back by this command: {0}")]
     Refused(String),
     /// Only some of the keys of a partial rollback may have been written, for this reason.
+    #[error("not all keys have gone back: {0}")]
     Unfinished(String),
     /// The entry was offered to the journal, and may or may not be committed. If it is, the store's
     /// revision is `first` or more.
+    #[error(
+        "it is not known whether the rollback took effect: {cause}. It did if `etcdctl endpoint \
+         status` shows revision {first} or more; otherwise run it again"
+    )]
     Unknown {
         /// The first revision of the timeline.
         first: Revision,
@@ -35,22 +39,6 @@ pub enum RollbackError {
         cause: EngineError,
     },
 }
-
-impl fmt::Display for RollbackError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(why) => write!(f, "nothing was rolled back by this command: {why}"),
-            Self::Unfinished(why) => write!(f, "not all keys have gone back: {why}"),
-            Self::Unknown { first, cause } => write!(
-                f,
-                "it is not known whether the rollback took effect: {cause}. It did if `etcdctl \
-                 endpoint status` shows revision {first} or more; otherwise run it again"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RollbackError {}
 
 /// Checks that this member's disk has room for a rollback to `earlier`.
 ///

@@ -30,7 +30,7 @@ use storage::checkpoint::salvaged;
 use storage::damage::spare;
 use storage::entries::check_stored;
 use storage::values::{DAMAGED, FailedReads, ValueFolder};
-use storage::{OpenError, REPLACE, without_remedy};
+use storage::{OpenError, REPLACE};
 
 use crate::data_dir::DataDir;
 use crate::data_dir::names::CHECKPOINTS;
@@ -330,11 +330,11 @@ pub async fn finish_interrupted(dir: &Path, journal: &FileJournal) -> Result<(),
 
 /// Explains damage after which the store's keys are not known.
 fn beyond_salvage(error: OpenError) -> StoreError {
-    let OpenError::Checkpoint(damage) = error else { return error.into() };
+    let OpenError::Checkpoint(fault) = error else { return error.into() };
     StoreError(format!(
         "{}; this command cannot tell which keys that loses. Start the server, which rebuilds the \
          file if its journal or its --archive still has everything. If it cannot, {REPLACE}",
-        without_remedy(&damage)
+        fault.cause
     ))
 }
 

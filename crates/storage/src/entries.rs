@@ -69,9 +69,8 @@ pub fn check_origin(state: &State, entry: &Entry) -> Result<(), OpenError> {
     if state.slot() > Slot(0) || entry.epoch <= state.epoch() {
         return Ok(());
     }
-    Err(OpenError::Checkpoint(format!(
-        "the journal continues a restored store, whose checkpoint is missing or damaged; {REPLACE}"
-    )))
+    let cause = "the journal continues a restored store, whose checkpoint is missing or damaged";
+    Err(OpenError::damaged_with_remedy(cause.to_owned(), REPLACE))
 }
 
 /// Reads the one entry at `slot`, which is known to be occupied, and its record.

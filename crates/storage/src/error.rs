@@ -9,72 +9,101 @@ pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or 
 pub const REPLACE: &str = "put the file back from a backup, or use `meridian restore` to \
      make a new data directory from the archive or a snapshot";
 
-/// The message of an [`OpenError`] without its remedy, for a caller that has a better one.
-pub fn without_remedy(message: &str) -> &str {
-    message.split_once("; ").map_or(message, |(cause, _)| cause)
+/// Something that is damaged or missing, and what to do about it. A caller that mends the damage,
+/// or knows a better remedy, shows only the cause.
+#[derive(Debug)]
+pub struct Fault {
+    /// What is wrong, and with which file.
+    pub cause: String,
+    /// The advice that follows the cause, if there is any.
+    pub remedy: Option<String>,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.remedy {
+            Some(remedy) => write!(f, "{}; {remedy}", self.cause),
+            None => f.write_str(&self.cause),
+        }
+    }
 }
 
 /// Why a store could not be opened. The text names the file and what to do.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The journal refused.
-    Journal(journal::JournalError),
+    #[error(transparent)]
+    Journal(#[from] journal::JournalError),
     /// A checkpoint or one of its value files is damaged or missing.
-    Checkpoint(String),
+    #[error("{0}")]
+    Checkpoint(Fault),
     /// A checkpoint was written by a newer version.
+    #[error("{0}")]
     Newer(String),
     /// An entry of the journal cannot be understood or does not follow.
+    #[error("{0}")]
     Entry(String),
     /// The entry at this slot has begun a timeline with a base, which only a member's recovery
     /// loads.
+    #[error(
+        "a new timeline begins at slot {0}, and its state has not been loaded yet: start the \
+         server once, which does that"
+    )]
     Superseded(state::Slot),
     /// The engine's `StartCheck` knows of a later state of the store.
+    #[error("{0}")]
     Outdated(String),
     /// A file could not be read or written.
+    #[error("{0}")]
     Io(String),
     /// The store has outgrown the memory that the others of its process leave.
+    #[error("the other stores leave too little memory for this one; raise --memory-limit")]
     NoRoom,
     /// The journal's disk failed during the start, or a part of the store panicked.
+    #[error("{0}")]
     Failed(journal::StoreFailure),
 }
 
 impl OpenError {
+    /// A [`Checkpoint`](Self::Checkpoint) error that has only a cause.
+    #[must_use]
+    pub const fn damaged(cause: String) -> Self {
+        Self::Checkpoint(Fault { cause, remedy: None })
+    }
+
+    /// A [`Checkpoint`](Self::Checkpoint) error with its remedy.
+    #[must_use]
+    pub fn damaged_with_remedy(cause: String, remedy: &str) -> Self {
+        Self::Checkpoint(Fault { cause, remedy: Some(remedy.to_owned()) })
+    }
+
+    /// The cause of a [`Fault`], or the whole text of any other error.
+    #[must_use]
+    pub fn into_cause(self) -> String {
+        match self {
+            Self::Checkpoint(fault) => fault.cause,
+            error => error.to_string(),
+        }
+    }
+
     /// Fails if `state` has stopped at a command that needs a damaged value, or at the entry of a
     /// timeline with a base.
     pub fn check_decided(state: &state::State) -> Result<(), Self> {
         if state.superseded().is_some() {
             return Err(Self::Superseded(state.slot()));
         }
-        state.undecided().map_or(Ok(()), |undecided| Err(Self::Checkpoint(undecided.to_string())))
+        state.undecided().map_or(Ok(()), |undecided| Err(Self::damaged(undecided.to_string())))
     }
 }
 
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Journal(error) => error.fmt(f),
-            Self::Failed(failure) => failure.fmt(f),
-            Self::NoRoom => f.write_str(
-                "the other stores leave too little memory for this one; raise --memory-limit",
-            ),
-            Self::Superseded(slot) => write!(
-                f,
-                "a new timeline begins at slot {slot}, and its state has not been loaded yet: \
-                 start the server once, which does that"
-            ),
-            Self::Checkpoint(what)
-            | Self::Newer(what)
-            | Self::Entry(what)
-            | Self::Outdated(what)
-            | Self::Io(what) => f.write_str(what),
-        }
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl std::error::Error for OpenError {}
-
-impl From<journal::JournalError> for OpenError {
-    fn from(error: journal::JournalError) -> Self {
-        Self::Journal(error)
+    #[test]
+    fn a_cause_is_kept_whole_whatever_it_contains() {
+        let error = OpenError::damaged_with_remedy("/a; b is damaged".to_owned(), "replace it");
+        assert_eq!(error.to_string(), "/a; b is damaged; replace it");
+        assert_eq!(error.into_cause(), "/a; b is damaged");
     }
 }

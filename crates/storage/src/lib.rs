@@ -29,7 +29,7 @@ pub mod values;
 
 pub use archive::Archive;
 pub use duty::Duty;
-pub use error::{OpenError, REPLACE, without_remedy};
+pub use error::{Fault, OpenError, REPLACE};
 pub use options::Options;
 pub use progress::ProgressLog;
 pub use space::limit_open_value_files;

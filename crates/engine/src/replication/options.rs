@@ -1,6 +1,5 @@
 //! The settings of a cluster's member, and the network that it needs.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -104,7 +103,8 @@ pub trait Peers: Send + Sync + 'static {
 }
 
 /// Why a peer connection could not be opened.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{cause}")]
 pub struct ConnectError {
     /// For the log.
     pub cause: String,
@@ -117,14 +117,6 @@ impl From<&str> for ConnectError {
         Self { cause: cause.to_owned(), is_refusal: false }
     }
 }
-
-impl fmt::Display for ConnectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.cause)
-    }
-}
-
-impl std::error::Error for ConnectError {}
 
 /// A follower's end of a peer connection. Each direction keeps its order; dropping either closes
 /// the connection.

@@ -1,6 +1,5 @@
 //! The events of one response, read from history by the stream that sends them.
 
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -40,24 +39,15 @@ pub struct Event {
 }
 
 /// The reason for which events cannot be copied.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventsLost {
     /// They were compacted while they waited; see [`HeldView`].
+    #[error("the events were compacted before they were read")]
     Compacted,
     /// One has a value that cannot be read.
+    #[error("{0}")]
     Unreadable(Box<DamagedValue>),
 }
-
-impl fmt::Display for EventsLost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Compacted => f.write_str("the events were compacted before they were read"),
-            Self::Unreadable(record) => record.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for EventsLost {}
 
 /// A reader of the events of one response, of which there is at least one. A clone goes on from the
 /// same place.

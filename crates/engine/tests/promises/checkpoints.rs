@@ -287,7 +287,8 @@ async fn assert_refused(
     let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(journal);
     let before = journal.tail().await.unwrap();
     let opened = Node::try_start(shared, Some(dir.path().into()), frequent_checkpoints()).await;
-    let Err(OpenError::Checkpoint(text)) = opened.map(|_| ()) else { panic!("{what}: accepted") };
+    let Err(OpenError::Checkpoint(fault)) = opened.map(|_| ()) else { panic!("{what}: accepted") };
+    let text = fault.cause;
     assert!(text.contains(name) && text.contains("at byte "), "{what}: {text}");
     assert_eq!(journal.tail().await.unwrap(), before, "{what}: nothing was changed");
 }
@@ -326,7 +327,8 @@ async fn recovery_restarts_after_a_concurrent_trim() {
     let shared: Arc<dyn Journal> = Arc::<MemoryJournal>::clone(&journal);
     let alone =
         Node::try_start(shared, Some(other_dir.path().into()), frequent_checkpoints()).await;
-    let Err(OpenError::Checkpoint(text)) = alone.map(|_| ()) else { panic!("accepted") };
+    let Err(OpenError::Checkpoint(fault)) = alone.map(|_| ()) else { panic!("accepted") };
+    let text = fault.cause;
     assert!(text.contains(&format!("the journal begins at slot {}", newest + 1)), "{text}");
     let from = dir.path().join(&name);
     let to = other_dir.path().join(&name);

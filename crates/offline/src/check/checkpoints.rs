@@ -7,7 +7,7 @@ use journal::JournalError;
 use state::State;
 use storage::checkpoint::{self, Loaded};
 use storage::values::ValueFolder;
-use storage::{OpenError, REPLACE, without_remedy};
+use storage::{OpenError, REPLACE};
 
 use super::{Checkpoint, Finding, Progress, Report, Severity};
 use crate::restore::StoreError;
@@ -56,12 +56,7 @@ pub(super) fn read(
             }
             Err(error) => {
                 let newest = age == 0;
-                report.findings.push(damaged(
-                    path,
-                    newest,
-                    base.as_ref(),
-                    without_remedy(&error.to_string()),
-                ));
+                report.findings.push(damaged(path, newest, base.as_ref(), &error.into_cause()));
             }
         }
         done += bytes;

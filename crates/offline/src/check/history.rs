@@ -78,8 +78,8 @@ pub(super) async fn verify(
         Err(OpenError::Journal(JournalError::Damaged(what))) => {
             report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
         }
-        Err(OpenError::Checkpoint(what)) => {
-            report.findings.push(Finding::new(Severity::Damage, dir, what));
+        Err(OpenError::Checkpoint(fault)) => {
+            report.findings.push(Finding::new(Severity::Damage, dir, fault.to_string()));
         }
         Err(error) => report.findings.push(undecoded(survey, replay.next, &error.to_string())),
     }

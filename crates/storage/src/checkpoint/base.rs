@@ -24,7 +24,7 @@ use super::error::SaveError;
 use super::file::{self, Room};
 use super::parallel::write_at_once;
 use super::{reader, shared};
-use crate::error::{OpenError, REPLACE, without_remedy};
+use crate::error::{OpenError, REPLACE};
 use crate::values::ValueFolder;
 
 /// The place in which all members of a store find its bases.
@@ -131,7 +131,7 @@ pub async fn install(
     let path = folder.join(file::name_of(number(first)));
     let mut scratch = values.scratch_in(folder);
     let base = match reader::load(&path, &encryption.for_other_store(), &mut scratch, &mut |_| {}) {
-        Err(OpenError::Checkpoint(why)) => return Err(unusable(slot, without_remedy(&why))),
+        Err(OpenError::Checkpoint(fault)) => return Err(unusable(slot, &fault.cause)),
         loaded => loaded?.state,
     };
 

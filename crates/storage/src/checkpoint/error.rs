@@ -1,16 +1,18 @@
 //! The error of saving a checkpoint.
 
+use std::io;
 use std::path::PathBuf;
-use std::{fmt, io};
 
 use journal::JournalError;
 
 /// The reason why a checkpoint or a base was not saved.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     /// A local file could not be written or read.
-    Io(io::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
     /// The same for a base, whose folder the caller does not know.
+    #[error("{}: {error}", folder.display())]
     Base {
         /// The folder of the member's bases.
         folder: PathBuf,
@@ -18,32 +20,9 @@ pub enum SaveError {
         error: io::Error,
     },
     /// The journal or the objects beside it have failed.
-    Journal(JournalError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
     /// The thread of the job ended without a result, or never started.
+    #[error("the checkpoint thread panicked")]
     Panicked,
-}
-
-impl fmt::Display for SaveError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => error.fmt(f),
-            Self::Base { folder, error } => write!(f, "{}: {error}", folder.display()),
-            Self::Journal(error) => error.fmt(f),
-            Self::Panicked => f.write_str("the checkpoint thread panicked"),
-        }
-    }
-}
-
-impl std::error::Error for SaveError {}
-
-impl From<io::Error> for SaveError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-impl From<JournalError> for SaveError {
-    fn from(error: JournalError) -> Self {
-        Self::Journal(error)
-    }
 }

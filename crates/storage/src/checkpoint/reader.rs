@@ -23,7 +23,7 @@ use state::{
 
 use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use super::parity::Mended;
-use crate::error::{NEWER, OpenError, REPLACE, without_remedy};
+use crate::error::{NEWER, OpenError, REPLACE};
 use crate::values::ValueFolder;
 
 /// A longer block is damage.
@@ -46,9 +46,8 @@ pub fn verified(state: State) -> Result<State, OpenError> {
         None => StoredValues::of(&state.view()).damaged().next().map(|value| value.to_string()),
     };
     let Some(found) = found else { return Ok(state) };
-    Err(OpenError::Checkpoint(format!(
-        "{found}; use another copy of the store, or run `meridian salvage` on this one first"
-    )))
+    let remedy = "use another copy of the store, or run `meridian salvage` on this one first";
+    Err(OpenError::damaged_with_remedy(found, remedy))
 }
 
 /// The content of a checkpoint file.
@@ -94,11 +93,11 @@ pub fn load(
     // costs nothing more.
     let mut repair = None;
     let Blocks { loader, end } = match read(None, values) {
-        Err(OpenError::Checkpoint(damage)) => {
-            let Some(pages) = Mended::of(path) else { return Err(OpenError::Checkpoint(damage)) };
+        Err(OpenError::Checkpoint(fault)) => {
+            let Some(pages) = Mended::of(path) else { return Err(OpenError::Checkpoint(fault)) };
             // The files of the first attempt belong to no state.
             *values = no_values;
-            let damage = without_remedy(&damage).to_owned();
+            let damage = fault.cause;
             read(Some(&repair.insert(Repair { damage, pages }).pages), values)?
         }
         result => result?,
@@ -309,7 +308,7 @@ fn unreadable(path: &Path, offset: u64, error: &io::Error) -> OpenError {
     if error.kind() == io::ErrorKind::PermissionDenied || lacks_descriptors(error) {
         return OpenError::Io(what);
     }
-    OpenError::Checkpoint(format!("{what}; {REPLACE}"))
+    OpenError::damaged_with_remedy(what, REPLACE)
 }
 
 fn unusable(path: &Path, offset: u64, error: &CheckpointError) -> OpenError {
@@ -329,8 +328,6 @@ fn newer(path: &Path, what: &str) -> OpenError {
 }
 
 fn damaged(path: &Path, offset: u64, what: &str) -> OpenError {
-    OpenError::Checkpoint(format!(
-        "{} is damaged at byte {offset}: {what}; {REPLACE}",
-        path.display()
-    ))
+    let cause = format!("{} is damaged at byte {offset}: {what}", path.display());
+    OpenError::damaged_with_remedy(cause, REPLACE)
 }

@@ -282,7 +282,7 @@ pub async fn replace(
 /// member's own, at `local`, nor a shared one.
 pub async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> OpenError {
     let newest = slots(objects).await.unwrap_or_default().pop();
-    OpenError::Checkpoint(match newest.filter(|newest| *newest >= first) {
+    OpenError::damaged(match newest.filter(|newest| *newest >= first) {
         // One within the journal would have been loaded.
         Some(beyond) => format!(
             "the journal's entries begin at slot {first} and end before its checkpoint of slot \
@@ -299,7 +299,7 @@ pub async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> Ope
 }
 
 /// Downloads the newest checkpoint of the slots `within` into `folder`. Returns false if there is
-/// none. The value files that it names are then [awaited](Place::awaited_in).
+/// none. The value files that it names are then awaited (`values/place.rs`).
 pub async fn fetch(
     objects: &dyn Objects,
     folder: &Path,

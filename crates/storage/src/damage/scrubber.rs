@@ -15,7 +15,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::copies::Copies;
 use crate::duty::Duty;
-use crate::error::{OpenError, without_remedy};
+use crate::error::OpenError;
 use crate::options::Options;
 use crate::spawner::Spawner;
 use crate::values::{DamageReport, FailedReads, ValueFolder};
@@ -342,8 +342,7 @@ impl Verifier {
                 && let Some(fault) = self.folder.verify_ends(file, &self.encryption)
                 && self.failed.note_frail(file)
             {
-                let fault = fault.to_string();
-                let cause = without_remedy(&fault);
+                let cause = fault.into_cause();
                 tracing::warn!(cause, "a value file has lost its keys and is written again");
             }
         }

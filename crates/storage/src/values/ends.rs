@@ -22,6 +22,9 @@ use crate::space::companion;
 /// The bytes at the end of a file in which the search for the second copy begins. It doubles them
 /// until it succeeds.
 const FIRST_SEARCH: u64 = 64 << 10;
+/// The remedy for a file that has not arrived yet.
+const LET_IT_FETCH: &str =
+    "let it run until meridian_values_awaited_bytes is 0, or use another member";
 
 /// The verified header and key table of a value file.
 pub(super) struct Ends {
@@ -79,14 +82,15 @@ impl EndsReader<'_> {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let fault = if self.path.with_file_name(AWAITED).exists() {
-                    format!(
-                        "{name} is missing, because this member has not fetched all values yet; \
-                         let it run until meridian_values_awaited_bytes is 0, or use another member"
-                    )
+                    let cause = format!(
+                        "{name} is missing, because this member has not fetched all values yet"
+                    );
+                    OpenError::damaged_with_remedy(cause, LET_IT_FETCH)
                 } else {
-                    format!("{name} is missing, and the checkpoint beside it needs it; {REPLACE}")
+                    let cause = format!("{name} is missing, and the checkpoint beside it needs it");
+                    OpenError::damaged_with_remedy(cause, REPLACE)
                 };
-                return Ok((None, self.third_copy(OpenError::Checkpoint(fault))?));
+                return Ok((None, self.third_copy(fault)?));
             }
             Err(error) => return Err(OpenError::Io(format!("cannot open {name}: {error}"))),
         };
@@ -167,7 +171,8 @@ impl EndsReader<'_> {
     }
 
     fn damaged(&self, what: &dyn std::fmt::Display) -> OpenError {
-        OpenError::Checkpoint(format!("{} is damaged: {what}; {REPLACE}", self.path.display()))
+        let cause = format!("{} is damaged: {what}", self.path.display());
+        OpenError::damaged_with_remedy(cause, REPLACE)
     }
 }
 

@@ -20,7 +20,7 @@ use super::downloads::Download;
 use super::ends::{Ends, EndsReader, Source};
 use super::format::{self, BlockCodec};
 use super::read_ahead::{self, ReadAhead};
-use crate::error::{OpenError, without_remedy};
+use crate::error::OpenError;
 use crate::space::Descriptor;
 
 /// The facts about a value file that its folder keeps.
@@ -101,20 +101,18 @@ impl OpenFile {
             Source::First => {}
             Source::Companion(_) if download.is_some() => {}
             Source::Second(fault) => {
-                let fault = fault.to_string();
-                let cause = without_remedy(&fault);
+                let cause = fault.into_cause();
                 tracing::warn!(cause, "using the second copy of a value file's keys");
                 damage.note_frail(id);
             }
             Source::Companion(fault) => {
-                let fault = fault.to_string();
-                let cause = without_remedy(&fault);
+                let cause = fault.into_cause();
                 tracing::warn!(cause, "using the copy of a value file's keys that is beside it");
-                damage.note_broken(id, cause);
+                damage.note_broken(id, &cause);
             }
         }
 
-        let malformed = |error| OpenError::Checkpoint(format!("{}: {error}", path.display()));
+        let malformed = |error| OpenError::damaged(format!("{}: {error}", path.display()));
         let opened = Self { download, ..Self::new(path.clone(), file, codec, damage) };
         let table = KeyTable::decode(&table, Arc::new(opened)).map_err(malformed)?;
 

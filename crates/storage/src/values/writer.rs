@@ -4,7 +4,6 @@
 //! checkpoint names, and none names it before it is whole and synced.
 
 use std::convert::Infallible;
-use std::fmt;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -24,26 +23,13 @@ const BUFFER: usize = 256 << 10;
 const SYNC_EVERY: usize = 2 << 20;
 
 /// The reason why a value file was not written. Nothing is left of it.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum WriteError {
     /// A value of an older file cannot be read.
+    #[error("{0}")]
     Source(String),
-    Io(io::Error),
-}
-
-impl From<io::Error> for WriteError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-impl fmt::Display for WriteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Source(error) => error.fmt(f),
-            Self::Io(error) => error.fmt(f),
-        }
-    }
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
 /// A new file; `None` if the move had no live record.
