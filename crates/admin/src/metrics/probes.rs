@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use host::Host;
 use http::StatusCode;
-use serde_json::json;
+use serde::Serialize;
 use tokio::time::timeout;
 
 use crate::call::Reply;
@@ -20,6 +20,15 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// A check of `/readyz` that has failed.
 struct Unready {
     check: &'static str,
+    reason: &'static str,
+}
+
+/// The body of `/health`.
+#[derive(Serialize)]
+struct Health {
+    /// `"true"` or `"false"`. It is a string, as in etcd.
+    health: &'static str,
+    /// Empty if the host is healthy.
     reason: &'static str,
 }
 
@@ -38,8 +47,8 @@ pub(super) async fn readyz(host: Option<&Host>) -> Reply {
 
 pub(super) async fn health(host: Option<&Host>) -> Reply {
     match check(host).await {
-        Ok(()) => Reply::json(&json!({ "health": "true", "reason": "" })),
-        Err(Unready { reason, .. }) => Reply::json(&json!({ "health": "false", "reason": reason }))
+        Ok(()) => Reply::json(&Health { health: "true", reason: "" }),
+        Err(Unready { reason, .. }) => Reply::json(&Health { health: "false", reason })
             .with_status(StatusCode::SERVICE_UNAVAILABLE),
     }
 }
