@@ -1,7 +1,7 @@
 //! The member's diagnosis as JSON. The rules are those of `meridian doctor`, in the crate
 //! `diagnosis`.
 
-use diagnosis::{Asker, Verdict, finding_json};
+use diagnosis::{Asker, FindingJson, Verdict};
 use grpc::Status;
 use serde_json::{Value, json};
 use wire::doctor::{Detail, Diagnosis, Member, Standing, Summary};
@@ -18,7 +18,7 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
 
     Ok(json!({
         "verdict": Verdict::of(&found.findings).name(),
-        "findings": found.findings.iter().map(finding_json).collect::<Value>(),
+        "findings": found.findings.iter().map(FindingJson::from).collect::<Vec<_>>(),
         "members": found.members.iter().map(|it| member(it, &found)).collect::<Value>(),
         "spread": diagnosis::is_spread(&found.members),
         "summary": found.summary.as_ref().map(|it| summary(it, &found)),

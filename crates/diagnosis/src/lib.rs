@@ -37,7 +37,7 @@ pub use examiner::{Examiner, Surroundings};
 pub use facts::Database;
 pub use findings::Findings;
 pub use gather::{Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate};
-pub use json::finding_json;
+pub use json::{DetailJson, FindingJson};
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};

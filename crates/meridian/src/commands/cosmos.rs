@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 
 use cosmos_journal::{Address, Failure, Plan, Throughput};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::output::Console;
@@ -88,6 +88,30 @@ pub(crate) struct Arguments {
     dry_run: bool,
 }
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document {
+    status: Status,
+    /// The address of the journal, without its parameters.
+    journal: String,
+    /// What the settings of the account promise.
+    guarantee: String,
+    /// The lines of the plan, for people.
+    plan: Vec<String>,
+}
+
+/// What has become of the database and the container.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Status {
+    /// Both were there already.
+    Exists,
+    /// Something is missing, and this was a dry run.
+    Planned,
+    /// What was missing has been made.
+    Created,
+}
+
 impl Subcommand for CosmosFlags {
     type Job = Arguments;
 
@@ -128,7 +152,7 @@ impl Job for Arguments {
 }
 
 /// Prints the plan and carries it out. Returns the JSON document.
-async fn init(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, Failure> {
+async fn init(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document, Failure> {
     let address = &arguments.address;
     console.say(&format!("{address}: reading the account at {}", address.endpoint()));
     let plan = Plan::make(address.clone(), arguments.throughput).await?;
@@ -137,21 +161,21 @@ async fn init(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value,
 
     let status = if plan.is_empty() {
         console.say("nothing is to be done");
-        "exists"
+        Status::Exists
     } else if arguments.dry_run {
         console.say("made nothing (--dry-run)");
-        "planned"
+        Status::Planned
     } else {
         plan.apply().await?;
         console.say(&format!("ready: meridian --journal '{address}', with the same parameters"));
-        "created"
+        Status::Created
     };
 
     let steps = plan.to_string();
-    Ok(json!({
-        "status": status,
-        "journal": address.to_string(),
-        "guarantee": plan.guarantee().to_string(),
-        "plan": steps.lines().map(str::trim).collect::<Value>(),
-    }))
+    Ok(Document {
+        status,
+        journal: address.to_string(),
+        guarantee: plan.guarantee().to_string(),
+        plan: steps.lines().map(|line| line.trim().to_owned()).collect(),
+    })
 }

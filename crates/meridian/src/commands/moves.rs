@@ -3,7 +3,7 @@
 use config::{JournalPlace, Url};
 use observe::progress::Lines;
 use remote::{Client, Failure, Remote, Responses};
-use serde_json::json;
+use serde::Serialize;
 use tokio::runtime::Runtime;
 use wire::grpc::Code;
 use wire::moves::move_response::Step;
@@ -53,6 +53,19 @@ pub(crate) struct Arguments {
     remote: Remote,
 }
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document {
+    /// The old journal, without its parameters.
+    from: String,
+    /// The new journal, without its parameters.
+    to: String,
+    /// For how long writes waited at the seal.
+    pause_ms: u64,
+    /// What further members need as `--initial-cluster-token`.
+    token: String,
+}
+
 impl Subcommand for MoveFlags {
     type Job = Arguments;
 
@@ -81,7 +94,7 @@ impl Job for Arguments {
                 "\nfurther members join with this --journal and --initial-cluster-token {token}"
             );
         }
-        let json = json!({ "from": from, "to": to, "pause_ms": pause_ms, "token": token });
+        let json = Document { from, to, pause_ms, token };
         console.result(&text, &json);
         0
     }

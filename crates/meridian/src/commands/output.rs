@@ -1,9 +1,12 @@
 //! The flag `-w`, and the streams to which a subcommand writes.
+//!
+//! Scripts rely on the JSON of `-w json`. Each subcommand declares its document as a `Serialize`
+//! type, which may gain fields, but whose fields keep their names, types and meanings.
 
 use std::fmt::Display;
 use std::io::Write;
 
-use serde_json::{Value, json};
+use serde::Serialize;
 
 /// The form of what a subcommand writes to standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +45,16 @@ impl Format {
     }
 }
 
+/// The document of a command that has failed.
+#[derive(Serialize)]
+struct Failed<'a, T> {
+    /// What the command can tell all the same.
+    #[serde(flatten)]
+    fields: &'a T,
+    /// The message that standard error gets too.
+    error: &'a str,
+}
+
 /// The output of a subcommand. Errors of writing are ignored: work that was begun is finished
 /// although its reader has gone.
 pub struct Console<'a> {
@@ -69,29 +82,65 @@ impl Console<'_> {
     }
 
     /// Prints the result in the selected format.
-    pub(crate) fn result(&mut self, text: &str, json: &Value) {
+    pub(crate) fn result(&mut self, text: &str, document: &impl Serialize) {
         match self.format {
             Format::Text if text.is_empty() => {}
             Format::Text => drop(writeln!(self.out, "{}", text.trim_end())),
-            Format::Json => drop(writeln!(self.out, "{json}")),
+            Format::Json => {
+                // A `Value` sorts its keys, so the order of a type's fields does not show.
+                let sorted = serde_json::to_value(document).expect("a document is valid JSON");
+                drop(writeln!(self.out, "{sorted}"));
+            }
         }
     }
 
     /// Prints why there is no result.
     pub(crate) fn error(&mut self, error: &dyn Display) {
-        self.error_with(error, json!({}));
+        self.error_with(error, &());
     }
 
-    /// Like [`Self::error`], with an object of further fields for the JSON document.
-    pub(crate) fn error_with(&mut self, error: &dyn Display, mut fields: Value) {
+    /// Like [`Self::error`], with a struct of further fields for the JSON document.
+    pub(crate) fn error_with(&mut self, error: &dyn Display, fields: &impl Serialize) {
         drop(writeln!(self.err, "Error: {error}"));
-        fields["error"] = error.to_string().into();
-        self.result("", &fields);
+        self.result("", &Failed { fields, error: &error.to_string() });
     }
 
     /// Prints why the command line is refused.
     pub fn refusal(&mut self, message: &str) {
         drop(writeln!(self.err, "{message}"));
-        self.result("", &json!({ "error": message }));
+        self.result("", &Failed { fields: &(), error: message });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Serialize)]
+    struct Unsorted {
+        zone: Option<u8>,
+        age: f64,
+    }
+
+    const UNSORTED: Unsorted = Unsorted { zone: None, age: 1.0 };
+
+    fn printed(print: impl FnOnce(&mut Console<'_>)) -> String {
+        let mut out = Vec::new();
+        print(&mut Console { format: Format::Json, out: &mut out, err: &mut std::io::sink() });
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn a_document_is_one_line_with_sorted_keys() {
+        let line = printed(|console| console.result("text", &UNSORTED));
+        assert_eq!(line, "{\"age\":1.0,\"zone\":null}\n");
+    }
+
+    #[test]
+    fn an_error_is_a_field_among_the_others() {
+        assert_eq!(printed(|console| console.error(&"no")), "{\"error\":\"no\"}\n");
+
+        let line = printed(|console| console.error_with(&"no", &UNSORTED));
+        assert_eq!(line, "{\"age\":1.0,\"error\":\"no\",\"zone\":null}\n");
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ValueHint;
 use offline::conversion::{Revert, Reverted};
 use recovery::Difference;
-use serde_json::json;
+use serde::Serialize;
 use server::keys;
 use state::State;
 
@@ -48,6 +48,18 @@ pub(crate) struct Arguments {
     directory: Directory,
     wal_dir: Option<PathBuf>,
     is_dry_run: bool,
+}
+
+/// The JSON of the command.
+#[derive(Default, Serialize)]
+struct Document {
+    /// The revision at which etcd goes on; null if an earlier run had got that far.
+    revision: Option<i64>,
+    /// The folder with Meridian's files; null after a dry run, or if nothing was left to do.
+    aside: Option<String>,
+    /// What etcd would get. Only a dry run that finds something to do has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    changes: Option<Difference>,
 }
 
 impl Subcommand for RevertFlags {
@@ -94,7 +106,7 @@ impl Arguments {
     fn preview(&self, revert: &Revert, console: &mut Console<'_>) {
         let Some(state) = revert.state() else {
             let text = format!("{} is etcd's already", self.directory.path.display());
-            return console.result(&text, &json!({ "revision": null, "aside": null }));
+            return console.result(&text, &Document::default());
         };
         let difference = Difference::between(&State::new().checkpoint(), &state.checkpoint());
         let text = format!(
@@ -102,7 +114,8 @@ impl Arguments {
             state.revision(),
             changes::table(&difference)
         );
-        let json = json!({ "revision": state.revision().0, "aside": null, "changes": difference });
+        let revision = Some(state.revision().0);
+        let json = Document { revision, aside: None, changes: Some(difference) };
         console.result(&text, &json);
     }
 
@@ -124,7 +137,8 @@ impl Arguments {
             );
         }
         let revision = revision.map(|revision| revision.0);
-        console.result(&text, &json!({ "revision": revision, "aside": aside }));
+        let aside = aside.map(|folder| folder.display().to_string());
+        console.result(&text, &Document { revision, aside, changes: None });
         Ok(())
     }
 }

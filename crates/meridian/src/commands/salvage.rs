@@ -12,7 +12,7 @@ use offline::restore::StoreError;
 use offline::salvage::{Assumed, Loss, Salvage};
 use recovery::targets::Salvaged;
 use recovery::{Content, Present, Revisions, Source};
-use serde_json::{Value, json};
+use serde::Serialize;
 use server::keys;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
@@ -87,13 +87,43 @@ impl Subcommand for SalvageFlags {
     }
 }
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document {
+    status: Status,
+    #[serde(flatten)]
+    loss: LossJson,
+}
+
 /// How far a salvage has come.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "kebab-case")]
 enum Status {
     Intact,
     NeedsAssumption,
     Damaged,
     GivenUp,
+}
+
+/// What it costs to give the damaged values up.
+#[derive(Serialize)]
+struct LossJson {
+    /// The keys that are deleted, because their current value is lost.
+    delete: Vec<LostValue>,
+    /// The old values that are lost.
+    forget: Vec<LostValue>,
+    /// Earlier revisions become unreadable; null if no value is damaged.
+    compact_revision: Option<i64>,
+    /// The command of the journal whose outcome depends on a lost value, or null.
+    undecided: Option<String>,
+}
+
+#[derive(Serialize)]
+struct LostValue {
+    /// In base64, as in the JSON of etcdctl, because a key need not be text.
+    key: String,
+    /// The revision of the value; null if a later write has kept a lost value.
+    revision: Option<i64>,
 }
 
 impl Job for Arguments {
@@ -103,7 +133,7 @@ impl Job for Arguments {
         let result = runtime
             .map_err(|error| StoreError(error.to_string()))
             .and_then(|runtime| runtime.block_on(salvage(self, console.narration())));
-        let (status, mut json) = match result {
+        let (status, loss) = match result {
             Ok(outcome) => outcome,
             Err(error) => {
                 console.error(&error);
@@ -111,15 +141,11 @@ impl Job for Arguments {
             }
         };
 
-        let (name, exit_code) = match status {
-            Status::Intact => ("intact", CLEAN),
-            Status::NeedsAssumption => ("needs-assumption", DAMAGED),
-            Status::Damaged => ("damaged", DAMAGED),
-            Status::GivenUp => ("given-up", CLEAN),
-        };
-        json["status"] = name.into();
-        console.result("", &json);
-        exit_code
+        console.result("", &Document { status, loss });
+        match status {
+            Status::Intact | Status::GivenUp => CLEAN,
+            Status::NeedsAssumption | Status::Damaged => DAMAGED,
+        }
     }
 }
 
@@ -127,7 +153,7 @@ impl Job for Arguments {
 async fn salvage(
     arguments: &Arguments,
     out: &mut dyn io::Write,
-) -> Result<(Status, Value), StoreError> {
+) -> Result<(Status, LossJson), StoreError> {
     let dir = &arguments.directory.path;
     let encryption = keys::load(arguments.directory.encryption_config.as_deref())
         .map_err(|error| StoreError(error.to_string()))?;
@@ -196,19 +222,18 @@ fn describe(loss: &Loss) -> Vec<String> {
     lines
 }
 
-fn loss_json(loss: &Loss) -> Value {
+fn loss_json(loss: &Loss) -> LossJson {
     let current = loss.current.iter().map(|value| lost(&value.key, Some(value.at.main.0)));
     let rewritten = loss.rewritten.iter().map(|key| lost(key, None));
     let old = loss.old.iter().map(|value| lost(&value.key, Some(value.at.main.0)));
-    json!({
-        "delete": current.chain(rewritten).collect::<Value>(),
-        "forget": old.collect::<Value>(),
-        "compact_revision": loss.compact.map(|revision| revision.0),
-        "undecided": loss.undecided.as_ref().map(ToString::to_string),
-    })
+    LossJson {
+        delete: current.chain(rewritten).collect(),
+        forget: old.collect(),
+        compact_revision: loss.compact.map(|revision| revision.0),
+        undecided: loss.undecided.as_ref().map(ToString::to_string),
+    }
 }
 
-/// The key is in base64, as in the JSON of etcdctl, because it need not be text.
-fn lost(key: &[u8], revision: Option<i64>) -> Value {
-    json!({ "key": BASE64.encode(key), "revision": revision })
+fn lost(key: &[u8], revision: Option<i64>) -> LostValue {
+    LostValue { key: BASE64.encode(key), revision }
 }

@@ -1,8 +1,10 @@
 //! `meridian test-backend`: tries the address of a backend in a scratch log.
 
+use std::collections::BTreeMap;
+
 use config::JournalPlace;
 use futures::FutureExt;
-use serde_json::{Value, json};
+use serde::Serialize;
 use server::backends::trial::{self, Measurement, Outcome, Report};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -37,6 +39,39 @@ pub(crate) struct TestBackendFlags {
 #[derive(Debug)]
 pub(crate) struct Arguments(JournalPlace);
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document<'a> {
+    /// `passed` or `failed`.
+    status: &'static str,
+    /// The address, without credentials.
+    journal: String,
+    /// In the order in which they were tried.
+    steps: Vec<StepJson<'a>>,
+    measurements: Vec<MeasurementJson>,
+}
+
+#[derive(Serialize)]
+struct StepJson<'a> {
+    /// Identifies the step for scripts.
+    name: &'static str,
+    passed: bool,
+    /// What has been shown, or the cause of the failure and its remedy.
+    text: &'a str,
+}
+
+#[derive(Serialize)]
+struct MeasurementJson {
+    /// `append` or `read`.
+    operation: &'static str,
+    /// Half of the requests were at least as quick.
+    median_seconds: f64,
+    /// The longest time that one has taken.
+    slowest_seconds: f64,
+    /// The mean cost of one, in each unit that the backend charges by.
+    cost: BTreeMap<&'static str, f64>,
+}
+
 impl Subcommand for TestBackendFlags {
     type Job = Arguments;
 
@@ -64,12 +99,12 @@ impl Job for Arguments {
 
         let status = if report.has_passed() { "passed" } else { "failed" };
         console.say(&format!("the backend has {status}"));
-        let document = json!({
-            "status": status,
-            "journal": place.to_string(),
-            "steps": report.outcomes.iter().map(step).collect::<Value>(),
-            "measurements": report.measurements.iter().map(measurement).collect::<Value>(),
-        });
+        let document = Document {
+            status,
+            journal: place.to_string(),
+            steps: report.outcomes.iter().map(step).collect(),
+            measurements: report.measurements.iter().map(measurement).collect(),
+        };
         console.result("", &document);
         u8::from(!report.has_passed())
     }
@@ -109,16 +144,16 @@ fn line(Outcome { name, result }: &Outcome) -> String {
     }
 }
 
-fn step(Outcome { name, result }: &Outcome) -> Value {
+fn step(Outcome { name, result }: &Outcome) -> StepJson<'_> {
     let (Ok(text) | Err(text)) = result;
-    json!({"name": name, "passed": result.is_ok(), "text": text})
+    StepJson { name, passed: result.is_ok(), text }
 }
 
-fn measurement(measurement: &Measurement) -> Value {
-    json!({
-        "operation": measurement.operation,
-        "median_seconds": measurement.median.as_secs_f64(),
-        "slowest_seconds": measurement.slowest.as_secs_f64(),
-        "cost": measurement.cost.iter().copied().collect::<Value>(),
-    })
+fn measurement(measurement: &Measurement) -> MeasurementJson {
+    MeasurementJson {
+        operation: measurement.operation,
+        median_seconds: measurement.median.as_secs_f64(),
+        slowest_seconds: measurement.slowest.as_secs_f64(),
+        cost: measurement.cost.iter().copied().collect(),
+    }
 }

@@ -1,6 +1,6 @@
 //! `meridian version`.
 
-use serde_json::json;
+use serde::Serialize;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::output::Console;
@@ -18,6 +18,17 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(crate) struct VersionFlags {}
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document {
+    /// The version of Meridian.
+    version: &'static str,
+    /// The version of etcd that clients see.
+    etcd_version: &'static str,
+    /// The operating system and the architecture, as Go names them.
+    platform: String,
+}
+
 impl Subcommand for VersionFlags {
     type Job = Self;
 
@@ -28,11 +39,11 @@ impl Subcommand for VersionFlags {
 
 impl Job for VersionFlags {
     fn run(&self, console: &mut Console<'_>) -> u8 {
-        let json = json!({
-            "version": env!("CARGO_PKG_VERSION"),
-            "etcd_version": config::ETCD_VERSION,
-            "platform": config::platform(),
-        });
+        let json = Document {
+            version: env!("CARGO_PKG_VERSION"),
+            etcd_version: config::ETCD_VERSION,
+            platform: config::platform(),
+        };
         console.result(&config::version(), &json);
         0
     }

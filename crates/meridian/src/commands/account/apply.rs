@@ -10,7 +10,7 @@ use admin::model::{Action, Plan};
 use admin::{ApiError, Request};
 use basics::without_controls;
 use clap::ValueHint;
-use serde_json::{Value, json};
+use serde_json::Value;
 use text::Cause;
 
 use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
@@ -63,7 +63,7 @@ impl Task for Apply {
         let plan: Plan = admin.try_call(request).map_err(|error| declared.locate(&error))?;
 
         warn(console, &plan.warnings);
-        console.result(&describe(&plan), &json!(plan));
+        console.result(&describe(&plan), &plan);
         Ok(())
     }
 }

@@ -3,7 +3,6 @@
 use account::Name;
 use admin::Request;
 use admin::history::model::{Branch, BranchRequest};
-use serde_json::json;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
@@ -76,7 +75,7 @@ impl Task for BranchTask {
                 admin.flags()
             ),
         };
-        console.result(&text, &json!(answer));
+        console.result(&text, &answer);
         Ok(())
     }
 }

@@ -8,7 +8,6 @@ use admin::document::{self, Files, Located};
 use admin::model::Plan;
 use clap::ValueHint;
 use config::node::{Entry, Node};
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::output::Console;
@@ -93,7 +92,7 @@ impl Task for Create {
              meridian account credentials {name} --out {name}{}",
             admin.flags()
         );
-        console.result(&text, &json!(plan));
+        console.result(&text, &plan);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use admin::Request;
 use admin::model::{AccountView, Credentials, CredentialsRequest};
 use basics::without_controls;
 use clap::ValueHint;
-use serde_json::json;
+use serde::Serialize;
 use tempfile::NamedTempFile;
 
 use crate::commands::admin_client::{AdminClient, Task};
@@ -58,6 +58,27 @@ pub(super) struct Issue {
     /// Replace files that are not this account's
     #[arg(long)]
     force: bool,
+}
+
+/// The JSON of the command. It names the files, and has no key.
+#[derive(Serialize)]
+struct WrittenFiles<'a> {
+    /// The account that the certificate opens.
+    account: &'a Name,
+    /// The certificate's common name.
+    user: &'a str,
+    /// When the certificate expires.
+    expires: &'a str,
+    /// Where to connect.
+    endpoints: &'a [String],
+    /// The absolute path of the hosts' CA; null if they have the operator's own certificates.
+    ca_file: Option<String>,
+    /// The absolute path of the certificate.
+    certificate_file: String,
+    /// The absolute path of its private key.
+    key_file: String,
+    /// The same as flags, without quotes for a shell.
+    kube_apiserver_flags: Vec<String>,
 }
 
 impl Task for Issue {
@@ -157,16 +178,16 @@ impl Issue {
             );
         }
 
-        let json = json!({
-            "account": self.name,
-            "user": issued.user,
-            "expires": issued.expires,
-            "endpoints": issued.endpoints,
-            "ca_file": ca,
-            "certificate_file": path(CERTIFICATE),
-            "key_file": path(KEY),
-            "kube_apiserver_flags": flags(of_apiserver, str::to_owned),
-        });
+        let json = WrittenFiles {
+            account: &self.name,
+            user: &issued.user,
+            expires: &issued.expires,
+            endpoints: &issued.endpoints,
+            ca_file: ca,
+            certificate_file: path(CERTIFICATE),
+            key_file: path(KEY),
+            kube_apiserver_flags: flags(of_apiserver, str::to_owned),
+        };
         console.result(&text, &json);
     }
 }

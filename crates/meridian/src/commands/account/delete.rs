@@ -4,10 +4,10 @@ use std::io::{self, IsTerminal};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use account::Name;
+use account::{AccountId, Name};
 use admin::model::AccountView;
 use admin::{ApiError, Code, Request};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
 use crate::commands::output::Console;
@@ -52,6 +52,17 @@ pub(super) struct Undelete {
     name: Name,
 }
 
+/// The JSON for an account that is gone, and so has no [`AccountView`].
+#[derive(Serialize)]
+struct Erased<'a> {
+    /// The name, which is free again.
+    name: &'a Name,
+    /// The id that it had.
+    id: AccountId,
+    /// Always `erased`.
+    state: &'static str,
+}
+
 impl Task for Delete {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let name = &self.name;
@@ -66,7 +77,7 @@ impl Task for Delete {
 
         let Some(erase_at) = &view.erase_at else {
             wait_until_erased(admin, &view, console)?;
-            let json = json!({ "name": name, "id": view.id, "state": "erased" });
+            let json = Erased { name, id: view.id, state: "erased" };
             console.result(&format!("Erased the account {name}."), &json);
             return Ok(());
         };
@@ -75,7 +86,7 @@ impl Task for Delete {
              that:\n\n  meridian account undelete {name}{}",
             admin.flags()
         );
-        console.result(&text, &json!(view));
+        console.result(&text, &view);
         Ok(())
     }
 }
@@ -134,7 +145,7 @@ impl Task for Undelete {
         let name = &self.name;
         let view: AccountView =
             admin.call(Request::post(format!("/v1/accounts/{name}/undelete")))?;
-        console.result(&format!("The account {name} takes clients again."), &json!(view));
+        console.result(&format!("The account {name} takes clients again."), &view);
         Ok(())
     }
 }

@@ -44,7 +44,7 @@ impl Task for Export {
 
         let yaml: Vec<String> = documents.iter().map(Written::to_yaml).collect();
         let json = documents.iter().map(|document| document.to_json(NoNames::Omitted));
-        console.result(&yaml.join("\n---\n"), &json.collect());
+        console.result(&yaml.join("\n---\n"), &Vec::from_iter(json));
         Ok(())
     }
 }

@@ -4,7 +4,6 @@ use admin::Request;
 use admin::model::{AccountList, AccountState, AccountView, RegionState, RegionView};
 use basics::human_size;
 use diagnosis::latency;
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet};
@@ -34,7 +33,7 @@ impl Task for List {
 
         if list.accounts.is_empty() {
             let text = "There is no account yet. Create one with 'meridian account create NAME'.";
-            console.result(text, &json!(list));
+            console.result(text, &list);
             return Ok(());
         }
 
@@ -43,7 +42,7 @@ impl Task for List {
         let mut sheet = Sheet::new(Medium::of_stdout());
         sheet.table(&rows);
         regions(&list.accounts, &mut sheet);
-        console.result(&sheet.finish(), &json!(list));
+        console.result(&sheet.finish(), &list);
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use admin::Request;
 use admin::history::model::{Outcome, Place, Restore, RestoreRequest};
 use admin::model::{AccountList, AccountState, AccountView};
 use basics::counted;
-use serde_json::json;
+use serde::Serialize;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
@@ -57,6 +57,13 @@ pub(super) struct RestoreTask {
     is_dry_run: bool,
 }
 
+/// The JSON of `--all`.
+#[derive(Serialize)]
+struct AllRestored {
+    /// What has become of each account that is not deleted.
+    accounts: Vec<Restore>,
+}
+
 impl RestoreFlags {
     pub(super) fn resolve(self) -> Result<RestoreTask, UsageError> {
         let at = self.selection.resolve()?.into();
@@ -69,7 +76,7 @@ impl Task for RestoreTask {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let Some(name) = &self.name else { return self.restore_all(admin, console) };
         let answer = self.restore(name.as_str(), admin, console)?;
-        console.result("", &json!(answer));
+        console.result("", &answer);
         Ok(())
     }
 }
@@ -95,7 +102,7 @@ impl RestoreTask {
             let count = counted(failed.len(), "account");
             return Err(format!("{count} could not be restored: {}", failed.join(", ")));
         }
-        console.result("", &json!({ "accounts": answers }));
+        console.result("", &AllRestored { accounts: answers });
         Ok(())
     }
 

@@ -3,7 +3,6 @@
 use account::{Clients, Name};
 use admin::Request;
 use admin::model::{AccountView, Issued, Revocation};
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task};
 use crate::commands::contract::UsageError;
@@ -60,7 +59,7 @@ impl Task for Revoke {
         if view.document.clients != Clients::default() {
             text += "\n\nThe clients in its document are still trusted.";
         }
-        console.result(&text, &json!(view));
+        console.result(&text, &view);
         Ok(())
     }
 }

@@ -4,7 +4,6 @@
 use account::Name;
 use admin::Request;
 use admin::history::model::Rollback;
-use serde_json::json;
 
 use super::job;
 use crate::commands::admin_client::{AdminClient, Task};
@@ -74,7 +73,7 @@ impl Task for RollbackTask {
             console.say(&report.preview(&shown));
             match choice.consent {
                 Consent::PreviewOnly => {
-                    console.result(&report.unchanged(&shown), &json!(shown));
+                    console.result(&report.unchanged(&shown), &shown);
                     return Ok(());
                 }
                 Consent::ToBeAsked => {
@@ -93,7 +92,7 @@ impl Task for RollbackTask {
             console.say(&report.preview(&answer));
         }
         let shown = &preview.as_ref().unwrap_or(&answer).warnings;
-        console.result(&report.result(&answer, shown), &json!(answer));
+        console.result(&report.result(&answer, shown), &answer);
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use admin::report::{Diagnosis, Finding};
 use admin::{Request, document};
 use basics::{counted, human_size};
 use diagnosis::latency;
-use serde_json::json;
+use serde::Serialize;
 use wire::doctor::Severity;
 
 use super::list::region_state;
@@ -36,6 +36,15 @@ pub(super) struct Show {
     name: Name,
 }
 
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Shown<'a> {
+    #[serde(flatten)]
+    account: &'a AccountView,
+    /// Its own warnings and critical findings. It is also empty if they are not known.
+    findings: &'a [Finding],
+}
+
 impl Task for Show {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let view: AccountView = admin.call(Request::get(format!("/v1/accounts/{}", self.name)))?;
@@ -45,8 +54,7 @@ impl Task for Show {
             Vec::new()
         });
 
-        let mut document = json!(view);
-        document["findings"] = json!(findings);
+        let document = Shown { account: &view, findings: &findings };
         console.result(&text(&view, &findings, admin.flags()), &document);
         Ok(())
     }

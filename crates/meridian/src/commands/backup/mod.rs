@@ -1,21 +1,22 @@
 //! `meridian backup list`, `verify`, `export` and `abandon`.
 
 mod arguments;
+mod json;
 mod report;
 mod snapshot;
 
 use std::path::Path;
 
-use backup::{Restored, Selection, Store, TimelineId, timestamp};
+use backup::{Restored, Selection, Store, TimelineId};
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
-use serde_json::{Value, json};
 use server::archive;
 use server::keys;
 use tokio::runtime::Runtime;
 
 pub(crate) use self::arguments::BackupFlags;
 use self::arguments::{Action, Arguments};
+use self::json::{Document, Listing, Moment, Verification};
 use self::snapshot::SnapshotFile;
 use super::contract::Job;
 use super::output::Console;
@@ -25,14 +26,14 @@ use crate::commands::progress;
 /// The result of a command, in both formats.
 struct Outcome {
     text: String,
-    json: Value,
+    json: Document,
 }
 
 enum BackupError {
     /// The archive cannot be read, or has no such state.
     Archive(backup::Error),
     /// The archive was read to its end, and `report` lists its damage.
-    Damaged { error: backup::Error, report: Value },
+    Damaged { error: backup::Error, report: Box<Verification> },
     /// Something on this machine has failed: the keys, the file to write, the progress page.
     Local(String),
 }
@@ -54,7 +55,7 @@ impl Job for Arguments {
             }
             Err(BackupError::Archive(error)) => console.error(&format!("{url}: {error}")),
             Err(BackupError::Damaged { error, report }) => {
-                console.error_with(&format!("{url}: {error}"), report);
+                console.error_with(&format!("{url}: {error}"), &report);
             }
             Err(BackupError::Local(why)) => console.error(&why),
         }
@@ -88,7 +89,8 @@ fn list(runtime: &Runtime, store: &Store) -> Result<Outcome, BackupError> {
     catalog.require_backup()?;
 
     let now = SystemClock::new().wall();
-    Ok(Outcome { text: report::list(&catalog, now), json: report::list_json(&catalog, now) })
+    let json = Document::Listed(Listing::of(&catalog, now));
+    Ok(Outcome { text: report::list(&catalog, now), json })
 }
 
 fn abandon(
@@ -98,17 +100,18 @@ fn abandon(
 ) -> Result<Outcome, BackupError> {
     let interval = backup::Options::default().interval;
     let catalog = runtime.block_on(backup::abandon(store, timelines, interval))?;
-    let json = report::list_json(&catalog, SystemClock::new().wall());
+    let json = Document::Listed(Listing::of(&catalog, SystemClock::new().wall()));
     Ok(Outcome { text: report::timelines(&catalog), json })
 }
 
 fn verify(runtime: &Runtime, store: &Store, lines: &mut Lines<'_>) -> Result<Outcome, BackupError> {
     let found = lines.phase("verifying", |step| runtime.block_on(backup::verify(store, step)))?;
 
-    let json = report::verdict_json(&found, SystemClock::new().wall());
-    match report::verdict(&found) {
-        Ok(text) => Ok(Outcome { text, json }),
-        Err(error) => Err(BackupError::Damaged { error, report: json }),
+    let verdict = report::verdict(&found);
+    let json = Verification::of(found, SystemClock::new().wall());
+    match verdict {
+        Ok(text) => Ok(Outcome { text, json: Document::Verified(json) }),
+        Err(error) => Err(BackupError::Damaged { error, report: Box::new(json) }),
     }
 }
 
@@ -127,12 +130,11 @@ fn export(
     lines.phase("writing", |step| snapshot.write(&state, step)).map_err(unwritable)?;
 
     let revision = state.revision();
-    let json = json!({
-        "file": name,
-        "revision": revision.0,
-        "time": timestamp::format(time),
-        "timeline": timeline.0,
-        "warnings": lines.warnings(),
-    });
+    let json = Document::Exported {
+        file: name.to_string(),
+        at: Moment::new(revision, time),
+        timeline: timeline.0,
+        warnings: lines.warnings().to_vec(),
+    };
     Ok(Outcome { text: format!("exported revision {revision} to {name}"), json })
 }

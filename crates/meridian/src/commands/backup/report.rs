@@ -1,8 +1,7 @@
-//! What `meridian backup list` and `verify` print.
+//! The text that `meridian backup list` and `verify` print.
 
 use backup::{Catalog, Error, Report, Timeline, timestamp};
-use serde_json::{Value, json};
-use state::{Revision, Timestamp};
+use state::Timestamp;
 
 const FORKED: &str = "The archive has forked, so a restore needs --timeline. Give up the timelines \
                       that do not count with `meridian backup abandon`.";
@@ -23,7 +22,7 @@ fn headline(catalog: &Catalog, timeline: &Timeline) -> String {
     }
 }
 
-fn standing(catalog: &Catalog, timeline: &Timeline) -> &'static str {
+pub(super) fn standing(catalog: &Catalog, timeline: &Timeline) -> &'static str {
     let succession = catalog.succession();
     if succession.is_abandoned(timeline.id()) {
         "abandoned"
@@ -62,49 +61,8 @@ pub(super) fn list(catalog: &Catalog, now: Timestamp) -> String {
     format!("{text}\ntotal: {} bytes", catalog.bytes())
 }
 
-pub(super) fn list_json(catalog: &Catalog, now: Timestamp) -> Value {
-    let timelines: Vec<Value> = catalog.timelines().map(|it| timeline_json(catalog, it)).collect();
-    json!({
-        "timelines": timelines,
-        "forked": catalog.succession().is_forked(),
-        "last_proof": catalog.proof(now).map(|proof| moment(proof.revision, proof.time)),
-        "bytes": catalog.bytes(),
-    })
-}
-
-fn timeline_json(catalog: &Catalog, timeline: &Timeline) -> Value {
-    let start = timeline.start();
-    let end = timeline.end();
-    let checkpoints = timeline.checkpoints().iter().map(|checkpoint| {
-        let mut json = moment(checkpoint.end.revision, checkpoint.end.time);
-        json["bytes"] = checkpoint.bytes.into();
-        json
-    });
-    json!({
-        "timeline": timeline.id().0,
-        "state": standing(catalog, timeline),
-        "from": moment(start.revision, start.time),
-        "to": moment(end.revision, end.time.max(start.time)),
-        "checkpoints": checkpoints.collect::<Value>(),
-        "segments": timeline.segments().len(),
-        "segment_bytes": segment_bytes(timeline),
-    })
-}
-
-fn moment(revision: Revision, time: Timestamp) -> Value {
-    json!({ "revision": revision.0, "time": timestamp::format(time) })
-}
-
-fn segment_bytes(timeline: &Timeline) -> u64 {
+pub(super) fn segment_bytes(timeline: &Timeline) -> u64 {
     timeline.segments().iter().map(|segment| segment.bytes).sum()
-}
-
-pub(super) fn verdict_json(report: &Report, now: Timestamp) -> Value {
-    let mut json = list_json(&report.catalog, now);
-    json["damaged"] = json!(report.damaged);
-    json["lacking"] = json!(report.lacking);
-    json["warnings"] = json!(report.holes);
-    json
 }
 
 /// Fails only for what the operator or a leader can still mend.

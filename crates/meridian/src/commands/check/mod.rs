@@ -1,6 +1,7 @@
 //! `meridian check`: verifies the data directory of a stopped server without changing it. See
 //! `docs/reference/backends.md`.
 
+mod json;
 mod report;
 
 use std::ffi::OsString;
@@ -76,7 +77,7 @@ impl Job for Arguments {
         match check(&self.directory, console.err) {
             Ok(found) => {
                 let path = &self.directory.path;
-                console.result(&report::text(path, &found), &report::json(path, &found));
+                console.result(&report::text(path, &found), &json::Document::of(path, &found));
                 if found.is_damaged() { DAMAGED } else { INTACT }
             }
             Err(why) => {

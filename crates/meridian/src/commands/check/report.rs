@@ -1,11 +1,10 @@
-//! Formats the report of `meridian check`.
+//! Formats the report of `meridian check` as text.
 
 use std::fmt::Write;
 use std::path::Path;
 
 use basics::{counted, human_size};
-use offline::check::{Finding, Reached, Report, Severity};
-use serde_json::{Value, json};
+use offline::check::{Report, Severity};
 
 /// The report.
 pub(super) fn text(dir: &Path, report: &Report) -> String {
@@ -90,54 +89,4 @@ fn reached(out: &mut String, report: &Report) -> std::fmt::Result {
         writeln!(out, "entries of deposed leaders, which have no effect: {}", reached.void)?;
     }
     Ok(())
-}
-
-/// The same as a JSON document.
-pub(super) fn json(dir: &Path, report: &Report) -> Value {
-    let checkpoints = report.checkpoints.iter().map(|checkpoint| {
-        json!({
-            "slot": checkpoint.slot.0,
-            "revision": checkpoint.revision.0,
-            "bytes": checkpoint.bytes,
-        })
-    });
-    let journal = json!({
-        "files": report.segments.len(),
-        "bytes": report.segments.iter().map(|file| file.bytes).sum::<u64>(),
-        "sealed": report.sealed.is_some(),
-    });
-    json!({
-        "data_dir": dir.to_string_lossy(),
-        "damaged": report.is_damaged(),
-        "checkpoints": checkpoints.collect::<Value>(),
-        "journal": journal,
-        "replayed": report.reached.as_ref().map(reached_json),
-        "findings": report.findings.iter().map(finding_json).collect::<Value>(),
-    })
-}
-
-fn reached_json(reached: &Reached) -> Value {
-    json!({
-        "slot": reached.slot.0,
-        "revision": reached.revision.0,
-        "compact_revision": (reached.compacted.0 >= 0).then_some(reached.compacted.0),
-        "keys": reached.keys,
-        "leases": reached.leases,
-        "hash_kv": reached.digest.map(|digest| digest.keys),
-    })
-}
-
-fn finding_json(finding: &Finding) -> Value {
-    let severity = match finding.severity {
-        Severity::Note => "note",
-        Severity::Harmless => "harmless",
-        Severity::Damage => "damage",
-    };
-    json!({
-        "severity": severity,
-        "file": finding.file.to_string_lossy(),
-        "problem": finding.what,
-        "consequence": finding.means,
-        "remedy": finding.advice,
-    })
 }

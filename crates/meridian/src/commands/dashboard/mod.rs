@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dashboard::Api;
-use serde_json::{Value, json};
+use serde::Serialize;
 use tempfile::NamedTempFile;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -39,11 +39,28 @@ use super::output::Console;
 /// A source of the page that has answered.
 struct Connected {
     site: Arc<dyn Api>,
-    /// Who has answered, for a terminal and as fields of the JSON.
+    /// Who has answered, for a terminal.
     name: String,
-    fields: Value,
+    origin: Origin,
     /// Tells when the page has moved to another member. That of a service never does.
     pages: Option<watch::Receiver<Arc<Page>>>,
+}
+
+/// The JSON of the command, which is printed before it serves.
+#[derive(Serialize)]
+struct Document<'a> {
+    /// The address of the page, with this run's secret.
+    url: &'a str,
+    #[serde(flatten)]
+    origin: Origin,
+}
+
+/// The name of the member or host that has answered, and the URL at which it has.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Origin {
+    Member { member: String, endpoint: String },
+    Host { host: String, endpoint: String },
 }
 
 /// The reason why the command could not begin to serve.
@@ -98,13 +115,13 @@ impl Arguments {
         let address = listener.local_addr().map_err(cannot_listen)?;
         let secret = Secret::generate().map_err(StartError::System)?;
         let url = secret.url(address);
-        let Connected { site, name, fields, mut pages } = self.connect(secret).await?;
+        let Connected { site, name, origin, mut pages } = self.connect(secret).await?;
 
         // Whoever has read the address may send a signal at once, so the handlers come first.
         let mut interrupt = signal(SignalKind::interrupt()).map_err(StartError::System)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(StartError::System)?;
 
-        announce(console, &url, &name, fields);
+        announce(console, &url, &name, origin);
         let _redirect = self.open_browser(console, &url);
 
         let report_moves = async {
@@ -132,7 +149,10 @@ impl Arguments {
                 let page = link.page();
                 Ok(Connected {
                     name: page.to_string(),
-                    fields: json!({ "member": page.member, "endpoint": page.endpoint }),
+                    origin: Origin::Member {
+                        member: page.member.clone(),
+                        endpoint: page.endpoint.clone(),
+                    },
                     pages: Some(link.pages()),
                     site: Arc::new(Tunnel::new(link, secret)),
                 })
@@ -141,7 +161,7 @@ impl Arguments {
                 let host = ServiceSite::reach(admin).await.map_err(StartError::NoHost)?;
                 Ok(Connected {
                     name: format!("the service of host {} at {}", host.escape_debug(), admin.url()),
-                    fields: json!({ "host": host, "endpoint": admin.url() }),
+                    origin: Origin::Host { host, endpoint: admin.url().to_owned() },
                     pages: None,
                     site: Arc::new(ServiceSite::new(Arc::clone(admin), secret)),
                 })
@@ -167,12 +187,11 @@ impl Arguments {
     }
 }
 
-fn announce(console: &mut Console<'_>, url: &str, name: &str, mut fields: Value) {
+fn announce(console: &mut Console<'_>, url: &str, name: &str, origin: Origin) {
     let text = format!(
         "Connected to {name}. Open its dashboard at\n\n  {url}\n\n\
          Keep this address to yourself. Press Ctrl-C to stop."
     );
-    fields["url"] = url.into();
-    console.result(&text, &fields);
+    console.result(&text, &Document { url, origin });
     drop(console.out.flush());
 }

@@ -5,11 +5,11 @@ mod arguments;
 
 use account::Name;
 use admin::Request;
-use admin::report::Diagnosis;
+use admin::report::{Diagnosis, Finding as ServiceFinding};
 use config::Config;
-use diagnosis::{Check, Findings, Verdict};
+use diagnosis::{Check, FindingJson, Findings, Verdict};
 use remote::block_on;
-use serde_json::{Value, json};
+use serde::Serialize;
 use wire::doctor::Severity::Critical;
 
 pub(crate) use self::arguments::DoctorFlags;
@@ -20,12 +20,41 @@ use super::examination::{Examination, Report, write_findings};
 use super::layout::{self, Cell, Medium, Sheet, Wrap};
 use super::output::Console;
 
+/// What an examination has found.
+struct Examined {
+    report: Report,
+    /// The findings as a service has sent them. A subject in the report names only the first few of
+    /// a finding's hosts and accounts, and these have all.
+    of_service: Option<Vec<ServiceFinding>>,
+}
+
+/// The JSON of the command. `docs/reference/output.md` explains it to users.
+#[derive(Serialize)]
+struct Document<'a> {
+    /// The exit code in words. It equals `verdict`, or is `unknown` if the command cannot judge.
+    status: &'static str,
+    /// `healthy`, `warning`, `critical` or `unknown`.
+    verdict: &'static str,
+    /// What was examined, such as `member m1`.
+    examined: &'a [String],
+    findings: FindingList<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum FindingList<'a> {
+    OfMembers(Vec<FindingJson<'a>>),
+    /// These also list their hosts and accounts.
+    OfService(&'a [ServiceFinding]),
+}
+
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
         match examine(&self.target) {
-            Ok((report, document)) => {
-                console.result(&text(&report, Medium::of_stdout()), &document);
-                outcome(&report).map_or(UNKNOWN, |verdict| verdict as u8)
+            Ok(examined) => {
+                let report = &examined.report;
+                console.result(&text(report, Medium::of_stdout()), &document(&examined));
+                outcome(report).map_or(UNKNOWN, |verdict| verdict as u8)
             }
             Err(why) => {
                 console.error(&why);
@@ -35,18 +64,16 @@ impl Job for Arguments {
     }
 }
 
-/// Returns the report, and the same as JSON.
-fn examine(target: &Target) -> Result<(Report, Value), String> {
+fn examine(target: &Target) -> Result<Examined, String> {
     let report = match target {
         Target::Remote(scope) => block_on(Examination::run(scope))?.report,
         Target::Local(config) => block_on(async { Ok(examine_local(config).await) })?,
         Target::Service { admin, account } => return examine_service(admin, account.as_ref()),
     };
-    let document = document(&report);
-    Ok((report, document))
+    Ok(Examined { report, of_service: None })
 }
 
-fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<(Report, Value), String> {
+fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<Examined, String> {
     let query = account.map_or_else(String::new, |name| format!("?account={name}"));
     let found: Diagnosis = admin.call(Request::get(format!("/v1/diagnosis{query}")))?;
 
@@ -54,10 +81,7 @@ fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<(Repor
     if let Some(name) = account {
         report.examined = vec![format!("account {name}")];
     }
-    let mut document = document(&report);
-    // A subject names only the first few of a finding's hosts and accounts, and these have all.
-    document["findings"] = json!(found.findings);
-    Ok((report, document))
+    Ok(Examined { report, of_service: Some(found.findings) })
 }
 
 async fn examine_local(config: &Result<Config, String>) -> Report {
@@ -109,11 +133,15 @@ fn text(report: &Report, medium: Medium) -> String {
     sheet.finish()
 }
 
-fn document(report: &Report) -> Value {
-    json!({
-        "status": status(report),
-        "verdict": report.verdict_name(),
-        "examined": report.examined,
-        "findings": report.findings.iter().map(diagnosis::finding_json).collect::<Value>(),
-    })
+fn document(Examined { report, of_service }: &Examined) -> Document<'_> {
+    let findings = match of_service {
+        Some(findings) => FindingList::OfService(findings),
+        None => FindingList::OfMembers(report.findings.iter().map(FindingJson::from).collect()),
+    };
+    Document {
+        status: status(report),
+        verdict: report.verdict_name(),
+        examined: &report.examined,
+        findings,
+    }
 }

@@ -1,6 +1,7 @@
 //! `meridian drill`: rehearses the recovery of a store or a service from its archive, and reports.
 
 mod arguments;
+mod json;
 mod service;
 mod store;
 
@@ -13,13 +14,13 @@ use diagnosis::period;
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
 use offline::restore::Destination;
-use serde_json::{Value, json};
 use server::{archive, keys};
 use state::Timestamp;
 use tokio::runtime::Runtime;
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::DrillFlags;
+use self::json::{AccountJson, AccountOutcome, Document, Recency, RecoveredJson};
 use self::service::Service;
 use self::store::{Drill, Recovered};
 use super::contract::Job;
@@ -33,7 +34,7 @@ const OWN_PEER_ADDRESS: &str = "http://127.0.0.1:32380";
 /// The result of a drill that has got to its end.
 struct Outcome {
     lines: Vec<String>,
-    json: Value,
+    json: Document,
     /// Names the accounts that were not recovered.
     error: Option<String>,
 }
@@ -50,7 +51,7 @@ impl Job for Arguments {
             }
             Ok(Outcome { lines, json, error: Some(error) }) => {
                 console.say(&lines.join("\n"));
-                console.error_with(&error, json);
+                console.error_with(&error, &json);
             }
             Err(why) => console.error(&why),
         }
@@ -81,11 +82,9 @@ impl Arguments {
         let recovered = recovered.map_err(|error| format!("{}: {error}", self.url))?;
 
         let mut lines = describe("the store", &recovered);
-        let mut json = document(&recovered);
-        if let Some(folder) = folder {
-            lines.push(format!("to look at it: {}", self.start(folder)));
-            json["start"] = self.start(folder).into();
-        }
+        let start = folder.map(|folder| self.start(folder));
+        lines.extend(start.as_ref().map(|start| format!("to look at it: {start}")));
+        let json = Document::Store { recovered: recovered_json(recovered), start };
         Ok(Outcome { lines, json, error: None })
     }
 
@@ -111,24 +110,23 @@ impl Arguments {
             progress.say(&format!("recovering {name}"));
             let recovered =
                 service.recover(drill, account, self.selection.target, folder.as_deref(), progress);
-            let mut json = match recovered {
+            let outcome = match recovered {
                 Ok(Some(recovered)) => {
                     lines.extend(describe(name, &recovered));
                     last_kept = folder;
-                    document(&recovered)
+                    AccountOutcome::Recovered(recovered_json(recovered))
                 }
                 Ok(None) => {
                     lines.push(format!("{name} had never been used"));
-                    json!({ "unused": true })
+                    AccountOutcome::Unused { unused: true }
                 }
                 Err(why) => {
                     lines.push(format!("{name} was NOT recovered: {why}"));
                     failed.push(name);
-                    json!({ "error": why.0 })
+                    AccountOutcome::Failed { error: why.0 }
                 }
             };
-            json["name"] = name.into();
-            accounts.push(json);
+            accounts.push(AccountJson { name: name.to_owned(), outcome });
         }
 
         let seconds = began.elapsed().as_secs_f64();
@@ -144,13 +142,8 @@ impl Arguments {
                 failed.join(", ")
             )
         });
-        let time = catalogue.time;
-        let json = json!({
-            "catalogue": { "time": timestamp::format(time), "age_seconds": age(time) },
-            "accounts": accounts,
-            "seconds": seconds,
-            "warnings": warnings,
-        });
+        let catalogue = recency_json(catalogue.time);
+        let json = Document::Service { catalogue, accounts, seconds, warnings };
         Ok(Outcome { lines, json, error })
     }
 
@@ -191,16 +184,19 @@ fn age(time: Timestamp) -> u64 {
     SystemClock::new().wall().0.saturating_sub(time.0) / 1_000
 }
 
-fn document(recovered: &Recovered) -> Value {
-    json!({
-        "revision": recovered.revision.0,
-        "time": timestamp::format(recovered.time),
-        "age_seconds": age(recovered.time),
-        "timeline": recovered.timeline,
-        "keys": recovered.keys,
-        "size_bytes": recovered.bytes,
-        "cluster_id": format!("{:016x}", recovered.cluster_id),
-        "seconds": recovered.took.as_secs_f64(),
-        "warnings": recovered.warnings,
-    })
+fn recency_json(time: Timestamp) -> Recency {
+    Recency { time: timestamp::format(time), age_seconds: age(time) }
+}
+
+fn recovered_json(recovered: Recovered) -> RecoveredJson {
+    RecoveredJson {
+        revision: recovered.revision.0,
+        recency: recency_json(recovered.time),
+        timeline: recovered.timeline,
+        keys: recovered.keys,
+        size_bytes: recovered.bytes,
+        cluster_id: format!("{:016x}", recovered.cluster_id),
+        seconds: recovered.took.as_secs_f64(),
+        warnings: recovered.warnings,
+    }
 }

@@ -7,7 +7,6 @@ use account::Presence;
 use admin::Request;
 use admin::model::{HostList, HostView};
 use basics::{counted, without_controls};
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, time_limit};
 use crate::commands::contract::UsageError;
@@ -99,7 +98,7 @@ impl Task for Drain {
             let host = list.hosts.iter().find(|host| host.name == *name);
             let host = host.ok_or_else(|| format!("the host {name} was forgotten meanwhile"))?;
             let Some(left) = what_is_left(host)? else {
-                console.result(&format!("The host {name} is drained and empty."), &json!(host));
+                console.result(&format!("The host {name} is drained and empty."), &host);
                 return Ok(());
             };
             if begun.elapsed() >= self.timeout {
@@ -148,8 +147,7 @@ impl Task for Undrain {
         let name = &self.name;
         let list: HostList = admin.call(Request::post(format!("/v1/hosts/{name}/undrain")))?;
         let host = list.hosts.iter().find(|host| host.name == *name);
-        console
-            .result(&format!("The host {name} takes its share of accounts again."), &json!(host));
+        console.result(&format!("The host {name} takes its share of accounts again."), &host);
         Ok(())
     }
 }
@@ -158,7 +156,7 @@ impl Task for Forget {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let name = &self.name;
         let list: HostList = admin.call(Request::delete(format!("/v1/hosts/{name}")))?;
-        console.result(&format!("Forgot the host {name}."), &json!(list));
+        console.result(&format!("Forgot the host {name}."), &list);
         Ok(())
     }
 }

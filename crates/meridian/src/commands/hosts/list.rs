@@ -4,7 +4,6 @@ use account::Presence;
 use admin::Request;
 use admin::model::{HostList, HostView};
 use diagnosis::latency;
-use serde_json::json;
 
 use crate::commands::admin_client::{AdminClient, Task, warn};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet};
@@ -36,7 +35,7 @@ impl Task for List {
         rows.extend(list.hosts.iter().map(row));
         let mut sheet = Sheet::new(Medium::of_stdout());
         sheet.table(&rows);
-        console.result(&sheet.finish(), &json!(list));
+        console.result(&sheet.finish(), &list);
         Ok(())
     }
 }

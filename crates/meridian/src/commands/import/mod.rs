@@ -4,13 +4,41 @@ mod arguments;
 
 use basics::counted;
 use importer::{Ending, Preview};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::ImportFlags;
 use super::contract::Job;
 use super::output::Console;
 use super::progress;
+
+/// The JSON of the command.
+#[derive(Serialize)]
+struct Document {
+    /// The import is complete, and the store takes clients.
+    serves: bool,
+    /// The revision at which it has begun to serve. It is absent unless it serves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<i64>,
+    /// Only after a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    planned: Option<Planned>,
+}
+
+/// What the store would get.
+#[derive(Serialize)]
+struct Planned {
+    /// What the store would remember the source by.
+    source: String,
+    /// The present revision of the source.
+    revision: i64,
+    /// The number of keys.
+    keys: i64,
+    /// The number of leases; null for a kine or a prefix, which bring those of their keys.
+    leases: Option<usize>,
+    /// Whether authentication is on; null if the source does not tell, or its users stay behind.
+    authentication: Option<bool>,
+}
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
@@ -31,20 +59,23 @@ impl Job for Arguments {
     }
 }
 
-fn import(arguments: &Arguments, console: &mut Console<'_>) -> Result<(String, Value), String> {
+fn import(arguments: &Arguments, console: &mut Console<'_>) -> Result<(String, Document), String> {
     let mut lines = progress::open("import", console.err, &arguments.dashboard)?;
     Ok(match importer::import(&arguments.settings, &mut lines)? {
         Ending::Serves(revision) => (
             format!("the import is complete: the store serves, at revision {revision}"),
-            json!({ "serves": true, "revision": revision.0 }),
+            Document { serves: true, revision: Some(revision.0), planned: None },
         ),
-        Ending::Left(why) => (format!("no longer following: {why}"), json!({ "serves": false })),
+        Ending::Left(why) => (
+            format!("no longer following: {why}"),
+            Document { serves: false, revision: None, planned: None },
+        ),
     })
 }
 
 fn describe(
     Preview { source, revision, keys, leases, authentication }: Preview,
-) -> (String, Value) {
+) -> (String, Document) {
     let rest = match leases {
         Some(leases) => format!(", {}, and its users and roles", counted(leases, "lease")),
         None => " with their leases, and no users".to_owned(),
@@ -59,12 +90,6 @@ fn describe(
          nothing was changed",
         counted(keys, "key")
     );
-    let planned = json!({
-        "source": source,
-        "revision": revision.0,
-        "keys": keys,
-        "leases": leases,
-        "authentication": authentication,
-    });
-    (text, json!({ "serves": false, "planned": planned }))
+    let planned = Planned { source, revision: revision.0, keys, leases, authentication };
+    (text, Document { serves: false, revision: None, planned: Some(planned) })
 }

@@ -2,16 +2,17 @@
 //! what a stopped member has, and makes one of the two the state that all members begin with.
 
 mod arguments;
+mod json;
 mod report;
 
 use recovery::repair::Keep;
 use recovery::{Difference, WRONG_CLOCK};
-use serde_json::{Value, json};
 use server::start::{self, StartError};
 use tokio::runtime::Runtime;
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::RepairFlags;
+use self::json::{Document, Planned, Repaired};
 use super::changes;
 use super::contract::Job;
 use super::memory;
@@ -33,7 +34,7 @@ impl Job for Arguments {
 }
 
 /// Prints the comparison, and repairs if `--keep` was given. Returns the JSON document.
-async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, StartError> {
+async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document, StartError> {
     drop(writeln!(console.err, "reading the database and the data directory"));
     let repair = start::repair(&arguments.config, arguments.is_dry_run).await?;
     console.say(&report::describe(repair.comparison()));
@@ -45,8 +46,7 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Valu
         ));
     }
 
-    let mut json = report::json(repair.comparison());
-    json["repaired"] = Value::Null;
+    let mut json = Document::of(repair.comparison());
     let Some(keep) = arguments.keep else { return Ok(json) };
 
     let repair = repair.plan(keep)?;
@@ -57,7 +57,7 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Valu
         let table = changes::table(&difference);
         console
             .say(&format!("The database's state would change so:\n{table}\nnothing was changed"));
-        json["planned"] = json!({ "changes": difference, "warnings": warnings });
+        json.planned = Some(Planned { changes: difference, warnings });
         return Ok(json);
     }
 
@@ -80,11 +80,11 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Valu
         begun.slot, installed.revision
     ));
 
-    json["repaired"] = json!({
-        "kept": if keep == Keep::Member { "member" } else { "database" },
-        "slot": begun.slot.0,
-        "revision": installed.revision.0,
-        "warnings": warnings,
+    json.repaired = Some(Repaired {
+        kept: if keep == Keep::Member { "member" } else { "database" },
+        slot: begun.slot.0,
+        revision: installed.revision.0,
+        warnings,
     });
     Ok(json)
 }

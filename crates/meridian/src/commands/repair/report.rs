@@ -2,7 +2,6 @@
 
 use basics::counted;
 use recovery::repair::{Comparison, MemberSide, Side};
-use serde_json::{Value, json};
 use state::Revision;
 
 use crate::commands::changes;
@@ -97,38 +96,4 @@ fn loss(name: &str, side: Side, common: Option<Revision>, own_keys: u64, changed
             counted(changed, "other")
         ),
     }
-}
-
-pub(super) fn json(comparison: &Comparison) -> Value {
-    let mut json = json!({
-        "database": side_json(comparison.database),
-        "member": null,
-        "member_slot": null,
-        "common_revision": null,
-        "changes": null,
-        "access_differs": comparison.differ_in_access,
-        "already_repaired": comparison.is_repaired,
-    });
-    match &comparison.member {
-        MemberSide::Whole { side, common, difference } => {
-            json["member"] = side_json(*side);
-            json["member_slot"] = side.slot.0.into();
-            json["common_revision"] = common.map(|revision| revision.0).into();
-            json["changes"] = json!(difference);
-        }
-        MemberSide::SlotOnly { applied, .. } => json["member_slot"] = applied.0.into(),
-        MemberSide::Empty => {}
-    }
-    json
-}
-
-fn side_json(side: Side) -> Value {
-    json!({
-        "slot": side.slot.0,
-        "revision": side.revision.0,
-        "keys": side.keys,
-        "authentication": side.has_authentication,
-        "users": side.users,
-        "roles": side.roles,
-    })
 }

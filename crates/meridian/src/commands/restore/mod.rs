@@ -19,7 +19,6 @@ use encryption::Encryption;
 use observe::progress::Lines;
 use offline::restore::{Destination, Loaded, StoreError};
 use recovery::Content;
-use serde_json::Value;
 use server::keys;
 use tokio::runtime::Runtime;
 
@@ -27,7 +26,7 @@ pub(crate) use self::arguments::RestoreFlags;
 use self::contents::Contents;
 use self::local::LocalSource;
 use self::options::{Options, Source};
-use self::outcome::Outcome;
+use self::outcome::{Document, Outcome};
 use self::output::Output;
 use super::contract::Job;
 use super::output::Console;
@@ -53,11 +52,10 @@ impl Job for Options {
 }
 
 /// Restores, reports the progress to `err`, and returns the JSON document.
-fn restore_reporting(options: &Options, err: &mut dyn io::Write) -> Result<Value, StoreError> {
+fn restore_reporting(options: &Options, err: &mut dyn io::Write) -> Result<Document, StoreError> {
     let mut lines = progress::open("restore", err, &options.dashboard).map_err(StoreError)?;
-    let mut json = restore(options, &mut lines)?.json();
-    json["warnings"] = lines.warnings().into();
-    Ok(json)
+    let outcome = restore(options, &mut lines)?;
+    Ok(outcome.into_document(lines.warnings().to_vec()))
 }
 
 /// After an error, only downloads that a second attempt can use are left behind.

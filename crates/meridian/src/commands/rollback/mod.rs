@@ -4,6 +4,7 @@
 mod arguments;
 pub(super) mod choice;
 mod error;
+mod json;
 pub(super) mod report;
 
 use std::io::Write;
@@ -13,7 +14,6 @@ use admin::history::model::Rollback;
 use config::Url;
 use observe::progress::Lines;
 use remote::{Channel, Client, Failure, Remote};
-use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout};
 use wire::etcdserverpb::{RangeRequest, RangeResponse};
@@ -24,6 +24,7 @@ use self::arguments::Arguments;
 pub(crate) use self::arguments::RollbackFlags;
 use self::choice::{Choice, Consent};
 use self::error::RollbackError;
+use self::json::{Document, Endpoint, Failed, Members};
 use self::report::Report;
 use super::contract::Job;
 use super::output::{Console, Format};
@@ -45,7 +46,7 @@ impl Job for Arguments {
                     RollbackError::NotDone(_) => Some(false),
                     RollbackError::Unknown(_) => None,
                 };
-                console.error_with(&error, json!({ "rolled_back": rolled_back }));
+                console.error_with(&error, &Failed { rolled_back });
                 1
             }
         }
@@ -53,7 +54,7 @@ impl Job for Arguments {
 }
 
 /// Tells the operator what happens, and returns the JSON document.
-fn rollback(arguments: &Arguments, console: &mut Console<'_>) -> Result<Value, RollbackError> {
+fn rollback(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document, RollbackError> {
     let runtime = Runtime::new()
         .map_err(|error| RollbackError::not_done(format!("cannot start threads: {error}")))?;
     let mut session = Session {
@@ -91,14 +92,14 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
-    fn run(&mut self) -> Result<Value, RollbackError> {
+    fn run(&mut self) -> Result<Document, RollbackError> {
         let Choice { selection, consent, .. } = *self.choice;
         let mut preview = None;
         if consent != Consent::Given {
             let shown = self.call(&self.choice.request(None).for_member(selection, false))?;
             if consent == Consent::PreviewOnly {
                 self.say(&self.report.unchanged(&shown));
-                return Ok(json!(shown));
+                return Ok(Document { rollback: shown, members: None });
             }
             choice::ask(|| self.say(&self.report.question()))?;
             preview = Some(shown);
@@ -106,13 +107,11 @@ impl Session<'_> {
 
         let answer =
             self.call(&self.choice.request(preview.as_ref()).for_member(selection, true))?;
-        let mut json = json!(answer);
-        if let Some(done) = answer.done.filter(|_| self.choice.scope.is_none()) {
-            let endpoints = self.report_members(done.revision);
-            json["serves"] = endpoints.iter().all(|endpoint| endpoint["serves"] == true).into();
-            json["endpoints"] = endpoints.into();
-        }
-        Ok(json)
+        let members = match answer.done {
+            Some(done) if self.choice.scope.is_none() => Some(self.report_members(done.revision)),
+            _ => None,
+        };
+        Ok(Document { rollback: answer, members })
     }
 
     /// Makes one call, and prints its preview and its result.
@@ -178,7 +177,7 @@ impl Session<'_> {
 
     /// Waits until each endpoint serves the new timeline, and returns their part of the JSON
     /// document. The rollback has happened whatever this finds.
-    fn report_members(&mut self, first_revision: i64) -> Vec<Value> {
+    fn report_members(&mut self, first_revision: i64) -> Members {
         let deadline = Instant::now() + self.remote.command_timeout;
         let waits =
             self.remote.endpoints.iter().map(|url| self.serves(url, first_revision, deadline));
@@ -192,9 +191,9 @@ impl Session<'_> {
                 "does not serve yet; it follows as soon as it runs and has loaded the store"
             };
             self.say(&format!("{} {state}", url.as_str()));
-            endpoints.push(json!({ "url": url.as_str(), "serves": serves }));
+            endpoints.push(Endpoint { url: url.as_str().to_owned(), serves });
         }
-        endpoints
+        Members { serves: endpoints.iter().all(|endpoint| endpoint.serves), endpoints }
     }
 
     async fn serves(&self, url: &Url, first_revision: i64, deadline: Instant) -> bool {

@@ -6,7 +6,6 @@ use admin::Request;
 use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
 use basics::{counted, human_size};
 use diagnosis::{Verdict, latency};
-use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
 use super::text::{encryption_row, headline, notice_names, row, styled_row};
@@ -20,7 +19,7 @@ const NAMES_SHOWN: usize = 5;
 /// Prints the status, and returns true if the host that was asked is ready.
 pub(super) fn show(admin: &AdminClient, console: &mut Console<'_>) -> Result<bool, String> {
     let found: Diagnosis = admin.call(Request::get("/v1/diagnosis"))?;
-    console.result(&text(&found, Medium::of_stdout()), &json!(found));
+    console.result(&text(&found, Medium::of_stdout()), &found);
     Ok(found.is_ready)
 }
 

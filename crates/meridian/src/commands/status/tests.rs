@@ -163,7 +163,8 @@ fn a_healthy_cluster() {
     assert_layout("healthy.txt", || vec![attempt(1, Ok(healthy()))]);
 
     let examination = Examination::of(vec![attempt(1, Ok(healthy()))], Findings::default());
-    assert_golden("healthy.json", &format!("{:#}", json::document(&View::of(&examination))));
+    let document = serde_json::to_value(json::document(&View::of(&examination))).unwrap();
+    assert_golden("healthy.json", &format!("{document:#}"));
 }
 
 #[test]
