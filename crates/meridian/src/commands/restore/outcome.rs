@@ -22,7 +22,7 @@ pub(super) enum Outcome {
 pub(super) struct Document {
     /// `directory`, `journal` or `replacement`; null after a dry run.
     restored: Option<&'static str>,
-    /// The revision at which the store goes on.
+    /// The revision at which the store goes on. After a dry run, that of the source.
     revision: i64,
     #[serde(flatten)]
     details: Details,
