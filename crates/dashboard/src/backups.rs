@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use backup::{Archiver, Catalog};
 use engine::{Clock, SystemClock};
 use grpc::Status;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use tokio::sync::Mutex;
 
+use super::call::to_json;
 use super::caller::Caller;
 
 /// Listing a bucket costs money, so a listing is reused for this long.
@@ -16,7 +18,69 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The last listing of the archive, or its error.
 #[derive(Default)]
-pub(super) struct Backups(Mutex<Option<(Instant, Value)>>);
+pub(super) struct Backups(Mutex<Option<(Instant, Listing)>>);
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Answer<'a> {
+    /// Null without an archive.
+    archive: Option<Archive>,
+    /// When the newest checkpoint was written, in milliseconds since 1970.
+    checkpoint_at: Option<u64>,
+    checkpoint_bytes: u64,
+    /// What the journal promises; null for a tenant.
+    journal: Option<String>,
+    /// Lines about the keys; none for a tenant.
+    encryption: Vec<&'a str>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Archive {
+    #[serde(flatten)]
+    listing: Listing,
+    /// In seconds. Only the leader knows it.
+    lag: Option<f64>,
+    /// The failed operations since the member's start.
+    failures: u64,
+    /// The seconds between restore tests; null if they are off.
+    proof_interval: Option<f64>,
+    proof_failures: u64,
+    /// The time of the last restore test, in milliseconds since 1970.
+    proved_at: Option<u64>,
+}
+
+#[derive(Clone, Serialize)]
+#[serde(untagged)]
+enum Listing {
+    Read {
+        bytes: u64,
+        /// The newest first.
+        timelines: Vec<Timeline>,
+        /// The page gets [`Archive::proved_at`], which may be later.
+        #[serde(skip)]
+        proved_at: Option<u64>,
+    },
+    Failed {
+        error: String,
+    },
+}
+
+#[derive(Clone, Serialize)]
+struct Timeline {
+    id: String,
+    start: Point,
+    end: Point,
+    /// How many it has.
+    checkpoints: usize,
+}
+
+#[derive(Clone, Serialize)]
+struct Point {
+    /// In milliseconds since 1970.
+    at: u64,
+    revision: i64,
+}
 
 impl Backups {
     pub(super) async fn describe(&self, caller: &Caller<'_>) -> Result<Value, Status> {
@@ -24,37 +88,41 @@ impl Backups {
         let status = caller.services.engine.status();
         let metrics = &caller.services.metrics;
         let sees_host = caller.services.audience().sees_host();
-        let mut archive = Value::Null;
+        let mut archive = None;
         if let Some(archiver) = caller.services.archiver() {
-            archive = self.listing(&archiver).await;
-            if !sees_host && archive.get("error").is_some() {
-                archive["error"] =
-                    "the archive cannot be read; the service's operator sees why".into();
+            let mut listing = self.listing(&archiver).await;
+            if !sees_host && let Listing::Failed { error } = &mut listing {
+                *error = "the archive cannot be read; the service's operator sees why".into();
             }
+
+            // The listing may be half a minute old, so the member may know of a later test.
+            let listed_proof = match listing {
+                Listing::Read { proved_at, .. } => proved_at,
+                Listing::Failed { .. } => None,
+            };
             let stats = archiver.stats();
-            let lag = archiver.lag().as_secs_f64();
-            archive["lag"] = json!((status.leader == status.member).then_some(lag));
-            archive["failures"] = stats.failures.into();
-            let interval = archiver.options().proof_interval;
-            archive["proofInterval"] = json!(interval.map(|interval| interval.as_secs_f64()));
-            archive["proofFailures"] = stats.proof_failures.into();
-            // The listing may be half a minute old.
-            let proved = stats.proof.map(|proof| proof.time.0);
-            archive["provedAt"] = json!(proved.max(archive["provedAt"].as_u64()));
+            archive = Some(Archive {
+                listing,
+                lag: (status.leader == status.member).then_some(archiver.lag().as_secs_f64()),
+                failures: stats.failures,
+                proof_interval: archiver.options().proof_interval.map(|it| it.as_secs_f64()),
+                proof_failures: stats.proof_failures,
+                proved_at: stats.proof.map(|proof| proof.time.0).max(listed_proof),
+            });
         }
         let journal = if sees_host { caller.services.journal() } else { None };
         let encryption = if sees_host { metrics.encryption.lines() } else { String::new() };
         let encryption = encryption.lines().map(|line| line.trim_start_matches("[i]"));
-        Ok(json!({
-            "archive": archive,
-            "checkpointAt": status.checkpoint_at.map(|at| at.0),
-            "checkpointBytes": status.checkpoint_bytes,
-            "journal": journal.map(|journal| journal.guarantee()),
-            "encryption": encryption.collect::<Value>(),
+        Ok(to_json(&Answer {
+            archive,
+            checkpoint_at: status.checkpoint_at.map(|at| at.0),
+            checkpoint_bytes: status.checkpoint_bytes,
+            journal: journal.map(|journal| journal.guarantee()),
+            encryption: encryption.collect(),
         }))
     }
 
-    async fn listing(&self, archiver: &Archiver) -> Value {
+    async fn listing(&self, archiver: &Archiver) -> Listing {
         let mut last = self.0.lock().await;
         if let Some((_, listing)) = last.as_ref().filter(|(at, _)| at.elapsed() < LISTING_INTERVAL)
         {
@@ -62,23 +130,22 @@ impl Backups {
         }
         let listing = match tokio::time::timeout(LISTING_TIMEOUT, archiver.catalog()).await {
             Ok(Ok(catalog)) => describe_catalog(&catalog),
-            Ok(Err(error)) => json!({ "error": error.to_string() }),
-            Err(_) => json!({ "error": format!("no response within {LISTING_TIMEOUT:?}") }),
+            Ok(Err(error)) => Listing::Failed { error: error.to_string() },
+            Err(_) => Listing::Failed { error: format!("no response within {LISTING_TIMEOUT:?}") },
         };
         *last = Some((Instant::now(), listing.clone()));
         listing
     }
 }
 
-fn describe_catalog(catalog: &Catalog) -> Value {
+fn describe_catalog(catalog: &Catalog) -> Listing {
     let timelines = catalog.timelines().rev().map(|timeline| {
         let [start, end] = [timeline.start(), timeline.end()]
-            .map(|point| json!({ "at": point.time.0, "revision": point.revision.0 }));
+            .map(|point| Point { at: point.time.0, revision: point.revision.0 });
         let id = timeline.id().to_string();
         let checkpoints = timeline.checkpoints().len();
-        json!({ "id": id, "start": start, "end": end, "checkpoints": checkpoints })
+        Timeline { id, start, end, checkpoints }
     });
     let proved = catalog.proof(SystemClock::new().wall()).map(|proof| proof.time.0);
-    let timelines: Value = timelines.collect();
-    json!({ "bytes": catalog.bytes(), "provedAt": proved, "timelines": timelines })
+    Listing::Read { bytes: catalog.bytes(), proved_at: proved, timelines: timelines.collect() }
 }

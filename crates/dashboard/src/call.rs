@@ -1,8 +1,10 @@
-//! The arguments of a call from the page. Keys are bytes, so they travel percent-encoded.
+//! The arguments of a call from the page, and its answer. Keys are bytes, so they travel
+//! percent-encoded.
 
 use bytes::Bytes;
 use grpc::{Code, Status};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+use serde::Serialize;
 use serde_json::Value;
 use state::Revision;
 
@@ -40,6 +42,11 @@ impl Arguments {
     pub(super) fn revision(&self) -> Revision {
         Revision(self.number("revision").try_into().unwrap_or(i64::MAX))
     }
+}
+
+/// The answer to a call. `dashboard/page/types.d.ts` declares the same types for the page.
+pub(super) fn to_json(answer: &impl Serialize) -> Value {
+    serde_json::to_value(answer).expect("answers have only strings as keys")
 }
 
 pub(super) fn invalid_request(cause: impl std::fmt::Display) -> Status {

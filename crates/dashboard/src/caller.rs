@@ -7,17 +7,30 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use grpc::{Code, Context, PREFIX, Payload, Service, Status};
 use prost::Message;
+use serde::Serialize;
 use serde_json::{Value, json};
 use services::{Method, Services};
 use state::{KeyRange, PermissionType, Refusal, Revision, View};
 use wire::etcdserverpb as pb;
 
-use super::call::{Arguments, encode_key};
+use super::call::{Arguments, encode_key, to_json};
 
 /// The user of one call, identified by token or client certificate.
 pub(super) struct Caller<'a> {
     pub(super) services: &'a Services,
     pub(super) context: Context,
+}
+
+#[derive(Serialize)]
+struct Session<'a> {
+    /// The member's name.
+    name: &'a str,
+    /// Null if the caller is no user.
+    user: Option<&'a str>,
+    /// The caller may see what needs the role `root`.
+    root: bool,
+    /// The key and the end of each range that the user's roles may read.
+    readable: Vec<[String; 2]>,
 }
 
 impl Caller<'_> {
@@ -106,11 +119,11 @@ impl Caller<'_> {
         let readable = grants
             .filter(|grant| matches!(grant.kind, PermissionType::Read | PermissionType::ReadWrite))
             .map(|grant| [&grant.range.key, &grant.range.range_end].map(|key| encode_key(key)));
-        Ok(json!({
-            "name": self.services.identity.name,
-            "user": name,
-            "root": auth.may_administer(identity.as_ref()).is_ok(),
-            "readable": readable.collect::<Vec<_>>(),
+        Ok(to_json(&Session {
+            name: &self.services.identity.name,
+            user: name,
+            root: auth.may_administer(identity.as_ref()).is_ok(),
+            readable: readable.collect(),
         }))
     }
 }

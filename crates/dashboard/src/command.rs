@@ -11,13 +11,14 @@ use config::{Listen, ListenAddress};
 use futures::future::BoxFuture;
 use grpc::{Peer, Status};
 use observe::jobs::Jobs;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
-use super::call::UNKNOWN_CALL;
-use super::jobs;
+use super::call::{UNKNOWN_CALL, to_json};
+use super::jobs::{self, JobJson};
 use super::site::{Api, Call, serve_connection};
 
 const MAX_CONNECTIONS: usize = 64;
@@ -49,6 +50,21 @@ struct Progress {
     jobs: Jobs,
     watched: AtomicBool,
     ended: AtomicBool,
+}
+
+#[derive(Serialize)]
+struct Session {
+    /// The subcommand.
+    name: &'static str,
+    /// Always true. It tells the page to show only the progress.
+    command: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    /// The command is about to exit.
+    ended: bool,
+    jobs: Vec<JobJson>,
 }
 
 impl CommandPage {
@@ -116,10 +132,11 @@ impl Api for Progress {
     fn call(&self, call: Call) -> BoxFuture<'_, Result<Value, Status>> {
         self.watched.store(true, SeqCst);
         Box::pin(std::future::ready(match call.name.as_str() {
-            "session" => Ok(json!({ "name": self.command, "command": true })),
-            "progress" => {
-                Ok(json!({ "ended": self.ended.load(SeqCst), "jobs": jobs::describe(&self.jobs) }))
-            }
+            "session" => Ok(to_json(&Session { name: self.command, command: true })),
+            "progress" => Ok(to_json(&Report {
+                ended: self.ended.load(SeqCst),
+                jobs: jobs::describe(&self.jobs),
+            })),
             _ => Err(UNKNOWN_CALL),
         }))
     }

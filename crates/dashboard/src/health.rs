@@ -1,12 +1,109 @@
 //! The member's diagnosis as JSON. The rules are those of `meridian doctor`, in the crate
 //! `diagnosis`.
+//!
+//! A field that has no comment here is that of the same name in `wire/proto/doctor.proto`. Ids are
+//! hexadecimal strings, because they do not fit into JavaScript's numbers.
 
-use diagnosis::{Asker, FindingJson, Verdict};
+use diagnosis::{Asker, DetailJson, FindingJson, Verdict};
 use grpc::Status;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use wire::doctor::{Detail, Diagnosis, Member, Standing, Summary};
 
+use super::call::to_json;
 use super::caller::Caller;
+
+#[derive(Serialize)]
+struct Health<'a> {
+    /// `healthy`, `warning` or `critical`.
+    verdict: &'static str,
+    findings: Vec<FindingJson<'a>>,
+    members: Vec<MemberJson<'a>>,
+    /// The cluster has regions, observers or distances to show.
+    spread: bool,
+    summary: Option<SummaryJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct MemberJson<'a> {
+    id: String,
+    /// The id, until the member has started.
+    name: String,
+    /// Its client URLs.
+    urls: &'a [String],
+    /// It is the member that answers.
+    local: bool,
+    role: Option<&'a str>,
+    revision: Option<i64>,
+    /// In entries.
+    lag: Option<u64>,
+    /// Why it does not respond.
+    error: Option<&'a str>,
+    version: Option<&'a str>,
+    region: Option<&'a str>,
+    observer: bool,
+    standing: Option<StandingJson>,
+}
+
+#[derive(Serialize)]
+struct StandingJson {
+    connected: bool,
+    journal_distance_seconds: Option<f64>,
+    leader_distance_seconds: Option<f64>,
+    lag_seconds: Option<f64>,
+    /// Null if the entries come from the leader.
+    relay_id: Option<String>,
+}
+
+#[derive(Serialize)]
+struct SummaryJson<'a> {
+    went_back: Option<WentBackJson>,
+    ready: bool,
+    version: &'a str,
+    since_ms: i64,
+    /// Null if no leader is known.
+    leader_id: Option<String>,
+    epoch: u64,
+    revision: i64,
+    compact_revision: i64,
+    keys: u64,
+    leases: u64,
+    size_bytes: u64,
+    quota_bytes: u64,
+    alarms: &'a [String],
+    journal: Option<JournalJson<'a>>,
+    backup: Option<BackupJson<'a>>,
+    encryption: Vec<DetailJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct JournalJson<'a> {
+    backend: &'a str,
+    place: &'a str,
+    append_seconds: Option<f64>,
+    append_limit_seconds: f64,
+    details: Vec<DetailJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct BackupJson<'a> {
+    place: &'a str,
+    lag_seconds: Option<f64>,
+    proven_ms: i64,
+    proven_revision: i64,
+}
+
+#[derive(Serialize)]
+struct WentBackJson {
+    time_ms: i64,
+    from_revision: i64,
+    /// Only some keys went back.
+    partial: bool,
+    /// The command that undoes it, with the endpoints; null if the user may not see it.
+    undo: Option<String>,
+    /// The command that writes the keys that are not back yet, if there are any.
+    finish: Option<String>,
+}
 
 /// Every user gets the verdict, but only root the texts that name paths, addresses and keys.
 pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
@@ -16,62 +113,58 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
         found = diagnosis::redacted(found);
     }
 
-    Ok(json!({
-        "verdict": Verdict::of(&found.findings).name(),
-        "findings": found.findings.iter().map(FindingJson::from).collect::<Vec<_>>(),
-        "members": found.members.iter().map(|it| member(it, &found)).collect::<Value>(),
-        "spread": diagnosis::is_spread(&found.members),
-        "summary": found.summary.as_ref().map(|it| summary(it, &found)),
+    Ok(to_json(&Health {
+        verdict: Verdict::of(&found.findings).name(),
+        findings: found.findings.iter().map(FindingJson::from).collect(),
+        members: found.members.iter().map(|it| member(it, &found)).collect(),
+        spread: diagnosis::is_spread(&found.members),
+        summary: found.summary.as_ref().map(|it| summary(it, &found)),
     }))
 }
 
-fn member(member: &Member, found: &Diagnosis) -> Value {
+fn member<'a>(member: &'a Member, found: &Diagnosis) -> MemberJson<'a> {
     let id = format!("{:x}", member.id);
     let progress = member.progress.as_ref();
     let role = if member.learner { Some("learner") } else { progress.map(|it| it.role.as_str()) };
-    json!({
-        "id": id,
-        "name": non_empty(&member.name).unwrap_or(&id),
-        "urls": member.client_urls,
-        "local": member.id == found.member_id,
-        "role": role,
-        "revision": progress.map(|it| it.revision),
-        "lag": progress.map(|it| it.lag_entries),
-        "error": non_empty(&member.unreachable),
-        "version": progress.and_then(|it| non_empty(&it.version)),
-        "region": non_empty(&member.region),
-        "observer": member.observer,
-        "standing": member.standing.as_ref().map(standing),
-    })
+    MemberJson {
+        name: non_empty(&member.name).unwrap_or(&id).to_owned(),
+        id,
+        urls: &member.client_urls,
+        local: member.id == found.member_id,
+        role,
+        revision: progress.map(|it| it.revision),
+        lag: progress.map(|it| it.lag_entries),
+        error: non_empty(&member.unreachable),
+        version: progress.and_then(|it| non_empty(&it.version)),
+        region: non_empty(&member.region),
+        observer: member.observer,
+        standing: member.standing.as_ref().map(standing),
+    }
 }
 
-fn standing(standing: &Standing) -> Value {
-    json!({
-        "connected": standing.connected,
-        "journal_distance_seconds": standing.journal_distance_seconds,
-        "leader_distance_seconds": standing.leader_distance_seconds,
-        "lag_seconds": standing.lag_seconds,
-        "relay_id": (standing.relay_id != 0).then(|| format!("{:x}", standing.relay_id)),
-    })
+fn standing(standing: &Standing) -> StandingJson {
+    StandingJson {
+        connected: standing.connected,
+        journal_distance_seconds: standing.journal_distance_seconds,
+        leader_distance_seconds: standing.leader_distance_seconds,
+        lag_seconds: standing.lag_seconds,
+        relay_id: (standing.relay_id != 0).then(|| format!("{:x}", standing.relay_id)),
+    }
 }
 
-fn summary(summary: &Summary, found: &Diagnosis) -> Value {
-    let journal = summary.journal.as_ref().map(|journal| {
-        json!({
-            "backend": journal.backend,
-            "place": journal.place,
-            "append_seconds": journal.append_seconds,
-            "append_limit_seconds": journal.append_limit_seconds,
-            "details": details(&journal.details),
-        })
+fn summary<'a>(summary: &'a Summary, found: &'a Diagnosis) -> SummaryJson<'a> {
+    let journal = summary.journal.as_ref().map(|journal| JournalJson {
+        backend: &journal.backend,
+        place: &journal.place,
+        append_seconds: journal.append_seconds,
+        append_limit_seconds: journal.append_limit_seconds,
+        details: details(&journal.details),
     });
-    let backup = summary.backup.as_ref().map(|backup| {
-        json!({
-            "place": backup.place,
-            "lag_seconds": backup.lag_seconds,
-            "proven_ms": backup.proven_ms,
-            "proven_revision": backup.proven_revision,
-        })
+    let backup = summary.backup.as_ref().map(|backup| BackupJson {
+        place: &backup.place,
+        lag_seconds: backup.lag_seconds,
+        proven_ms: backup.proven_ms,
+        proven_revision: backup.proven_revision,
     });
     let went_back = summary.went_back.as_ref().map(|went_back| {
         // The page does not know the certificates of its reader.
@@ -82,37 +175,36 @@ fn summary(summary: &Summary, found: &Diagnosis) -> Value {
             false => format!(" --endpoints {}", basics::shell_word(&urls)),
         };
         let command = |text: &str| (!text.is_empty()).then(|| format!("{text}{connection}"));
-        json!({
-            "time_ms": went_back.time_ms,
-            "from_revision": went_back.from_revision,
-            "partial": went_back.is_partial,
-            "undo": command(&went_back.undo),
-            "finish": command(&went_back.finish),
-        })
+        WentBackJson {
+            time_ms: went_back.time_ms,
+            from_revision: went_back.from_revision,
+            partial: went_back.is_partial,
+            undo: command(&went_back.undo),
+            finish: command(&went_back.finish),
+        }
     });
-    json!({
-        "went_back": went_back,
-        "ready": summary.ready,
-        "version": found.version,
-        "since_ms": summary.since_ms,
-        // An id does not fit into one of JavaScript's numbers.
-        "leader_id": (summary.leader_id != 0).then(|| format!("{:x}", summary.leader_id)),
-        "epoch": summary.epoch,
-        "revision": summary.revision,
-        "compact_revision": summary.compact_revision,
-        "keys": summary.keys,
-        "leases": summary.leases,
-        "size_bytes": summary.size_bytes,
-        "quota_bytes": summary.quota_bytes,
-        "alarms": summary.alarms,
-        "journal": journal,
-        "backup": backup,
-        "encryption": details(&summary.encryption),
-    })
+    SummaryJson {
+        went_back,
+        ready: summary.ready,
+        version: &found.version,
+        since_ms: summary.since_ms,
+        leader_id: (summary.leader_id != 0).then(|| format!("{:x}", summary.leader_id)),
+        epoch: summary.epoch,
+        revision: summary.revision,
+        compact_revision: summary.compact_revision,
+        keys: summary.keys,
+        leases: summary.leases,
+        size_bytes: summary.size_bytes,
+        quota_bytes: summary.quota_bytes,
+        alarms: &summary.alarms,
+        journal,
+        backup,
+        encryption: details(&summary.encryption),
+    }
 }
 
-fn details(details: &[Detail]) -> Value {
-    details.iter().map(|Detail { name, text }| json!({ "name": name, "text": text })).collect()
+fn details(details: &[Detail]) -> Vec<DetailJson<'_>> {
+    details.iter().map(DetailJson::from).collect()
 }
 
 fn non_empty(text: &str) -> Option<&str> {

@@ -4,23 +4,43 @@ use std::time::Instant;
 
 use observe::jobs::{Job, JobStatus, Jobs, Unit};
 use observe::metrics::Metrics;
-use serde_json::{Value, json};
+use serde::Serialize;
 use state::Timestamp;
 
-pub(super) fn describe(jobs: &Jobs) -> Value {
+/// A job as the page gets it. Durations are in seconds.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct JobJson {
+    name: &'static str,
+    /// `running`, `finished` or `stopped`.
+    state: &'static str,
+    /// `done` and `total` count bytes.
+    in_bytes: bool,
+    done: u64,
+    /// 0 while it is unknown.
+    total: u64,
+    /// For how long it has run.
+    took: f64,
+    /// The time since its end; 0 while it runs.
+    ago: f64,
+    /// An estimate of the time until its end.
+    left: Option<f64>,
+}
+
+pub(super) fn describe(jobs: &Jobs) -> Vec<JobJson> {
     let now = Instant::now();
     let describe = |job: JobStatus| {
         let ended = if job.finished { "finished" } else { "stopped" };
-        json!({
-            "name": job.name,
-            "state": job.ended.map_or("running", |_| ended),
-            "inBytes": job.unit == Unit::Bytes,
-            "done": job.estimate.done,
-            "total": job.estimate.total,
-            "took": (job.ended.unwrap_or(now) - job.started).as_secs_f64(),
-            "ago": (now - job.ended.unwrap_or(now)).as_secs_f64(),
-            "left": job.estimate.left(now).map(|left| left.as_secs_f64()),
-        })
+        JobJson {
+            name: job.name,
+            state: job.ended.map_or("running", |_| ended),
+            in_bytes: job.unit == Unit::Bytes,
+            done: job.estimate.done,
+            total: job.estimate.total,
+            took: (job.ended.unwrap_or(now) - job.started).as_secs_f64(),
+            ago: (now - job.ended.unwrap_or(now)).as_secs_f64(),
+            left: job.estimate.left(now).map(|left| left.as_secs_f64()),
+        }
     };
     jobs.list().into_iter().map(describe).collect()
 }
@@ -108,6 +128,7 @@ mod tests {
     use observe::metrics::Settings;
 
     use super::*;
+    use crate::call::to_json;
 
     #[test]
     fn a_conversion_counts_down_from_its_first_sample() {
@@ -117,7 +138,7 @@ mod tests {
         let [idle, _, running, ended] = [0, 100, 70, 0].map(|left| {
             status.values.to_move = left;
             jobs.follow(&metrics, &status, None);
-            describe(&metrics.jobs)[0].clone()
+            to_json(&describe(&metrics.jobs))[0].clone()
         });
         assert!(idle.is_null());
         assert_eq!([&running["done"], &running["total"]], [30, 100]);
@@ -132,7 +153,7 @@ mod tests {
             let checkpoint_at = Some(Timestamp(durable_at));
             let status = engine::Status { checkpoint_at, in_use_bytes: 10, ..Default::default() };
             jobs.follow(&metrics, &status, written);
-            describe(&metrics.jobs)
+            to_json(&describe(&metrics.jobs))
         };
         assert_eq!(sample(1, Some(4))[0]["done"], 4);
         assert_eq!(sample(1, None)[0]["state"], "running");

@@ -9,11 +9,13 @@ use encryption::Encryption;
 use engine::LeaderChange;
 use grpc::Status;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use services::Services;
 
+use super::call::to_json;
 use super::caller::Caller;
-use super::jobs::{self, EngineJobs};
+use super::jobs::{self, EngineJobs, JobJson};
 use super::sample::{Counters, Sample};
 use super::series::{SAMPLE_INTERVAL, Series};
 
@@ -21,6 +23,39 @@ use super::series::{SAMPLE_INTERVAL, Series};
 #[derive(Default)]
 pub(super) struct Overview {
     series: Mutex<Series>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Answer<'a> {
+    /// The member's time, in milliseconds since 1970.
+    at: u64,
+    keys: usize,
+    revision: i64,
+    /// The revision of the last compaction.
+    compacted: i64,
+    /// What counts against the quota.
+    bytes: u64,
+    quota: Option<u64>,
+    leases: usize,
+    /// The watchers on this member.
+    watches: usize,
+    /// The streams that carry them.
+    streams: usize,
+    /// Those that the page does not have yet.
+    samples: Vec<Sample>,
+    leader_changes: Vec<ChangeJson<'a>>,
+    jobs: Vec<JobJson>,
+}
+
+#[derive(Serialize)]
+struct ChangeJson<'a> {
+    /// In milliseconds since 1970.
+    at: u64,
+    epoch: u64,
+    /// The former leader, if it is known.
+    from: Option<&'a str>,
+    to: &'a str,
 }
 
 impl Overview {
@@ -60,26 +95,31 @@ impl Overview {
         let status = engine.status();
         let view = engine.view();
         let watches = engine.hub().counts();
-        let leader_changes: Value = status.leader_history.iter().map(describe_change).collect();
-        Ok(json!({
-            "at": wall_ms(),
-            "keys": view.len(),
-            "revision": view.revision().0,
-            "compacted": view.compact_revision().0,
-            "bytes": status.in_use_bytes,
-            "quota": status.quota,
-            "leases": status.leases,
-            "watches": watches.watchers,
-            "streams": watches.streams,
-            "samples": self.series.lock().since(since),
-            "leaderChanges": leader_changes,
-            "jobs": jobs::describe(&metrics.jobs),
+        let leader_changes = status.leader_history.iter().map(describe_change).collect();
+        Ok(to_json(&Answer {
+            at: wall_ms(),
+            keys: view.len(),
+            revision: view.revision().0,
+            compacted: view.compact_revision().0,
+            bytes: status.in_use_bytes,
+            quota: status.quota,
+            leases: status.leases,
+            watches: watches.watchers,
+            streams: watches.streams,
+            samples: self.series.lock().since(since),
+            leader_changes,
+            jobs: jobs::describe(&metrics.jobs),
         }))
     }
 }
 
-fn describe_change(change: &LeaderChange) -> Value {
-    json!({ "at": change.at.0, "epoch": change.epoch.0, "from": change.from, "to": change.to })
+fn describe_change(change: &LeaderChange) -> ChangeJson<'_> {
+    ChangeJson {
+        at: change.at.0,
+        epoch: change.epoch.0,
+        from: change.from.as_deref(),
+        to: &change.to,
+    }
 }
 
 fn wall_ms() -> u64 {

@@ -2,7 +2,7 @@
 
 use observe::latencies::Latencies;
 use observe::process;
-use serde_json::{Value, json};
+use serde::Serialize;
 use services::{Method, Services};
 use tokio::time::Instant;
 
@@ -59,8 +59,9 @@ impl Counters {
 /// What happened since the sample before. Rates are per second and durations in seconds.
 ///
 /// A member keeps hundreds of these, so each figure has four bytes, and one that is missing, such
-/// as the latency of no request, is NaN.
-#[derive(Clone, Copy, Debug, Default)]
+/// as the latency of no request, is NaN. JSON has no NaN, so the page gets `null`.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Sample {
     /// The end of the interval, in milliseconds since 1970.
     pub(super) at: u64,
@@ -113,27 +114,6 @@ impl Sample {
 
     pub(super) fn has_events(&self) -> bool {
         self.events > 0.0
-    }
-
-    /// JSON has no NaN, so a missing figure becomes `null`.
-    pub(super) fn to_json(self) -> Value {
-        json!({
-            "at": self.at,
-            "reads": self.reads,
-            "writes": self.writes,
-            "failed": self.failed,
-            "events": self.events,
-            "readMean": self.read_mean,
-            "readP99": self.read_p99,
-            "writeMean": self.write_mean,
-            "writeP99": self.write_p99,
-            "appendP50": self.append_p50,
-            "appendP99": self.append_p99,
-            "tailMean": self.tail_mean,
-            "bytes": self.bytes,
-            "memory": self.memory,
-            "cpu": self.cpu,
-        })
     }
 
     #[cfg(test)]

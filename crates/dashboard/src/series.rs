@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::sample::Sample;
 
 /// The shortest time between two samples.
@@ -33,9 +31,9 @@ impl Series {
     }
 
     /// The samples after the time `since`.
-    pub(super) fn since(&self, since: u64) -> Value {
+    pub(super) fn since(&self, since: u64) -> Vec<Sample> {
         let first = self.samples.partition_point(|sample| sample.at <= since);
-        self.samples.range(first..).map(|sample| sample.to_json()).collect()
+        self.samples.range(first..).copied().collect()
     }
 }
 
@@ -65,7 +63,7 @@ mod tests {
     #[test]
     fn the_times_ascend_after_the_clock_was_set_back() {
         let samples = series([10, 20, 30, 15, 25]).since(10);
-        let times: Vec<_> = samples.as_array().unwrap().iter().map(|it| &it["at"]).collect();
+        let times: Vec<_> = samples.iter().map(|sample| sample.at).collect();
         assert_eq!(times, [15, 25]);
     }
 }

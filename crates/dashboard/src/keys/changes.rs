@@ -6,12 +6,13 @@
 
 use std::collections::HashMap;
 
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use state::{KeyRange, KvRef, ModRevision, Revision, Timestamp};
 
-use super::describe::Describer;
+use super::describe::{Author, Change, Describer};
 use super::kubernetes::{Noise, NoiseFilter};
-use crate::call::Arguments;
+use crate::call::{Arguments, to_json};
 
 const PAGE: usize = 100;
 /// The records that one call visits, whether it shows them or not.
@@ -43,20 +44,48 @@ enum Action {
     Deleted,
 }
 
+#[derive(Serialize)]
+struct Page {
+    groups: Vec<Group>,
+    hidden: Hidden,
+    /// The arguments for the next page; null on the last.
+    next: Option<Cursor>,
+    /// The end of the period, in milliseconds since 1970.
+    now: u64,
+    /// Null unless a compaction has cut the period short.
+    compacted: Option<Compaction>,
+}
+
+#[derive(Serialize)]
+struct Cursor {
+    /// A revision.
+    before: i64,
+    /// The position in it.
+    sub: u32,
+}
+
+#[derive(Serialize)]
+struct Compaction {
+    revision: i64,
+    /// The time of that revision, if the member knows it.
+    at: Option<u64>,
+}
+
 /// The changes of one object. A key that is deleted and created again is another object.
+#[derive(Serialize)]
 struct Group {
     /// The revision that created the object.
-    object: Revision,
-    newest: Value,
-    oldest: Value,
+    object: i64,
+    newest: Change,
+    oldest: Change,
     count: usize,
     /// The revision of the version before the oldest change, if that can still be read.
-    base: Option<Revision>,
-    authors: Vec<Value>,
+    base: Option<i64>,
+    authors: Vec<Author>,
 }
 
 /// The number of changes that were left out as noise.
-#[derive(Default)]
+#[derive(Default, Serialize)]
 struct Hidden {
     leases: usize,
     events: usize,
@@ -135,15 +164,16 @@ impl Query {
         }
 
         let compacted = view.compact_revision();
-        let cut = (first < compacted).then(
-            || json!({ "revision": compacted.0, "at": provenance.time(compacted).map(|at| at.0) }),
-        );
-        json!({
-            "groups": groups.iter().map(Group::to_json).collect::<Value>(),
-            "hidden": hidden.to_json(),
-            "next": next.map(|next| json!({ "before": next.main.0, "sub": next.sub })),
-            "now": self.now.0,
-            "compacted": cut,
+        let cut = (first < compacted).then(|| Compaction {
+            revision: compacted.0,
+            at: provenance.time(compacted).map(|at| at.0),
+        });
+        to_json(&Page {
+            groups,
+            hidden,
+            next: next.map(|next| Cursor { before: next.main.0, sub: next.sub }),
+            now: self.now.0,
+            compacted: cut,
         })
     }
 
@@ -153,17 +183,13 @@ impl Query {
 
     /// Searches the description and not its sources, so that a filter finds out nothing that the
     /// user may not see.
-    fn has_words(&self, key: &[u8], change: &Value) -> bool {
+    fn has_words(&self, key: &[u8], change: &Change) -> bool {
         if self.words.is_empty() {
             return true;
         }
-        let author = &change["author"];
-        let senders = ["user", "certificate", "address", "lease"].map(|name| &author[name]);
-        let managers = author["managers"].as_array().into_iter().flatten();
-        let names = managers.chain(senders).chain([&change["object"]["kind"]]);
 
         let mut text = String::from_utf8_lossy(key).into_owned();
-        for name in names.filter_map(Value::as_str) {
+        for name in change.names() {
             text.extend([" ", name]);
         }
         let text = text.to_lowercase();
@@ -184,29 +210,19 @@ impl Action {
 }
 
 impl Group {
-    const fn new(object: Revision, newest: Value) -> Self {
-        Self { object, newest, oldest: Value::Null, count: 0, base: None, authors: Vec::new() }
+    fn new(object: Revision, newest: Change) -> Self {
+        let oldest = newest.clone();
+        Self { object: object.0, newest, oldest, count: 0, base: None, authors: Vec::new() }
     }
 
-    fn add_older(&mut self, change: Value, base: Option<Revision>) {
-        let author = &change["author"];
+    fn add_older(&mut self, change: Change, base: Option<Revision>) {
+        let author = &change.author;
         if self.authors.len() < MAX_AUTHORS && !self.authors.contains(author) {
             self.authors.push(author.clone());
         }
         self.count += 1;
         self.oldest = change;
-        self.base = base;
-    }
-
-    fn to_json(&self) -> Value {
-        json!({
-            "object": self.object.0,
-            "newest": self.newest,
-            "oldest": self.oldest,
-            "count": self.count,
-            "base": self.base.map(|base| base.0),
-            "authors": self.authors,
-        })
+        self.base = base.map(|base| base.0);
     }
 }
 
@@ -217,9 +233,5 @@ impl Hidden {
             Noise::Event => self.events += 1,
             Noise::Housekeeping => self.housekeeping += 1,
         }
-    }
-
-    fn to_json(&self) -> Value {
-        json!({ "leases": self.leases, "events": self.events, "housekeeping": self.housekeeping })
     }
 }

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 
 use engine::provenance::{Provenance, Source};
-use serde_json::{Value, json};
+use serde::Serialize;
 use state::{Cluster, Identity, KvRef, Revision, Timestamp, View};
 
 use super::MAX_VALUE_BYTES;
@@ -28,6 +28,77 @@ pub(super) enum Audience {
     /// May learn who the clients are. The cluster has the names of the members.
     Root(Cluster),
     User,
+}
+
+/// One version of a key, or its deletion.
+#[derive(Clone, Serialize)]
+pub(super) struct Change {
+    key: String,
+    revision: i64,
+    /// The revision that created the key.
+    created: i64,
+    version: i64,
+    /// The size of the value.
+    bytes: usize,
+    deleted: bool,
+    /// In hexadecimal.
+    lease: Option<String>,
+    /// In milliseconds since 1970; null if the member does not know.
+    at: Option<u64>,
+    object: Option<ObjectName>,
+    pub(super) author: Author,
+}
+
+#[derive(Clone, Serialize)]
+struct ObjectName {
+    kind: String,
+    namespace: String,
+    name: String,
+}
+
+/// Who has made a change. What is not known, or not for this audience, is absent.
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
+pub(super) struct Author {
+    /// The field managers. It is empty if the value is not of Kubernetes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    managers: Option<Vec<String>>,
+    /// In place of `managers`: why none can be named.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unnamed: Option<&'static str>,
+    /// `expired`, `revoked` or `ended`, if the end of a lease has deleted the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease: Option<&'static str>,
+    /// The etcd user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    /// Known only to the member that has received the request.
+    #[serde(flatten)]
+    client: Option<Client>,
+    /// In place of `client`: the member that has forwarded the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    member: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize)]
+struct Client {
+    address: String,
+    /// The common name; null without a certificate.
+    certificate: Option<String>,
+}
+
+impl Change {
+    /// The names of its author and its kind, which a filter searches.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        let Author { managers, lease, user, client, .. } = &self.author;
+        let others = [
+            user.as_deref(),
+            client.as_ref().and_then(|client| client.certificate.as_deref()),
+            client.as_ref().map(|client| client.address.as_str()),
+            *lease,
+            self.object.as_ref().map(|object| object.kind.as_str()),
+        ];
+        managers.iter().flatten().map(String::as_str).chain(others.into_iter().flatten())
+    }
 }
 
 /// Describes the changes of one call, and counts the values that it reads for that.
@@ -52,28 +123,27 @@ impl<'a> Describer<'a> {
         self.read_bytes >= READ_BUDGET
     }
 
-    /// The `Change` of `types.d.ts`.
-    pub(super) fn describe(&mut self, change: &KvRef<'_>) -> Value {
+    pub(super) fn describe(&mut self, change: &KvRef<'_>) -> Change {
         let at = self.provenance.time(change.mod_revision);
         let content = self.content(change).unwrap_or(Content::Other);
         let mut author = self.sender(change.mod_revision);
         match self.managers(change, &content, at) {
-            Ok(names) => author["managers"] = names.into(),
-            Err(why) => author["unnamed"] = unnamed_text(why).into(),
+            Ok(names) => author.managers = Some(names),
+            Err(why) => author.unnamed = Some(unnamed_text(why)),
         }
 
-        json!({
-            "key": encode_key(change.key),
-            "revision": change.mod_revision.0,
-            "created": change.create_revision.0,
-            "version": change.version,
-            "bytes": change.value.len(),
-            "deleted": change.tombstone,
-            "lease": (change.lease.0 != 0).then(|| format!("{:x}", change.lease.0)),
-            "at": at.map(|at| at.0),
-            "object": object_name(change.key, &content),
-            "author": author,
-        })
+        Change {
+            key: encode_key(change.key),
+            revision: change.mod_revision.0,
+            created: change.create_revision.0,
+            version: change.version,
+            bytes: change.value.len(),
+            deleted: change.tombstone,
+            lease: (change.lease.0 != 0).then(|| format!("{:x}", change.lease.0)),
+            at: at.map(|at| at.0),
+            object: object_name(change.key, &content),
+            author,
+        }
     }
 
     /// The value that a change wrote or deleted. `None` if that is compacted.
@@ -118,32 +188,33 @@ impl<'a> Describer<'a> {
     }
 
     /// The part of an `Author` that the store itself has seen.
-    fn sender(&self, revision: Revision) -> Value {
+    fn sender(&self, revision: Revision) -> Author {
         let sender = self.provenance.sender(revision).unwrap_or_default();
         let source = self.provenance.source(revision);
-        let mut author = json!({});
+        let mut author = Author::default();
 
         if sender.ended_lease.is_some() {
-            author["lease"] = match (&sender.identity, &source) {
+            author.lease = Some(match (&sender.identity, &source) {
                 (Some(Identity::Server), _) | (_, Some(Source::Expiry)) => "expired",
                 (Some(_), _) | (_, Some(_)) => "revoked",
                 (None, None) if sender.forwarded_by.is_some() => "revoked",
                 (None, None) => "ended",
-            }
-            .into();
+            });
         }
 
         let Audience::Root(cluster) = self.audience else { return author };
         if let Some(user) = sender.identity.as_ref().and_then(Identity::name) {
-            author["user"] = shorten(user).into();
+            author.user = Some(shorten(user));
         }
         if let Some(Source::Client { address, certificate }) = source {
             let text = |address: IpAddr| address.to_canonical().to_string();
-            author["address"] = address.map_or_else(|| "unix socket".to_owned(), text).into();
-            author["certificate"] = certificate.as_deref().map(shorten).into();
+            author.client = Some(Client {
+                address: address.map_or_else(|| "unix socket".to_owned(), text),
+                certificate: certificate.as_deref().map(shorten),
+            });
         } else if let Some(id) = sender.forwarded_by {
             let name = cluster.members().get(&id).map(|member| member.name.clone());
-            author["member"] = name.unwrap_or_else(|| format!("{:x}", id.0)).into();
+            author.member = Some(name.unwrap_or_else(|| format!("{:x}", id.0)));
         }
         author
     }
@@ -159,11 +230,11 @@ const fn unnamed_text(why: Unnamed) -> &'static str {
     }
 }
 
-/// Kind, namespace and name; null if the value is no object of the Kubernetes API.
-fn object_name(key: &[u8], content: &Content) -> Value {
+/// Kind, namespace and name; `None` if the value is no object of the Kubernetes API.
+fn object_name(key: &[u8], content: &Content) -> Option<ObjectName> {
     let name = |kind: &str, namespace: &str, name: &str| {
         let [kind, namespace, name] = [kind, namespace, name].map(shorten);
-        json!({ "kind": kind, "namespace": namespace, "name": name })
+        Some(ObjectName { kind, namespace, name })
     };
     match content {
         Content::Object(object) if !object.name.is_empty() => {
@@ -174,9 +245,9 @@ fn object_name(key: &[u8], content: &Content) -> Value {
         {
             ["", _, "secrets", namespace, secret] => name("Secret", namespace, secret),
             ["", _, "configmaps", namespace, map] => name("ConfigMap", namespace, map),
-            _ => Value::Null,
+            _ => None,
         },
-        _ => Value::Null,
+        _ => None,
     }
 }
 

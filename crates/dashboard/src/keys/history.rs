@@ -1,11 +1,24 @@
 //! The versions of one key, newest first, as far as they are not compacted.
 
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use state::{Refusal, Revision};
 
-use super::describe::Describer;
+use super::describe::{Change, Describer};
+use crate::call::to_json;
 
 const PAGE: usize = 100;
+
+#[derive(Serialize)]
+struct History {
+    changes: Vec<Change>,
+    /// The revision at which the next page begins; null on the last.
+    next: Option<i64>,
+    /// The revision of the last compaction.
+    compacted: i64,
+    /// The key exists at the newest revision.
+    exists: bool,
+}
 
 /// The versions of `key` up to `revision`; none if the key does not exist there.
 pub(super) fn of_key(
@@ -38,10 +51,10 @@ pub(super) fn of_key(
         };
     }
 
-    Ok(json!({
-        "changes": changes,
-        "next": older.map(|kv| kv.mod_revision.max(compacted).0),
-        "compacted": compacted.0,
-        "exists": view.get(key).is_some(),
+    Ok(to_json(&History {
+        changes,
+        next: older.map(|kv| kv.mod_revision.max(compacted).0),
+        compacted: compacted.0,
+        exists: view.get(key).is_some(),
     }))
 }

@@ -4,10 +4,11 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use state::{KeyRange, KvRef, RangePage, RangeQuery, Refusal, Revision, View};
 
-use crate::call::encode_key;
+use crate::call::{encode_key, to_json};
 
 const PAGE: usize = 100;
 const SEARCH_BATCH: usize = 5000;
@@ -36,6 +37,26 @@ pub(super) fn narrow(mut range: KeyRange, from: Bytes, end: Bytes) -> KeyRange {
     KeyRange { key: range.key.max(from), ..range }
 }
 
+#[derive(Serialize)]
+struct Page {
+    /// The number of keys in the range.
+    total: i64,
+    /// How many of them come after this page.
+    remaining: i64,
+    /// The key at which the next page begins; null on the last.
+    next: Option<String>,
+    entries: Vec<Entry>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Entry {
+    /// A prefix, with the number of keys below it.
+    Folder { key: String, keys: i64 },
+    /// A key, with the size of its value.
+    Key { key: String, bytes: usize },
+}
+
 /// One page of a range in the making. It never reads outside of the range.
 pub(super) struct Listing<'a> {
     view: &'a View,
@@ -43,7 +64,7 @@ pub(super) struct Listing<'a> {
     revision: Revision,
     /// The keys from here on are not visited yet.
     next: Bytes,
-    entries: Vec<Value>,
+    entries: Vec<Entry>,
     began: Instant,
 }
 
@@ -124,7 +145,7 @@ impl<'a> Listing<'a> {
         {
             length += slash + 1;
         }
-        self.entries.push(json!({ "key": encode_key(&first[..length]), "keys": keys }));
+        self.entries.push(Entry::Folder { key: encode_key(&first[..length]), keys });
         Ok(())
     }
 
@@ -154,15 +175,15 @@ impl<'a> Listing<'a> {
 
     fn finish(self) -> Result<Value, Refusal> {
         let remaining = self.rest().map_or(Ok(0), |rest| self.count(&rest))?;
-        Ok(json!({
-            "total": self.count(&self.range)?,
-            "remaining": remaining,
-            "next": (remaining > 0).then(|| encode_key(&self.next)),
-            "entries": self.entries,
+        Ok(to_json(&Page {
+            total: self.count(&self.range)?,
+            remaining,
+            next: (remaining > 0).then(|| encode_key(&self.next)),
+            entries: self.entries,
         }))
     }
 }
 
-fn entry(kv: &KvRef<'_>) -> Value {
-    json!({ "key": encode_key(kv.key), "bytes": kv.value.len() })
+fn entry(kv: &KvRef<'_>) -> Entry {
+    Entry::Key { key: encode_key(kv.key), bytes: kv.value.len() }
 }

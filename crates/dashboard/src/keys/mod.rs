@@ -19,15 +19,24 @@ use engine::{Clock, SystemClock};
 use grpc::{Code, Status};
 use listing::Listing;
 pub(super) use listing::prefix_range;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use state::{KeyRange, Refusal};
 use tokio::sync::Semaphore;
 
-use super::call::Arguments;
+use super::call::{Arguments, to_json};
 use super::caller::Caller;
 
 /// The part of a value that one call sends.
 const MAX_VALUE_BYTES: usize = 4 << 20;
+
+#[derive(Serialize)]
+struct ValuePart {
+    /// The size of the whole value.
+    bytes: usize,
+    /// Null for a secret that was not asked for.
+    base64: Option<String>,
+}
 
 /// Runs one read at a time, so that browsing never takes more than one core from clients.
 pub(super) struct KeyBrowser(Arc<Semaphore>);
@@ -107,20 +116,20 @@ impl KeyBrowser {
             let part = &rest[..rest.len().min(MAX_VALUE_BYTES)];
             let may_send = call.flag("reveal") || !secret::is_secret(&key, &value);
             let base64 = may_send.then(|| STANDARD.encode(part));
-            Ok(json!({ "bytes": value.len(), "base64": base64 }))
+            Ok(ValuePart { bytes: value.len(), base64 })
         };
         let value = self.scan(read).await?;
-        if !value["base64"].is_null() {
+        if value.base64.is_some() {
             caller.require_read(&range, revision).await?;
         }
-        Ok(value)
+        Ok(to_json(&value))
     }
 
     /// Runs `read` on a blocking thread when the reads before it have ended.
-    pub(super) async fn scan(
+    pub(super) async fn scan<T: Send + 'static>(
         &self,
-        read: impl FnOnce() -> Result<Value, Status> + Send + 'static,
-    ) -> Result<Value, Status> {
+        read: impl FnOnce() -> Result<T, Status> + Send + 'static,
+    ) -> Result<T, Status> {
         let permit = Arc::clone(&self.0).acquire_owned().await;
         let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;

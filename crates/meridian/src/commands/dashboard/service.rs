@@ -11,6 +11,7 @@ use admin::Request;
 use bytes::Bytes;
 use dashboard::{Api, Call};
 use futures::future::BoxFuture;
+use serde::Serialize;
 use serde_json::{Value, json};
 use wire::grpc::{Code, Status};
 
@@ -30,6 +31,19 @@ pub(super) struct ServiceSite {
     secret: Secret,
 }
 
+/// What the page learns with its first call.
+#[derive(Serialize)]
+struct Session<'a> {
+    /// Stands in place of a member's name.
+    name: &'static str,
+    /// Always true. It tells the page to show the views of a service.
+    service: bool,
+    /// The address of the admin API.
+    endpoint: &'a str,
+    /// See [`Secret::proof`].
+    proof: &'a str,
+}
+
 impl ServiceSite {
     /// Returns the name of the host that answers at the address of `admin`.
     pub(super) async fn reach(admin: &AdminClient) -> Result<String, ClientError> {
@@ -45,12 +59,13 @@ impl ServiceSite {
         admit(&call, &self.secret)?;
         let path = match (call.name(), account(&call)?) {
             ("session", _) => {
-                return Ok(json!({
-                    "name": "service",
-                    "service": true,
-                    "endpoint": self.admin.url(),
-                    "proof": self.secret.proof(),
-                }));
+                let session = Session {
+                    name: "service",
+                    service: true,
+                    endpoint: self.admin.url(),
+                    proof: self.secret.proof(),
+                };
+                return Ok(json!(session));
             }
             ("service", None) => DIAGNOSIS.to_owned(),
             ("service", Some(name)) => format!("{DIAGNOSIS}&account={name}"),
