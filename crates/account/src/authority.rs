@@ -4,7 +4,6 @@
 //! clients. So no client can pass for a host, or for a client of another account. All keys are
 //! ECDSA on P-256, which every TLS library supports.
 
-use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
@@ -35,13 +34,19 @@ pub enum HostUse<'a> {
 }
 
 /// The reason why a certificate could not be made.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The user's name cannot be a common name.
+    #[error(
+        "the name of a certificate's user must have 1 to {MAX_COMMON_NAME} characters, and \
+         no control character"
+    )]
     User,
     /// The CA's certificate or key in the catalogue cannot be read.
+    #[error("the certificate or the key of the CA in the catalogue is damaged")]
     DamagedAuthority,
     /// A name is not ASCII, or the library has failed.
+    #[error("cannot make a certificate: {0}")]
     Generation(rcgen::Error),
 }
 
@@ -160,24 +165,6 @@ impl From<rcgen::Error> for AuthorityError {
         Self::Generation(error)
     }
 }
-
-impl fmt::Display for AuthorityError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::User => write!(
-                f,
-                "the name of a certificate's user must have 1 to {MAX_COMMON_NAME} characters, and \
-                 no control character"
-            ),
-            Self::DamagedAuthority => {
-                f.write_str("the certificate or the key of the CA in the catalogue is damaged")
-            }
-            Self::Generation(error) => write!(f, "cannot make a certificate: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for AuthorityError {}
 
 #[cfg(test)]
 mod tests {

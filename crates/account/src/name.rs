@@ -17,7 +17,11 @@ const MAX_LENGTH: usize = 63;
 pub struct Name(Arc<str>);
 
 /// A text that is no [`Name`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{0:?} cannot be the name of an account: use 1 to {MAX_LENGTH} lower-case letters, \
+     digits and hyphens, with no hyphen at either end"
+)]
 pub struct NameError(String);
 
 impl Name {
@@ -63,19 +67,6 @@ impl fmt::Display for Name {
         f.pad(&self.0)
     }
 }
-
-impl fmt::Display for NameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{:?} cannot be the name of an account: use 1 to {MAX_LENGTH} lower-case letters, \
-             digits and hyphens, with no hyphen at either end",
-            self.0
-        )
-    }
-}
-
-impl std::error::Error for NameError {}
 
 #[cfg(test)]
 mod tests {

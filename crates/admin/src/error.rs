@@ -1,13 +1,12 @@
 //! The errors of the API.
 
-use std::fmt;
-
 use host::CatalogueError;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 /// A refusal or a failure. Its JSON is the body of every answer that is no success.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
 pub struct ApiError {
     /// For programs.
     pub code: Code,
@@ -98,11 +97,3 @@ impl From<CatalogueError> for ApiError {
         }
     }
 }
-
-impl fmt::Display for ApiError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for ApiError {}

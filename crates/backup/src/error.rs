@@ -5,15 +5,19 @@ use std::fmt;
 use journal::JournalError;
 
 /// The reason for which an operation on the archive failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The archive, the journal or the engine did not respond. The operation can be repeated.
+    #[error("{0}")]
     Unavailable(String),
     /// The object of this name does not exist. The leader may have deleted it since the listing.
+    #[error("object {0} is missing")]
     Missing(String),
     /// The contents of the archive are damaged or incomplete.
+    #[error("{0}")]
     Damaged(String),
     /// The operator has to change the request or a setting.
+    #[error("{0}")]
     Refused(String),
 }
 
@@ -28,19 +32,6 @@ impl Error {
         ))
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing(name) => write!(f, "object {name} is missing"),
-            Self::Unavailable(text) | Self::Damaged(text) | Self::Refused(text) => {
-                f.write_str(text)
-            }
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl From<JournalError> for Error {
     fn from(error: JournalError) -> Self {

@@ -1,23 +1,28 @@
 //! The error that the engine gives a request, and that the protocol turns into a status.
 
-use std::fmt;
-
 /// A request has no outcome. A command that the state machine refuses is not an error.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
     /// The engine is shutting down. Nothing was ordered.
+    #[error("the engine is stopping")]
     Stopped,
     /// The queue is full. Nothing was ordered.
+    #[error("too many requests are waiting")]
     TooManyRequests,
     /// The journal did not answer in time; the command may still take effect.
+    #[error("the journal did not answer in time")]
     Timeout,
     /// The journal, the disk or the memory limit has no room. Nothing was written.
+    #[error("the journal has no room left")]
     NoSpace,
     /// A member could not apply the command; the text names it. Nothing was ordered.
+    #[error("{0}")]
     HeldBack(String),
     /// The request needs a value that is damaged; the text has the remedy. Nothing was ordered.
+    #[error("{0}")]
     Damaged(String),
     /// The text gives the cause. The command may still take effect.
+    #[error("the journal cannot be used: {0}")]
     Unavailable(String),
 }
 
@@ -34,18 +39,3 @@ impl EngineError {
         Self::Unavailable("this member is not the leader".to_owned())
     }
 }
-
-impl fmt::Display for EngineError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Stopped => f.write_str("the engine is stopping"),
-            Self::TooManyRequests => f.write_str("too many requests are waiting"),
-            Self::Timeout => f.write_str("the journal did not answer in time"),
-            Self::HeldBack(why) | Self::Damaged(why) => f.write_str(why),
-            Self::NoSpace => f.write_str("the journal has no room left"),
-            Self::Unavailable(why) => write!(f, "the journal cannot be used: {why}"),
-        }
-    }
-}
-
-impl std::error::Error for EngineError {}

@@ -1,12 +1,12 @@
 //! Errors of reading, with the page and its fault.
 
-use std::fmt;
 use std::io;
 
 /// The reason for which a database could not be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The file could not be read.
+    #[error("cannot read page {page}: {source}")]
     Io {
         /// The page.
         page: u64,
@@ -14,8 +14,10 @@ pub enum Error {
         source: io::Error,
     },
     /// No meta page is valid: this is another kind of file, or both are damaged.
+    #[error("not a bolt database: {0}")]
     NotBolt(String),
     /// The file is shorter than its pages.
+    #[error("truncated: its pages have {needed} bytes, the file has {length}")]
     CutOff {
         /// The size of the pages, in bytes.
         needed: u64,
@@ -23,6 +25,7 @@ pub enum Error {
         length: u64,
     },
     /// A page is damaged.
+    #[error("page {page} is damaged: {what}")]
     Damaged {
         /// Its number.
         page: u64,
@@ -34,27 +37,5 @@ pub enum Error {
 impl Error {
     pub(crate) fn damaged(page: u64, what: impl Into<String>) -> Self {
         Self::Damaged { page, what: what.into() }
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io { page, source } => write!(f, "cannot read page {page}: {source}"),
-            Self::NotBolt(what) => write!(f, "not a bolt database: {what}"),
-            Self::CutOff { needed, length } => {
-                write!(f, "truncated: its pages have {needed} bytes, the file has {length}")
-            }
-            Self::Damaged { page, what } => write!(f, "page {page} is damaged: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io { source, .. } => Some(source),
-            _ => None,
-        }
     }
 }

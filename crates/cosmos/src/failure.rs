@@ -1,6 +1,5 @@
 //! Errors, classified by how the caller must react.
 
-use std::fmt;
 use std::time::Duration;
 
 use journal::{JournalError, remote};
@@ -34,7 +33,8 @@ pub enum FailureKind {
 }
 
 /// An error whose text includes the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct Failure {
     /// The class of the error.
     pub kind: FailureKind,
@@ -92,11 +92,3 @@ impl From<JournalError> for Failure {
         Self::new(kind, text)
     }
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Failure {}

@@ -1,6 +1,5 @@
 //! The page of a subcommand. It shows the command's progress and no stored data.
 
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -33,16 +32,9 @@ pub struct CommandPage {
 }
 
 /// The reason why a [`CommandPage`] could not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct PageError(String);
-
-impl fmt::Display for PageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for PageError {}
 
 struct Progress {
     command: &'static str,

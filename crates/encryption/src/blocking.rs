@@ -1,29 +1,20 @@
 //! Keeps slow work, such as a call to a KMS, from stalling the caller's executor.
 
 use std::task::Poll;
-use std::{fmt, io, thread};
+use std::{io, thread};
 
 use futures::channel::oneshot;
 
 /// The reason why [`unblock`] has no result.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ThreadError {
     /// The thread could not be started, so the work has not begun.
+    #[error("cannot start a thread to load keys: {0}")]
     NotStarted(io::Error),
     /// The work has panicked.
+    #[error("the thread that loads keys has panicked")]
     Panicked,
 }
-
-impl fmt::Display for ThreadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotStarted(error) => write!(f, "cannot start a thread to load keys: {error}"),
-            Self::Panicked => f.write_str("the thread that loads keys has panicked"),
-        }
-    }
-}
-
-impl std::error::Error for ThreadError {}
 
 /// Runs `work` on a new thread. Works on any executor and does not delay its shutdown.
 ///

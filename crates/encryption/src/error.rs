@@ -1,14 +1,14 @@
 //! The reasons why data cannot be decrypted.
 
-use std::fmt;
-
 /// A failure to decrypt or to obtain a key. The text names the key and the remedy; the caller adds
 /// the file, slot or object.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The key is missing or wrong, or its KMS failed. The data may be intact.
+    #[error("{0}")]
     Key(String),
     /// The data is not what was written at this place.
+    #[error("{0}")]
     Damaged(String),
 }
 
@@ -23,12 +23,3 @@ impl Error {
         ))
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Key(text) | Self::Damaged(text)) = self;
-        f.write_str(text)
-    }
-}
-
-impl std::error::Error for Error {}

@@ -47,16 +47,9 @@ pub struct Wrapped {
 }
 
 /// A failed call to a [`Kms`], with its cause. [`Error::Key`] adds the key's name and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct KmsError(pub String);
-
-impl fmt::Display for KmsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for KmsError {}
 
 /// A key from the configuration file. Its name ends with a fingerprint of the secret, so a changed
 /// secret is another key, and a wrong secret is not mistaken for damage.

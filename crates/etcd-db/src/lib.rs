@@ -16,8 +16,6 @@ pub mod meta;
 pub mod protobuf;
 mod surroundings;
 
-use std::fmt;
-
 pub use export::Export;
 pub use member::Member;
 use state::ClusterVersion;
@@ -51,16 +49,9 @@ pub mod bucket {
 }
 
 /// The reason why a bucket entry does not follow etcd's schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Malformed(pub &'static str);
-
-impl fmt::Display for Malformed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for Malformed {}
 
 impl From<protobuf::Malformed> for Malformed {
     fn from(_: protobuf::Malformed) -> Self {

@@ -1,7 +1,6 @@
 //! Serves one connection as HTTP/2 or HTTP/1, depending on its first bytes.
 
 use std::convert::Infallible;
-use std::fmt;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
@@ -36,30 +35,21 @@ const MAX_HTTP1_HEAD: usize = 64 << 10;
 const HTTP1_BYTES: usize = 96 << 10;
 
 /// The reason a connection ended abnormally.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
     /// The client started a TLS handshake on a plaintext listener.
+    #[error("TLS on a plaintext connection")]
     Tls,
     /// The listener does not serve the client's HTTP version.
+    #[error("HTTP version not supported on this listener")]
     Version,
     /// The client sent nothing in time.
+    #[error("timed out waiting for the first bytes")]
     Timeout,
     /// An I/O or protocol error that needs no operator action.
+    #[error("{0}")]
     Other(Box<dyn std::error::Error + Send + Sync>),
 }
-
-impl fmt::Display for ConnectionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tls => f.write_str("TLS on a plaintext connection"),
-            Self::Version => f.write_str("HTTP version not supported on this listener"),
-            Self::Timeout => f.write_str("timed out waiting for the first bytes"),
-            Self::Other(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for ConnectionError {}
 
 impl From<hyper::Error> for ConnectionError {
     fn from(error: hyper::Error) -> Self {

@@ -4,7 +4,6 @@
 //! contents, and commits a transaction that holds only if what it planned on is unchanged.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,13 +45,19 @@ pub struct Catalogue {
 }
 
 /// Why the catalogue was not read or changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogueError {
     /// Its member does not run, or cannot use the journal. A change may still take effect.
+    #[error("the catalogue is unavailable: {0}; `meridian doctor --admin URL` shows the cause")]
     Unavailable(String),
     /// Other changes have come first again and again. Nothing was changed.
+    #[error("the catalogue is being changed by others; try again")]
     Contended,
     /// The record with this key cannot be read, and so is not replaced. Nothing was changed.
+    #[error(
+        "the catalogue's record {0} cannot be read; if a newer release has written it, \
+         use a host of that release"
+    )]
     Unreadable(String),
 }
 
@@ -293,22 +298,3 @@ impl From<EngineError> for CatalogueError {
         Self::Unavailable(error.to_string())
     }
 }
-
-impl fmt::Display for CatalogueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unavailable(why) => write!(
-                f,
-                "the catalogue is unavailable: {why}; `meridian doctor --admin URL` shows the cause"
-            ),
-            Self::Contended => f.write_str("the catalogue is being changed by others; try again"),
-            Self::Unreadable(key) => write!(
-                f,
-                "the catalogue's record {key} cannot be read; if a newer release has written it, \
-                 use a host of that release"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for CatalogueError {}

@@ -4,7 +4,6 @@
 //! exists. So two members of one account never share a folder, whatever comes and goes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -50,35 +49,24 @@ pub enum ResidentState {
 }
 
 /// Why an account does not serve on this host.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// The catalogue has no such account, or it is not active.
+    #[error("the account is not active")]
     Inactive,
     /// No host of the account's regions is up.
+    #[error("no host of the account's regions is up; start one, or change its regions")]
     NoHost,
     /// The host is shutting down, or has given its accounts up.
+    #[error("the host is shutting down, or cannot serve")]
     Stopping,
     /// See [`ResidentState::Waiting`].
+    #[error("the account cannot be loaded yet: {0}")]
     Waiting(String),
     /// See [`ResidentState::Failed`].
+    #[error("the account has failed: {0}")]
     Failed(String),
 }
-
-impl fmt::Display for Unavailable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Inactive => f.write_str("the account is not active"),
-            Self::NoHost => f.write_str(
-                "no host of the account's regions is up; start one, or change its regions",
-            ),
-            Self::Stopping => f.write_str("the host is shutting down, or cannot serve"),
-            Self::Waiting(why) => write!(f, "the account cannot be loaded yet: {why}"),
-            Self::Failed(why) => write!(f, "the account has failed: {why}"),
-        }
-    }
-}
-
-impl std::error::Error for Unavailable {}
 
 /// What the catalogue wants of an active account.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The reasons for which a stream or a connection ends.
 
-use std::{fmt, io};
+use std::io;
 
 /// The error codes that this server sends (RFC 9113 §7).
 #[allow(missing_docs)]
@@ -32,27 +32,18 @@ pub struct Violation {
 }
 
 /// The reason a connection ended abnormally.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The server closed the connection with GOAWAY.
+    #[error("{} ({:?})", .0.reason, .0.code)]
     Violation(Violation),
     /// The client did not complete the handshake or answer a ping in time.
+    #[error("timed out waiting for the client")]
     Timeout,
     /// A read or a write failed.
+    #[error("{0}")]
     Io(io::Error),
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Violation(Violation { code, reason }) => write!(f, "{reason} ({code:?})"),
-            Self::Timeout => f.write_str("timed out waiting for the client"),
-            Self::Io(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl From<Violation> for Error {
     fn from(violation: Violation) -> Self {

@@ -1,7 +1,6 @@
 //! The contract that every journal backend implements: when an entry is durable, and what a caller
 //! may assume.
 
-use std::fmt;
 use std::time::Duration;
 
 pub use basics::Slot;
@@ -49,52 +48,44 @@ pub enum Append {
 pub struct Successor(pub String);
 
 /// The error of a journal operation. There is one variant for each way in which callers react.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JournalError {
     /// There is no space for the entry. Nothing was written, and reads still work.
+    #[error("journal full: {0}")]
     Full(String),
     /// The log is sealed and continues at the successor.
+    #[error("journal sealed, continues at {}", .0.0)]
     Sealed(Successor),
     /// [`Journal::trim`] has removed the slot.
+    #[error("journal trimmed, begins at slot {first}")]
     Trimmed {
         /// The first slot that can still be read.
         first: Slot,
     },
     /// Stored data is corrupt; it is never repaired silently. The text has the location and the
     /// remedy.
+    #[error("journal damaged: {0}")]
     Damaged(String),
     /// The database has lost or replaced an entry that it had acknowledged or returned to this
     /// client. The error is permanent for this client, whose member must stop serving.
+    #[error("the journal has lost entries: {0}")]
     Diverged(String),
     /// The journal is locked by another process, or belongs to another cluster or version. The text
     /// has the owner and the remedy.
+    #[error("{0}")]
     Occupied(String),
     /// The entry needs an encryption key that is not available. The text names the key and the
     /// remedy.
+    #[error("{0}")]
     Encrypted(String),
     /// A write or sync of the journal's disk failed, so its content is unknown. The error is
     /// permanent: the member must stop, and only opening the journal again shows what was stored.
+    #[error("the journal's disk failed: {0}")]
     Failed(String),
     /// Any other failure of the backend. The text is meant for the log.
+    #[error("journal unavailable: {0}")]
     Unavailable(String),
 }
-
-impl fmt::Display for JournalError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Full(reason) => write!(f, "journal full: {reason}"),
-            Self::Sealed(to) => write!(f, "journal sealed, continues at {}", to.0),
-            Self::Trimmed { first } => write!(f, "journal trimmed, begins at slot {first}"),
-            Self::Damaged(reason) => write!(f, "journal damaged: {reason}"),
-            Self::Diverged(reason) => write!(f, "the journal has lost entries: {reason}"),
-            Self::Occupied(reason) | Self::Encrypted(reason) => f.write_str(reason),
-            Self::Failed(reason) => write!(f, "the journal's disk failed: {reason}"),
-            Self::Unavailable(reason) => write!(f, "journal unavailable: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for JournalError {}
 
 /// Write-once slots of opaque bytes, in one gap-free sequence from slot 1.
 ///

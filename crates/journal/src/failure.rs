@@ -6,7 +6,6 @@
 //! stand in this crate because it is the lowest that starts threads and tasks.
 
 use std::any::Any;
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures::FutureExt;
@@ -14,11 +13,13 @@ use tokio::sync::watch;
 use tracing::{Instrument, Span};
 
 /// The reason why a running store cannot go on. Everything that it acknowledged is durable.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreFailure {
     /// A write or a sync of the file journal failed. The text names the file and the error.
+    #[error("{0}")]
     Disk(String),
     /// A thread or a task of the store panicked, so the store's state in memory cannot be trusted.
+    #[error("panic in {part}: {message}")]
     Panic {
         /// The thread or the task, such as "the commit loop".
         part: &'static str,
@@ -37,17 +38,6 @@ impl StoreFailure {
         Self::Panic { part, message }
     }
 }
-
-impl fmt::Display for StoreFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(what) => f.write_str(what),
-            Self::Panic { part, message } => write!(f, "panic in {part}: {message}"),
-        }
-    }
-}
-
-impl std::error::Error for StoreFailure {}
 
 /// Holds the first failure of one start of a store. Clones share it, and it is never reset.
 ///

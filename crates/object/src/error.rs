@@ -1,6 +1,5 @@
 //! Classifies failed requests by what is known about their effect.
 
-use std::fmt;
 use std::time::Duration;
 
 use journal::JournalError;
@@ -37,7 +36,8 @@ pub(crate) enum ErrorKind {
 }
 
 /// A failed request. The message contains no secret.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
 pub(crate) struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
@@ -96,14 +96,6 @@ impl Error {
         JournalError::Occupied(self.message)
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl From<Error> for Failure {
     fn from(Error { kind, message }: Error) -> Self {

@@ -1,10 +1,11 @@
 //! The error of all work on a store at rest.
 
+use std::io;
 use std::path::Path;
-use std::{fmt, io};
 
 /// The reason for which a store cannot be used, with the location and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct StoreError(pub String);
 
 impl StoreError {
@@ -14,14 +15,6 @@ impl StoreError {
         Self(format!("cannot use {}: {error}", path.display()))
     }
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for StoreError {}
 
 impl From<engine::OpenError> for StoreError {
     fn from(error: engine::OpenError) -> Self {

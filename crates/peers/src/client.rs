@@ -372,13 +372,6 @@ impl Body for RequestBody {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the peer connection is closed")]
 struct Closed;
-
-impl fmt::Display for Closed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the peer connection is closed")
-    }
-}
-
-impl std::error::Error for Closed {}

@@ -2,7 +2,6 @@
 //! no entries, so the peer connection does not tell.
 
 use std::error::Error;
-use std::fmt;
 use std::time::Duration;
 
 use boxed::boxed;
@@ -116,27 +115,18 @@ impl Peers for Inquirer {
 }
 
 /// The reason why a member's progress is not known.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The member has no address to ask at.
+    #[error("it has no peer URL")]
     NoUrl,
     /// None of its URLs answered in time.
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// All of its URLs failed. This is the last failure.
+    #[error("{0}")]
     Failed(Box<dyn Error + Send + Sync>),
 }
-
-impl fmt::Display for FetchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoUrl => f.write_str("it has no peer URL"),
-            Self::Timeout(limit) => write!(f, "no response within {limit:?}"),
-            Self::Failed(error) => error.fmt(f),
-        }
-    }
-}
-
-impl Error for FetchError {}
 
 /// Asks at all of a member's `urls` at once, and returns the first response; null if the member
 /// does not tell.

@@ -1,7 +1,6 @@
 //! Errors and warnings of the server, classified by SQLSTATE and by the place in its source, never
 //! by their text: messages come in the server's language.
 
-use std::fmt;
 use std::time::Duration;
 
 use journal::{JournalError, remote};
@@ -50,21 +49,14 @@ pub enum FailureKind {
 }
 
 /// A classified error with a message for the operator.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct Failure {
     /// The class of the error.
     pub kind: FailureKind,
     /// The cause and the remedy. Never contains a password.
     pub text: String,
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.text.fmt(f)
-    }
-}
-
-impl std::error::Error for Failure {}
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, text: impl Into<String>) -> Self {

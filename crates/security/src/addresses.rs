@@ -1,23 +1,15 @@
 //! Compares the certificate of a member that connects to the peer port with the address that it
 //! connects from, as etcd does. DNS names are looked up; wildcards cannot be.
 
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use rustls::pki_types::CertificateDer;
 use tls::Certificate;
 
 /// A member's certificate is not valid for the address that it connects from.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct AddressMismatch(String);
-
-impl fmt::Display for AddressMismatch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for AddressMismatch {}
 
 /// Checks the leaf certificate's SANs against the remote address. A certificate without SANs
 /// passes.

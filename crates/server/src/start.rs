@@ -25,7 +25,6 @@ mod store;
 mod supplier;
 pub(crate) mod values;
 
-use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -73,16 +72,9 @@ const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
 pub const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// A startup error. The message gives the cause and the remedy.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct StartError(pub(crate) String);
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for StartError {}
 
 impl StartError {
     /// The log cannot be opened, which the program finds before it starts a member.

@@ -2,7 +2,6 @@
 //! compaction that the other store has not finished is finished here. As in etcd, the members are
 //! not taken over, because a restored store starts a cluster of its own.
 
-use std::fmt;
 use std::sync::Arc;
 
 use crate::command::ImportedAuth;
@@ -13,35 +12,20 @@ use crate::outcome::Alarm;
 use crate::state::{RevisionOverflow, State};
 
 /// The reason for which the contents are not a valid state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImportError {
     /// A record has an invalid revision.
-    Record(LoadError),
+    #[error(transparent)]
+    Record(#[from] LoadError),
     /// A record has no key.
+    #[error("record {}_{} has no key", .0.main, .0.sub)]
     NoKey(ModRevision),
     /// A lease exists twice, or has an invalid id or time to live.
+    #[error("lease {:016x} is invalid or exists twice", .0.0)]
     Lease(LeaseId),
     /// The revision is too large.
+    #[error("{0}")]
     Revision(RevisionOverflow),
-}
-
-impl fmt::Display for ImportError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Record(error) => error.fmt(f),
-            Self::NoKey(at) => write!(f, "record {}_{} has no key", at.main, at.sub),
-            Self::Lease(id) => write!(f, "lease {:016x} is invalid or exists twice", id.0),
-            Self::Revision(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for ImportError {}
-
-impl From<LoadError> for ImportError {
-    fn from(error: LoadError) -> Self {
-        Self::Record(error)
-    }
 }
 
 /// Receives the contents. Records, leases and the rest may be added in any order.

@@ -6,7 +6,6 @@
 //! state leaves the loader without that comparison. An incremental checkpoint leaves the keys out
 //! of it, because hashing them would read every value file.
 
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -22,36 +21,19 @@ use crate::outcome::Alarm;
 use crate::state::State;
 
 /// The reason for which a checkpoint could not be loaded.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     /// A block is damaged or was written by a newer version. The offset is that in the checkpoint.
-    Block(DecodeError),
+    #[error(transparent)]
+    Block(#[from] DecodeError),
     /// All blocks are valid, but the loaded state has another digest than the one that was written.
+    #[error("its digest is {written}, that of the loaded state {loaded}")]
     Digest {
         /// The digest in the checkpoint.
         written: Digest,
         /// The digest of the loaded state.
         loaded: Digest,
     },
-}
-
-impl fmt::Display for CheckpointError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Block(error) => error.fmt(f),
-            Self::Digest { written, loaded } => {
-                write!(f, "its digest is {written}, that of the loaded state {loaded}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for CheckpointError {}
-
-impl From<DecodeError> for CheckpointError {
-    fn from(error: DecodeError) -> Self {
-        Self::Block(error)
-    }
 }
 
 /// The number of records that are loaded at once.

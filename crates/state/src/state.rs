@@ -533,13 +533,6 @@ impl fmt::Debug for State {
 }
 
 /// No revision is left above this one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no revision is left after {0} and as many more")]
 pub struct RevisionOverflow(pub Revision);
-
-impl fmt::Display for RevisionOverflow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no revision is left after {} and as many more", self.0)
-    }
-}
-
-impl std::error::Error for RevisionOverflow {}

@@ -1,13 +1,15 @@
 //! Why a text file cannot be read, and what to do about it.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::LIMIT;
 
+const REMEDY: &str = "save the file as UTF-8";
+
 /// A file that cannot be read, and why. It never shows what the file holds, except one byte.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {cause}")]
 pub struct Error {
     /// The file.
     pub path: PathBuf,
@@ -16,15 +18,19 @@ pub struct Error {
 }
 
 /// The fault of a file. Lines count from 1.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Cause {
     /// The system does not let it be read.
+    #[error("{0}")]
     Io(io::Error),
     /// It is larger than [`LIMIT`].
+    #[error("is larger than {} MiB: is it the right file?", LIMIT >> 20)]
     TooLarge,
     /// It holds nothing where something is needed.
+    #[error("is empty")]
     Empty,
     /// A byte that is not UTF-8, as in a file saved in a Windows or Latin code page.
+    #[error("line {line}: the byte 0x{byte:02X} is not UTF-8: {REMEDY}")]
     NotUtf8 {
         /// Where it is.
         line: usize,
@@ -32,13 +38,16 @@ pub enum Cause {
         byte: u8,
     },
     /// The mark at its start says UTF-16, and the rest is not.
+    #[error("line {line}: not UTF-16, which the file's byte order mark says: {REMEDY}")]
     NotUtf16 {
         /// Where that shows.
         line: usize,
     },
     /// Every other byte is null: UTF-16 without a mark, or UTF-32.
+    #[error("is UTF-16 without a byte order mark, or UTF-32: {REMEDY}")]
     Unmarked,
     /// A null byte, which no text has.
+    #[error("line {line}: a null byte: is it the right file? If it is, {REMEDY}")]
     Binary {
         /// Where it is.
         line: usize,
@@ -73,40 +82,3 @@ impl From<io::ErrorKind> for Cause {
         Self::Io(kind.into())
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.path.display(), self.cause)
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const REMEDY: &str = "save the file as UTF-8";
-        match self {
-            Self::Io(error) => error.fmt(f),
-            Self::TooLarge => {
-                write!(f, "is larger than {} MiB: is it the right file?", LIMIT >> 20)
-            }
-            Self::Empty => f.write_str("is empty"),
-            Self::NotUtf8 { line, byte } => {
-                write!(f, "line {line}: the byte 0x{byte:02X} is not UTF-8: {REMEDY}")
-            }
-            Self::NotUtf16 { line } => {
-                write!(
-                    f,
-                    "line {line}: not UTF-16, which the file's byte order mark says: {REMEDY}"
-                )
-            }
-            Self::Unmarked => {
-                write!(f, "is UTF-16 without a byte order mark, or UTF-32: {REMEDY}")
-            }
-            Self::Binary { line } => {
-                write!(f, "line {line}: a null byte: is it the right file? If it is, {REMEDY}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for Error {}
-impl std::error::Error for Cause {}

@@ -33,16 +33,9 @@ pub struct Certificate<'a> {
 }
 
 /// Bytes that are not a certificate. The text names the first fault, such as "invalid version".
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct MalformedCertificate(&'static str);
-
-impl std::fmt::Display for MalformedCertificate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for MalformedCertificate {}
 
 impl<'a> Certificate<'a> {
     /// Parses one DER certificate.

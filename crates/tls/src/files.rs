@@ -1,7 +1,6 @@
 //! Extracts certificates and keys from a PEM file. An error message is meant to follow the file
 //! name, and suggests a command where one can fix the problem.
 
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
@@ -28,23 +27,40 @@ const WRONG_LABELS: [(&str, &str); 4] = [
 const REQUEST: &str = "holds a request for a certificate: use the signed certificate";
 
 /// The reason for which a file has no usable certificate or key. Its text follows the file's name.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum PemError {
     /// A certificate is wanted, and the file has a key.
+    #[error("holds a key and no certificate; are the two files swapped?")]
     KeyInsteadOfCertificate,
     /// A key is wanted, and the file has a certificate.
+    #[error("holds a certificate and no key; are the two files swapped?")]
     CertificateInsteadOfKey,
     /// The key is protected by a password.
+    #[error(
+        "its key is encrypted, which is not supported: decrypt it with \
+         'openssl pkey -in FILE -out NEW', and protect the file by its mode"
+    )]
     EncryptedKey,
     /// The key is in the format of OpenSSH.
+    #[error(
+        "its key is in the format of OpenSSH: make one with 'openssl genpkey', or convert \
+         a copy with 'ssh-keygen -p -m PEM -f COPY'"
+    )]
     OpenSshKey,
     /// The key is damaged, or of a type or size that is not supported.
+    #[error(
+        "its key cannot be used: it is damaged, or neither RSA of 1024 bits or more, ECDSA \
+         on P-224, P-256, P-384 or P-521, nor Ed25519"
+    )]
     UnusableKey,
     /// The file has a format that is often mistaken for the right one. The text has the remedy.
+    #[error("{0}")]
     KnownMistake(&'static str),
     /// A block cannot be decoded.
+    #[error("is damaged: {0}")]
     Damaged(MalformedBlock),
     /// The file has only other blocks.
+    #[error("holds {label} and no {wanted}")]
     OtherBlock {
         /// The label of the first one.
         label: String,
@@ -52,45 +68,15 @@ pub enum PemError {
         wanted: &'static str,
     },
     /// The file has nothing but white space.
+    #[error("is empty")]
     Empty,
     /// The file has no block.
+    #[error("is not PEM: it holds no {wanted}")]
     NotPem {
         /// What is wanted.
         wanted: &'static str,
     },
 }
-
-impl fmt::Display for PemError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::KeyInsteadOfCertificate => {
-                f.write_str("holds a key and no certificate; are the two files swapped?")
-            }
-            Self::CertificateInsteadOfKey => {
-                f.write_str("holds a certificate and no key; are the two files swapped?")
-            }
-            Self::EncryptedKey => f.write_str(
-                "its key is encrypted, which is not supported: decrypt it with \
-                 'openssl pkey -in FILE -out NEW', and protect the file by its mode",
-            ),
-            Self::OpenSshKey => f.write_str(
-                "its key is in the format of OpenSSH: make one with 'openssl genpkey', or convert \
-                 a copy with 'ssh-keygen -p -m PEM -f COPY'",
-            ),
-            Self::UnusableKey => f.write_str(
-                "its key cannot be used: it is damaged, or neither RSA of 1024 bits or more, ECDSA \
-                 on P-224, P-256, P-384 or P-521, nor Ed25519",
-            ),
-            Self::KnownMistake(why) => f.write_str(why),
-            Self::Damaged(block) => write!(f, "is damaged: {block}"),
-            Self::OtherBlock { label, wanted } => write!(f, "holds {label} and no {wanted}"),
-            Self::Empty => f.write_str("is empty"),
-            Self::NotPem { wanted } => write!(f, "is not PEM: it holds no {wanted}"),
-        }
-    }
-}
-
-impl std::error::Error for PemError {}
 
 /// The certificates of a file.
 #[derive(Debug, Default)]

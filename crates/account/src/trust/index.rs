@@ -7,7 +7,6 @@
 //! `clients.of`. A guest must ask for that account by name, and cannot be passed on to a third.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
@@ -66,13 +65,19 @@ enum Clue<'a> {
 }
 
 /// Why a client opens no account. This is for the host's log, and never for the client.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The server name is not that of an active account.
+    #[error("no active account is called {0:?}; see 'meridian account list'")]
     NoSuchAccount(String),
     /// The account that was named, or the one whose CA the certificate names, does not trust it.
+    #[error("for the account {0}, its {1}")]
     NotTrusted(Name, VerifyError),
     /// No active account knows the certificate with this subject, or its issuer.
+    #[error(
+        "no active account trusts its certificate ({subject}) or its issuer ({issuer}); \
+         get one with 'meridian account credentials'"
+    )]
     Unknown {
         /// The certificate's subject.
         subject: String,
@@ -80,10 +85,19 @@ pub enum Refusal {
         issuer: String,
     },
     /// These two accounts both trust it.
+    #[error(
+        "the accounts {0} and {1} both trust its certificate; give each its own CA, \
+         or clients.names with no name in common"
+    )]
     Ambiguous(Name, Name),
     /// Too many accounts have a CA with the name of its issuer.
+    #[error(
+        "more than {MAX_CANDIDATES} accounts have a CA with the name of its issuer; \
+         sign it again with an authority key identifier"
+    )]
     TooManyCandidates,
     /// There is no certificate, there are too many, or one cannot be parsed.
+    #[error("it must present 1 to {MAX_CHAIN} certificates, all of which can be parsed")]
     Malformed,
 }
 
@@ -324,35 +338,3 @@ fn trusts_the_same(one: &Account, other: &Account) -> bool {
         && one.document.clients == other.document.clients
         && one.authorities == other.authorities
 }
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSuchAccount(name) => {
-                write!(f, "no active account is called {name:?}; see 'meridian account list'")
-            }
-            Self::NotTrusted(name, error) => write!(f, "for the account {name}, its {error}"),
-            Self::Unknown { subject, issuer } => write!(
-                f,
-                "no active account trusts its certificate ({subject}) or its issuer ({issuer}); \
-                 get one with 'meridian account credentials'"
-            ),
-            Self::Ambiguous(one, other) => write!(
-                f,
-                "the accounts {one} and {other} both trust its certificate; give each its own CA, \
-                 or clients.names with no name in common"
-            ),
-            Self::TooManyCandidates => write!(
-                f,
-                "more than {MAX_CANDIDATES} accounts have a CA with the name of its issuer; \
-                 sign it again with an authority key identifier"
-            ),
-            Self::Malformed => write!(
-                f,
-                "it must present 1 to {MAX_CHAIN} certificates, all of which can be parsed"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for Refusal {}

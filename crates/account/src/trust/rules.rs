@@ -1,7 +1,5 @@
 //! What one account trusts: its own CAs, pinned certificates, and CAs of the operator's.
 
-use std::fmt;
-
 use rustls::pki_types::CertificateDer;
 use tls::{Cause, Certificate, Purpose, Roots, Seconds, VerifyError};
 
@@ -30,7 +28,8 @@ pub(super) struct Signer {
 }
 
 /// A fault in the `clients` of a document. The text names the field and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct ClientsError(String);
 
 /// Checks that a host can use all of `clients`.
@@ -219,11 +218,3 @@ fn roots<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'static>>
     }
     roots
 }
-
-impl fmt::Display for ClientsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for ClientsError {}

@@ -12,7 +12,8 @@ pub type KeyExpiries = BTreeMap<String, Option<SystemTime>>;
 
 /// A place that a rotation has to examine or write has failed. The rotation shows the text to the
 /// operator, calls no key unused, and tries again in its next step.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct StorageError(String);
 
 impl StorageError {
@@ -22,14 +23,6 @@ impl StorageError {
         Self(message.to_string())
     }
 }
-
-impl fmt::Display for StorageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for StorageError {}
 
 /// The cluster as one member sees it.
 #[derive(Clone, Debug, Default)]

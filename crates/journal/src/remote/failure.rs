@@ -1,22 +1,25 @@
 //! Why a request to a database failed, split by what is known of its effect.
 
-use std::fmt;
 use std::time::Duration;
 
 use crate::JournalError;
 
 /// The failure of a backend request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The database is full. Nothing was written, and nothing can be written later by this request.
+    #[error("{0}")]
     NoRoom(String),
     /// The database is throttling for this long. Nothing was written, and nothing can be written
     /// later by this request.
+    #[error("{1}")]
     Busy(Duration, String),
     /// The request may have taken effect, or still take effect.
+    #[error("{0}")]
     Unknown(String),
     /// The request is refused, and retries will be until an operator intervenes.
-    Refused(JournalError),
+    #[error(transparent)]
+    Refused(#[from] JournalError),
 }
 
 impl Failure {
@@ -40,23 +43,6 @@ impl Failure {
         }
     }
 }
-
-impl From<JournalError> for Failure {
-    fn from(why: JournalError) -> Self {
-        Self::Refused(why)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoRoom(why) | Self::Busy(_, why) | Self::Unknown(why) => f.write_str(why),
-            Self::Refused(why) => why.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for Failure {}
 
 pub(super) fn unavailable(why: impl Into<String>) -> JournalError {
     JournalError::Unavailable(why.into())

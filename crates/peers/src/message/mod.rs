@@ -2,7 +2,6 @@
 
 mod places;
 
-use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,16 +26,9 @@ use wire::peer as pb;
 const UNSTATED_HEARTBEAT: Duration = Duration::from_millis(100);
 
 /// A message that is malformed, or that this version does not know. Holds which one it was.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot decode {0}: the members run incompatible versions")]
 pub struct UnknownMessage(pub(super) &'static str);
-
-impl fmt::Display for UnknownMessage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot decode {}: the members run incompatible versions", self.0)
-    }
-}
-
-impl std::error::Error for UnknownMessage {}
 
 /// The first request of a peer connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,17 +28,25 @@ pub(super) const REPLACED: &str = "replaced";
 pub type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
 /// The reason why an archive cannot be read or a store cannot be filled.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The host has no `--archive`.
+    #[error(
+        "the service has no archive, which is where earlier states are kept: start every \
+         host with the same --archive, which keeps them from then on"
+    )]
     NoArchive,
     /// No place has a state of the store. The text has the remedy.
+    #[error("{0}")]
     NothingLeft(String),
     /// An earlier state was chosen for a store that has lost nothing, which takes a rollback.
+    #[error("the account has lost nothing")]
     Whole,
     /// The request cannot be carried out as it is. The text has the remedy.
+    #[error("{0}")]
     Refused(String),
     /// A place has failed, and the same request may succeed later.
+    #[error("{0}")]
     Failed(String),
 }
 
@@ -47,21 +55,6 @@ impl HistoryError {
         Self::Failed(why.to_string())
     }
 }
-
-impl fmt::Display for HistoryError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoArchive => f.write_str(
-                "the service has no archive, which is where earlier states are kept: start every \
-                 host with the same --archive, which keeps them from then on",
-            ),
-            Self::Whole => f.write_str("the account has lost nothing"),
-            Self::NothingLeft(why) | Self::Refused(why) | Self::Failed(why) => f.write_str(why),
-        }
-    }
-}
-
-impl std::error::Error for HistoryError {}
 
 impl From<StoreError> for HistoryError {
     fn from(error: StoreError) -> Self {

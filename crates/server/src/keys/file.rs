@@ -1,6 +1,5 @@
 //! Turns the file of `--encryption-config` into providers.
 
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,16 +9,9 @@ use encryption::{Encryption, Provider};
 use super::kms::{IfAbsent, Plugin};
 
 /// The keys cannot be loaded. The message names the file, and the line or the plugin.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct KeysError(String);
-
-impl fmt::Display for KeysError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for KeysError {}
 
 /// Reads the file and generates a data key. Blocks until a KMS plugin has appeared and answered.
 /// Without a file, nothing is encrypted.

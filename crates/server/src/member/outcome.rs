@@ -1,7 +1,5 @@
 //! The ways in which a member ends.
 
-use std::fmt;
-
 use engine::{Engine, OpenError, StopReason};
 use journal::{JournalError, StoreFailure};
 
@@ -26,22 +24,40 @@ pub enum Stopped {
 
 /// The reason why a member did not start or could not go on. The message gives the cause and the
 /// remedy.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum MemberError {
     /// It did not start, because a setting, a file or an address is wrong.
+    #[error("{0}")]
     Refused(String),
     /// See [`DIVERGED`]. The text describes the lost entries.
+    #[error(
+        "{0}. This member serves no requests until it and the database agree. If the \
+         database server or backup that has these entries can be recovered, stop all \
+         members, recover it and start them. Otherwise run `meridian repair` with this \
+         member's flags: it shows what would be lost, and continues the cluster from \
+         either the database or this member's state. If the cluster has been repaired \
+         since, start this member again"
+    )]
     Diverged(String),
     /// The store is older than its archive, or a copy of one that runs; on a host, also older than
     /// its member knows it to be. The text has the remedy, and the exit code is [`DIVERGED`].
+    #[error("{0}")]
     Outdated(String),
     /// It did not start, because the other stores of its process leave too little memory.
+    #[error("{}", OpenError::NoRoom)]
     NoRoom,
     /// The journal takes no further entries from it. The log has the cause.
+    #[error("the commit loop ended: the journal rejects appends")]
     Rejected,
     /// A newer process has started as this member. The log says where.
+    #[error(
+        "a newer process has started as this member, and a member has only one. Do not \
+         start this one again as it is: that would end the other. If both are meant to \
+         run, give this one its own --name and peer URL, and an empty --data-dir"
+    )]
     Displaced,
     /// Its disk failed, or a part of it panicked.
+    #[error("{0}")]
     Failed(StoreFailure),
 }
 
@@ -60,33 +76,6 @@ impl MemberError {
         }
     }
 }
-
-impl fmt::Display for MemberError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(why) | Self::Outdated(why) => f.write_str(why),
-            Self::Diverged(why) => write!(
-                f,
-                "{why}. This member serves no requests until it and the database agree. If the \
-                 database server or backup that has these entries can be recovered, stop all \
-                 members, recover it and start them. Otherwise run `meridian repair` with this \
-                 member's flags: it shows what would be lost, and continues the cluster from \
-                 either the database or this member's state. If the cluster has been repaired \
-                 since, start this member again"
-            ),
-            Self::NoRoom => OpenError::NoRoom.fmt(f),
-            Self::Rejected => f.write_str("the commit loop ended: the journal rejects appends"),
-            Self::Displaced => f.write_str(
-                "a newer process has started as this member, and a member has only one. Do not \
-                 start this one again as it is: that would end the other. If both are meant to \
-                 run, give this one its own --name and peer URL, and an empty --data-dir",
-            ),
-            Self::Failed(failure) => failure.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for MemberError {}
 
 impl From<OpenError> for MemberError {
     fn from(why: OpenError) -> Self {

@@ -6,7 +6,6 @@
 //! state.
 
 use std::collections::{HashMap, HashSet};
-use std::fmt;
 use std::hash::BuildHasherDefault;
 
 use bytes::{Bytes, BytesMut};
@@ -18,25 +17,16 @@ use crate::ids::{LeaseId, ModRevision, Revision};
 use crate::mvcc::{IdentityHasher, KeyHash, KvRef, LoadError, MAX_CHANGES, RecordHasher};
 
 /// The reason for which the records cannot be streamed into a checkpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StreamError {
     /// They are not a valid store.
+    #[error("{0}")]
     Invalid(LoadError),
     /// They have to be loaded into a state, because the other store has not finished its compaction
     /// or has no keys.
+    #[error("the records have to be loaded into a state")]
     NeedsState,
 }
-
-impl fmt::Display for StreamError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Invalid(error) => error.fmt(f),
-            Self::NeedsState => f.write_str("the records have to be loaded into a state"),
-        }
-    }
-}
-
-impl std::error::Error for StreamError {}
 
 /// Two hashes of a key with random seeds. They stand for the key, since two keys are all but
 /// certain to differ in one of them.

@@ -6,16 +6,19 @@
 pub(crate) mod fields;
 pub(crate) mod import;
 
-use std::fmt;
 use std::sync::Arc;
 
 pub(crate) use basics::varint::put as put_unsigned;
 use bytes::{BufMut, Bytes};
 
 /// The reason for which bytes could not be decoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// A newer version has written something that this one does not know.
+    #[error(
+        "{what} {found} at byte {offset} was made by a newer version; \
+         this one understands up to {understood}"
+    )]
     Newer {
         /// The kind of thing, such as a command.
         what: &'static str,
@@ -27,6 +30,7 @@ pub enum DecodeError {
         offset: usize,
     },
     /// The bytes are damaged.
+    #[error("damaged at byte {offset}: {what}")]
     Damaged {
         /// The fault.
         what: &'static str,
@@ -34,21 +38,6 @@ pub enum DecodeError {
         offset: usize,
     },
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Newer { what, found, understood, offset } => write!(
-                f,
-                "{what} {found} at byte {offset} was made by a newer version; \
-                 this one understands up to {understood}"
-            ),
-            Self::Damaged { what, offset } => write!(f, "damaged at byte {offset}: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 /// Reads a buffer from its start. Strings are slices of the buffer.
 #[derive(Clone)]

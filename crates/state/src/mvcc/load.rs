@@ -1,6 +1,5 @@
 //! Builds a store from the records of another.
 
-use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use super::compaction::Compaction;
@@ -14,25 +13,15 @@ use super::view::{Sizes, View};
 use crate::ids::{ModRevision, Revision};
 
 /// The reason for which records are not a valid store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// The revision of a record is not greater than that of the record before.
+    #[error("record {}_{} is not newer than the record before it", .0.main, .0.sub)]
     OutOfOrder(ModRevision),
     /// The revision of a record is greater than the store's, or invalid.
+    #[error("record {}_{} is not within the revisions of the store", .0.main, .0.sub)]
     OutOfBounds(ModRevision),
 }
-
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (what, at) = match self {
-            Self::OutOfOrder(at) => ("not newer than the record before it", at),
-            Self::OutOfBounds(at) => ("not within the revisions of the store", at),
-        };
-        write!(f, "record {}_{} is {what}", at.main, at.sub)
-    }
-}
-
-impl std::error::Error for LoadError {}
 
 /// Builds a store from the records of another. Until it is finished it needs up to 60 bytes for
 /// each key in addition to the store.

@@ -55,9 +55,10 @@ pub trait ValueFile: Send + Sync {
 }
 
 /// The reason for which a [`ValueFile`] has not returned a value.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ValueReadError {
     /// The operating system has not delivered the block.
+    #[error("cannot read {path} at byte {offset}: {error}")]
     Io {
         /// The value file.
         path: PathBuf,
@@ -67,6 +68,7 @@ pub enum ValueReadError {
         error: std::io::Error,
     },
     /// A new member has not got the file yet, and cannot get it now.
+    #[error("cannot fetch {path} from the shared checkpoint: {cause}")]
     NotFetched {
         /// The value file.
         path: PathBuf,
@@ -74,6 +76,7 @@ pub enum ValueReadError {
         cause: String,
     },
     /// The block is not the one that was written there.
+    #[error("{path} is damaged at byte {offset}: a block's checksum does not match")]
     Checksum {
         /// The value file.
         path: PathBuf,
@@ -82,27 +85,13 @@ pub enum ValueReadError {
     },
 }
 
-impl fmt::Display for ValueReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io { path, offset, error } => {
-                write!(f, "cannot read {} at byte {offset}: {error}", path.display())
-            }
-            Self::NotFetched { path, cause } => {
-                write!(f, "cannot fetch {} from the shared checkpoint: {cause}", path.display())
-            }
-            Self::Checksum { path, offset } => {
-                let path = path.display();
-                write!(f, "{path} is damaged at byte {offset}: a block's checksum does not match")
-            }
-        }
-    }
-}
-
-impl std::error::Error for ValueReadError {}
-
 /// A version of a key whose value cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the value of key \"{}\" at revision {} cannot be read: {cause}",
+    .key.escape_ascii(),
+    .at.main
+)]
 pub struct DamagedValue {
     /// The key.
     pub key: Bytes,
@@ -113,16 +102,6 @@ pub struct DamagedValue {
     /// True if the value is intact and only out of reach, so that a later read may succeed.
     pub is_passing: bool,
 }
-
-impl fmt::Display for DamagedValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, at, cause, .. } = self;
-        let key = key.escape_ascii();
-        write!(f, "the value of key \"{key}\" at revision {} cannot be read: {cause}", at.main)
-    }
-}
-
-impl std::error::Error for DamagedValue {}
 
 /// A value. Its length is always at hand; its bytes may have to be read from disk.
 #[derive(Clone, Copy)]

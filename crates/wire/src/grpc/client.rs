@@ -6,7 +6,6 @@
 //! Nothing here has a time-out or repeats a call: only the caller knows how long an answer may
 //! take, and whether a request may be made twice.
 
-use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -22,13 +21,16 @@ use tokio::task::AbortHandle;
 use super::{ByteStream, Code, Decoder, Status};
 
 /// Why a call has no response, or no further one.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The connection failed, the request could not be made, or a message is not of its type.
+    #[error("{0}")]
     Transport(Box<dyn std::error::Error + Send + Sync>),
     /// The server answered with this HTTP status, but did not end the call as gRPC does.
+    #[error("the response is not gRPC")]
     NotGrpc(StatusCode),
     /// The prefix of a message exceeds the caller's limit, or has a flag that was not agreed on.
+    #[error("{}", .why.message)]
     Framing {
         /// The HTTP status of the response.
         http: StatusCode,
@@ -36,6 +38,7 @@ pub enum Error {
         why: Status,
     },
     /// The server ended the call with this status.
+    #[error("{} (gRPC code {})", .0.message, .0.code as u8)]
     Failed(Status),
 }
 
@@ -44,21 +47,6 @@ impl Error {
         Self::Transport(Box::new(error))
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Transport(error) => error.fmt(f),
-            Self::NotGrpc(_) => f.write_str("the response is not gRPC"),
-            Self::Framing { why, .. } => f.write_str(&why.message),
-            Self::Failed(Status { code, message }) => {
-                write!(f, "{message} (gRPC code {})", *code as u8)
-            }
-        }
-    }
-}
-
-impl std::error::Error for Error {}
 
 /// The settings of a connection that stays open and carries much data.
 #[derive(Clone, Copy, Debug)]

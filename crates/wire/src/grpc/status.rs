@@ -1,7 +1,6 @@
 //! gRPC status codes and messages, and their encoding in trailers.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode;
@@ -55,7 +54,8 @@ codes! {
 }
 
 /// The result of a gRPC call.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("rpc error: code = {} desc = {message}", .code.name())]
 pub struct Status {
     /// Sent as `grpc-status`.
     pub code: Code,
@@ -108,14 +108,6 @@ impl Status {
         trailers
     }
 }
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "rpc error: code = {} desc = {}", self.code.name(), self.message)
-    }
-}
-
-impl std::error::Error for Status {}
 
 /// gRPC's escape: every byte outside printable ASCII, and `%`, as `%XX`.
 fn percent_encode(message: &str) -> Cow<'_, str> {
