@@ -15,10 +15,10 @@ use boxed::boxed;
 use config::Config;
 use journal::remote::Outage;
 use observe::journal::SharedJournal;
-use observe::limits::Limit;
 use observe::usage::Report;
 use tokio::time::Instant;
 use wire::doctor::{Diagnosis, Summary, WentBack};
+use wire::grpc::Limit;
 
 use crate::asker::{Asker, PATIENCE};
 use crate::cached::Cached;

@@ -319,7 +319,7 @@ fn check_size(max: usize, length: usize) -> Result<(), Status> {
         return Ok(());
     }
     let text = format!("grpc: received message larger than max ({length} vs. {max})");
-    Err(Status::new(Code::ResourceExhausted, text))
+    Err(Status::too_large(text))
 }
 
 fn body_status(error: BodyError, max_message: usize) -> Status {
@@ -327,7 +327,7 @@ fn body_status(error: BodyError, max_message: usize) -> Status {
         BodyError::Invalid(cause) => invalid_json(cause),
         BodyError::TooLong => {
             let max = max_message.saturating_mul(JSON_PER_BYTE);
-            Status::new(Code::ResourceExhausted, format!("JSON request is larger than {max} bytes"))
+            Status::too_large(format!("JSON request is larger than {max} bytes"))
         }
         BodyError::Disconnected => Status::fixed(Code::Canceled, "context canceled"),
         BodyError::NoRoom(status) => status,

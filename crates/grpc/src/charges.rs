@@ -1,11 +1,11 @@
 //! Charges the calls of an account to its memory budget.
 
 use budget::{Charge, MemoryBudget, Purpose};
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Limit, Status};
 
 /// With this code, etcd's clients recognise the error and do not repeat the request.
 pub const TOO_MANY_REQUESTS: Status =
-    Status::fixed(Code::ResourceExhausted, "etcdserver: too many requests");
+    Status::fixed(Code::ResourceExhausted, "etcdserver: too many requests").at_limit(Limit::Queue);
 
 /// A request is in memory as it has arrived, and once more in its entry of the journal.
 const COPIES_OF_REQUEST: usize = 2;

@@ -44,7 +44,8 @@ pub use room::{RequestRoom, Seat};
 pub use security::Peer;
 pub use settings::Settings;
 pub use wire::grpc::{
-    ByteStream, Code, Decoder, MethodKind, PREFIX, Status, frame, frame_with, put_prefix,
+    ByteStream, Code, Decoder, Disclosure, Limit, MethodKind, PREFIX, Status, frame, frame_with,
+    put_prefix,
 };
 
 /// A response stream. Each message has its five-byte prefix, and a large one may come in several

@@ -13,7 +13,7 @@ use std::time::Duration;
 use budget::{Charge, MemoryBudget, Purpose};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Limit, Status};
 
 use super::charges::TOO_MANY_REQUESTS;
 
@@ -30,7 +30,8 @@ const TOO_SLOW: Status = Status::fixed(
     Code::Unavailable,
     "meridian: a large request arrived too slowly while others waited for its memory; send it \
      again, or raise --memory-limit",
-);
+)
+.at_limit(Limit::Queue);
 
 /// One connection's way to the memory that all large requests of a server share.
 #[derive(Clone)]

@@ -12,7 +12,7 @@ use std::thread;
 
 use bcrypt::Version;
 use tokio::sync::Semaphore;
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Limit, Status};
 
 use super::password_check::{MAX_BYTES, PasswordCheck, Progress};
 use super::queue::{FairQueue, Full, Limits, ThreadPermit, acquire};
@@ -170,4 +170,5 @@ fn busy(full: Full) -> Status {
              try again later, authenticate once and keep the token, or lower --bcrypt-cost"
         ),
     )
+    .at_limit(Limit::Logins)
 }

@@ -10,7 +10,7 @@
 //! machine decides what a command does.
 
 use budget::{Charge, Purpose};
-use grpc::{CallMemory, Code, Payload, Status, TOO_MANY_REQUESTS};
+use grpc::{CallMemory, Code, Limit, Payload, Status, TOO_MANY_REQUESTS};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
 };
@@ -33,7 +33,8 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
     Code::ResourceExhausted,
     "meridian: deleting so many keys at once needs more memory than --memory-limit leaves; delete \
      a part of the range and compact, or raise the limit",
-);
+)
+.at_limit(Limit::RequestMemory);
 
 /// What an account is charged for a call, besides its headers and messages.
 pub(super) const fn memory_of(method: Method) -> CallMemory {
@@ -86,7 +87,7 @@ pub(super) fn check_operations(
         "meridian: --memory-limit allows {most} operations and conditions in one transaction; \
          split it, or raise the limit"
     );
-    Err(Status::new(Code::ResourceExhausted, text))
+    Err(Status::new(Code::ResourceExhausted, text).at_limit(Limit::RequestMemory))
 }
 
 /// Sets memory aside for the values that a command keeps with `ignore_value`. Apply writes each of
@@ -139,7 +140,7 @@ async fn wait_for_copies<'a>(
             "meridian: the puts with ignore_value would copy {bytes} bytes of values, and one \
              transaction may copy {most}; split it"
         );
-        return Err(Status::new(Code::ResourceExhausted, text));
+        return Err(Status::new(Code::ResourceExhausted, text).at_limit(Limit::RequestMemory));
     }
 
     // No more than `most` is asked for, because a request for more than the semaphore has would

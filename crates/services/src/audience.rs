@@ -1,7 +1,5 @@
 //! Keeps the host out of what an account's clients are told, and out of their reach.
 
-use std::borrow::Cow;
-
 use futures::StreamExt;
 use grpc::{Code, Messages, Status};
 
@@ -16,11 +14,6 @@ const ROLLBACK_IS_THE_HOSTS: Status = Status::fixed(
     Code::FailedPrecondition,
     "meridian: the service's operator rolls an account back, with `meridian account rollback`",
 );
-
-/// How the engine's errors begin that go on with the words of the disk or the database.
-const NO_LEADER_BECAUSE: &str = "etcdserver: no leader (";
-/// The one internal error that is about the request.
-const UNDECODABLE: &str = "grpc: error unmarshalling request";
 
 /// Who makes the calls that a [`Services`](crate::Services) answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,23 +35,11 @@ impl Audience {
     /// The status as the caller may see it. The code stays, because clients retry by it.
     #[must_use]
     pub fn tell(self, status: Status) -> Status {
-        // A fixed message quotes nothing.
-        if self.sees_host() || matches!(status.message, Cow::Borrowed(_)) {
+        if self.sees_host() {
             return status;
         }
+        let Some(message) = status.disclosure.substitute() else { return status };
 
-        // The Lock and Election services wrap the engine's error in one with another code.
-        let message = match status.code {
-            _ if status.message.contains(NO_LEADER_BECAUSE) => {
-                "etcdserver: no leader (the account cannot use its storage at present)"
-            }
-            Code::DataLoss => "meridian: a value cannot be read; the service's operator sees why",
-            Code::Internal if status.message.starts_with(UNDECODABLE) => return status,
-            Code::Internal | Code::Unavailable => {
-                "meridian: the request has failed on the host; the service's operator sees why"
-            }
-            _ => return status,
-        };
         tracing::debug!(error = %status.message, "concealed an error from the client");
         Status::fixed(status.code, message)
     }
@@ -92,7 +73,8 @@ mod tests {
     fn a_tenant_gets_the_code_of_an_error_and_none_of_the_hosts_places() {
         let outage = Status::from(EngineError::Unavailable("db.internal:5432 refused".to_owned()));
         let errors = [
-            Status::new(Code::Unknown, outage.to_string()),
+            // The Lock and Election services give the engine's errors another code.
+            Status { code: Code::Unknown, ..outage.clone() },
             outage,
             EngineError::Damaged("/srv/db.internal/7.values".to_owned()).into(),
             Status::new(Code::Internal, "cannot create a snapshot: /srv/db.internal".to_owned()),
@@ -106,5 +88,7 @@ mod tests {
 
         let own_mistake = Status::new(Code::InvalidArgument, "the key \"a\" is wrong".to_owned());
         assert_eq!(Audience::Tenant.tell(own_mistake.clone()), own_mistake);
+        let undecodable = crate::decode::<()>(vec![0xff].into()).unwrap_err();
+        assert_eq!(Audience::Tenant.tell(undecodable.clone()), undecodable);
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use basics::Backoff;
 use bytes::Bytes;
 use engine::watch::Create;
-use grpc::{Code, Context, Status};
+use grpc::{Code, Context, Limit, Status};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use prost::Message;
@@ -285,7 +285,7 @@ async fn withdraw(session: Session, key: Bytes, create_revision: Revision) {
     let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     for _ in 0..WITHDRAW_ATTEMPTS {
         match session.transact(delete_if_unchanged(key.clone(), create_revision)).await {
-            Err(status) if status.message == "etcdserver: too many requests" => {}
+            Err(status) if status.limit == Some(Limit::Queue) => {}
             Err(_) if session.server.engine.stopping() => return,
             Err(status) => {
                 tracing::warn!(

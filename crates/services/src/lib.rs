@@ -52,7 +52,7 @@ pub use authorize::identity;
 use bytes::Bytes;
 pub use dashboard::DashboardSource;
 pub use dispatch::Services;
-use grpc::{Code, Payload, Status, frame};
+use grpc::{Code, Disclosure, Payload, Status, frame};
 pub use methods::Method;
 pub use moves::{MoveSteps, Mover};
 pub use pacing::{Admission, Lane, Pacer};
@@ -63,6 +63,7 @@ pub use version::{ETCD_VERSION, VERSION};
 fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(|error| {
         Status::new(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
+            .disclosing(Disclosure::Message)
     })
 }
 

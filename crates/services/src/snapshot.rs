@@ -14,7 +14,7 @@ use config::go_duration;
 use etcd_db::{Export, Member};
 use futures::stream;
 use futures::task::AtomicWaker;
-use grpc::{Code, Messages, PREFIX, Status, frame, put_prefix};
+use grpc::{Code, Limit, Messages, PREFIX, Status, frame, put_prefix};
 use observe::jobs;
 use observe::metrics::Metrics;
 use parking_lot::Mutex;
@@ -45,7 +45,8 @@ const TOO_SLOW: Status = Status::fixed(
     Code::ResourceExhausted,
     "meridian: the snapshot was read too slowly, and kept old data from being freed; read it \
      faster, or raise --memory-limit",
-);
+)
+.at_limit(Limit::HeldViews);
 
 /// Limits the number of concurrent snapshots.
 #[derive(Clone, Debug)]
@@ -115,6 +116,7 @@ fn busy() -> Status {
         Code::ResourceExhausted,
         format!("meridian: {MAX_CONCURRENT} snapshots are in progress; retry later"),
     )
+    .at_limit(Limit::Snapshots)
 }
 
 fn failed(error: &io::Error) -> Status {

@@ -4,7 +4,7 @@
 use basics::EngineError;
 use state::Refusal;
 
-use crate::grpc::{Code, Status};
+use crate::grpc::{Code, Disclosure, Limit, Status};
 
 /// More than `--max-request-bytes` once marshalled.
 pub const REQUEST_TOO_LARGE: Status =
@@ -105,7 +105,9 @@ impl From<Refusal> for Status {
             Refusal::LeaseExists => (FailedPrecondition, "etcdserver: lease already exists"),
             Refusal::LeaseTtlTooLarge => (OutOfRange, "etcdserver: too large lease TTL"),
             Refusal::NoSpace => {
-                (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
+                // The diagnosis finds a full store in the member's status.
+                let message = "etcdserver: mvcc: database space exceeded";
+                return Self { limit: None, ..Self::fixed(Code::ResourceExhausted, message) };
             }
             Refusal::DowngradeInProgress => {
                 (FailedPrecondition, "etcdserver: cluster has a downgrade job in progress")
@@ -184,7 +186,10 @@ fn auth(refusal: Refusal) -> Status {
         Refusal::AuthOldRevision => (InvalidArgument, "etcdserver: revision of auth store is old"),
         Refusal::InvalidAuthToken => (Code::Unauthenticated, "etcdserver: invalid auth token"),
         Refusal::InvalidAuthManagement => (InvalidArgument, "etcdserver: invalid auth management"),
-        Refusal::TooManyTokens => (Code::ResourceExhausted, "meridian: too many tokens are in use"),
+        Refusal::TooManyTokens => {
+            let message = "meridian: too many tokens are in use";
+            return Status::fixed(Code::ResourceExhausted, message).at_limit(Limit::Logins);
+        }
         Refusal::EmptyKey
         | Refusal::KeyNotFound
         | Refusal::ValueProvided
@@ -247,16 +252,18 @@ impl From<EngineError> for Status {
             EngineError::Stopped => STOPPED,
             // etcd returns a client-side error here, which gRPC reports as Unknown.
             EngineError::TooManyRequests => {
-                Self::fixed(Code::Unknown, "etcdserver: too many requests")
+                Self::fixed(Code::Unknown, "etcdserver: too many requests").at_limit(Limit::Queue)
             }
             EngineError::Timeout => Self::fixed(Code::Unavailable, "etcdserver: request timed out"),
             EngineError::NoSpace => Refusal::NoSpace.into(),
             EngineError::HeldBack(why) => {
                 Self::new(Code::FailedPrecondition, format!("meridian: {why}"))
+                    .at_limit(Limit::Level)
             }
             EngineError::Damaged(why) => Self::new(Code::DataLoss, format!("meridian: {why}")),
             EngineError::Unavailable(why) => {
                 Self::new(Code::Unavailable, format!("etcdserver: no leader ({why})"))
+                    .disclosing(Disclosure::StorageOutage)
             }
         }
     }

@@ -1,9 +1,10 @@
 //! Rules for clients: the limits that they run into, their watchers and their certificates.
 
 use observe::connections::Presented;
-use observe::limits::{Limit, Reached};
+use observe::limits::Reached;
 use security::Validity;
 use wire::doctor::Severity::{Notice, Warning};
+use wire::grpc::Limit;
 
 use super::files::Expiry;
 use crate::check::Check;

@@ -18,7 +18,7 @@ use observe::usage::{Point, PrefixUsage, Report, Size};
 use security::Validity;
 use state::{Alarm, AlarmType, Level, MemberId};
 use wire::doctor::{Diagnosis, Finding, Severity};
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Limit, Status};
 
 use super::format::quoted;
 use super::{evaluate, has_problem};
@@ -218,13 +218,14 @@ fn a_lasting_warning_does_not_have_the_database_inspected_more_often() {
 
 #[test]
 fn each_limit_has_a_finding() {
-    let exhausted = |text| running(|it| refuse(it, Status::fixed(Code::ResourceExhausted, text)));
+    let status = |limit| Status::fixed(Code::ResourceExhausted, "no room").at_limit(limit);
+    let exhausted = |limit| running(|it| refuse(it, status(limit)));
     assert_eq!(running(|it| refuse(it, EngineError::TooManyRequests)), "Warning overload");
-    assert_eq!(exhausted("a limit of tomorrow"), "Warning overload");
-    assert_eq!(exhausted("too many passwords"), "Warning logins");
-    assert_eq!(exhausted("16 snapshots are in progress"), "Warning snapshots");
-    assert_eq!(exhausted("the snapshot was read too slowly"), "Warning slow-reader");
-    assert_eq!(exhausted("--memory-limit allows 9 operations"), "Notice request-memory");
+    assert_eq!(exhausted(Limit::Other), "Warning overload");
+    assert_eq!(exhausted(Limit::Logins), "Warning logins");
+    assert_eq!(exhausted(Limit::Snapshots), "Warning snapshots");
+    assert_eq!(exhausted(Limit::HeldViews), "Warning slow-reader");
+    assert_eq!(exhausted(Limit::RequestMemory), "Notice request-memory");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use state::TokenDigest;
 use tokio::time::Instant;
-use wire::grpc::{Code, Status};
+use wire::grpc::{Code, Limit, Status};
 
 use super::digest;
 use super::shards::Shards;
@@ -69,7 +69,8 @@ impl Simple {
                      keep the token, or lower --auth-token-ttl",
                     self.max_live
                 ),
-            ));
+            )
+            .at_limit(Limit::Logins));
         }
         Ok(format!("{}.{index}", letters()?))
     }

@@ -8,7 +8,7 @@ use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 
 use engine::{HeldView, HeldViews};
-use grpc::{Code, Status};
+use grpc::{Code, Disclosure, Limit, Status};
 use state::{DamagedValue, Pause, Revision, Turn, View};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
@@ -57,11 +57,21 @@ impl Failure {
     /// The status of a call whose write is committed at `revision`. No code here makes a client
     /// repeat the call.
     pub(crate) fn after_write(self, revision: Revision) -> Status {
-        let Status { code, message } = self.into();
-        let code = if code == Code::Unavailable { Code::ResourceExhausted } else { code };
+        let status = Status::from(self);
         let effect =
             format!("the request has taken effect, and the store is at revision {revision}");
-        Status::new(code, format!("{message}; {effect}; only its response is lost"))
+        let message = format!("{}; {effect}; only its response is lost", status.message).into();
+        if status.code != Code::Unavailable {
+            return Status { message, ..status };
+        }
+
+        // The usual substitute would tell the clients of an account that the request has failed.
+        let disclosure = match status.disclosure {
+            Disclosure::Message => Disclosure::Message,
+            _ => Disclosure::LostResponse,
+        };
+        let limit = status.limit.or(Some(Limit::Other));
+        Status { code: Code::ResourceExhausted, message, disclosure, limit }
     }
 }
 
@@ -69,12 +79,9 @@ impl From<Failure> for Status {
     fn from(failure: Failure) -> Self {
         match failure {
             // The text is that of grpc-go.
-            Failure::TooLarge(length) => Self::new(
-                Code::ResourceExhausted,
-                format!(
-                    "grpc: trying to send message larger than max ({length} vs. {MAX_MESSAGE})"
-                ),
-            ),
+            Failure::TooLarge(length) => Self::too_large(format!(
+                "grpc: trying to send message larger than max ({length} vs. {MAX_MESSAGE})"
+            )),
             Failure::Unreadable(record) if record.is_passing => {
                 Self::new(Code::Unavailable, format!("meridian: {record}"))
             }
@@ -84,7 +91,8 @@ impl From<Failure> for Status {
                 Code::Unavailable,
                 "meridian: the response was read too slowly, and its revision has been compacted \
                  meanwhile",
-            ),
+            )
+            .at_limit(Limit::HeldViews),
             Failure::Interrupted => {
                 Self::fixed(Code::Internal, "meridian: internal error: the read task failed")
             }

@@ -118,7 +118,7 @@ impl Decoder {
         if length > self.limit {
             let text =
                 format!("grpc: received message larger than max ({length} vs. {})", self.limit);
-            return Err(Status::new(Code::ResourceExhausted, text));
+            return Err(Status::too_large(text));
         }
         match flag {
             0 => Ok(false),
@@ -145,7 +145,7 @@ pub fn decompressed(message: &[u8], limit: usize) -> Result<Bytes, Status> {
     }
     if out.len() > limit {
         let text = format!("grpc: received message after decompression larger than max {limit}");
-        return Err(Status::new(Code::ResourceExhausted, text));
+        return Err(Status::too_large(text));
     }
     Ok(out.into())
 }

@@ -3,12 +3,14 @@
 
 pub mod client;
 mod decoder;
+mod notes;
 mod status;
 
 use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
 pub use decoder::{Decoder, decompressed};
+pub use notes::{Disclosure, Limit};
 pub use status::{Code, Status};
 use tokio::io::{AsyncRead, AsyncWrite};
 

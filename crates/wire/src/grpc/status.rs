@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode;
 
+use super::notes::{Disclosure, Limit};
+
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
@@ -53,30 +55,74 @@ codes! {
     16 Unauthenticated "Unauthenticated",
 }
 
-/// The result of a gRPC call.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// The result of a gRPC call. Two are equal if a client cannot tell them apart.
+#[derive(Clone, Debug, Eq, thiserror::Error)]
 #[error("rpc error: code = {} desc = {message}", .code.name())]
 pub struct Status {
     /// Sent as `grpc-status`.
     pub code: Code,
     /// Sent as `grpc-message`.
     pub message: Cow<'static, str>,
+    /// What the clients of an account may learn of the message.
+    pub disclosure: Disclosure,
+    /// The limit of the member that has ended the call, if one has.
+    pub limit: Option<Limit>,
+}
+
+impl PartialEq for Status {
+    fn eq(&self, other: &Self) -> bool {
+        self.code == other.code && self.message == other.message
+    }
 }
 
 impl Status {
     /// Success.
     pub const OK: Self = Self::fixed(Code::Ok, "");
 
-    /// A status with a static message.
+    /// A status with a static message. That quotes nothing, so every client may see it.
     #[must_use]
     pub const fn fixed(code: Code, message: &'static str) -> Self {
-        Self { code, message: Cow::Borrowed(message) }
+        Self::with(code, Cow::Borrowed(message), Disclosure::Message)
     }
 
-    /// A status with a formatted message.
+    /// A status with a formatted message. If the code blames the server, the message is concealed
+    /// from the clients of an account, unless [`Self::disclosing`] says otherwise.
     #[must_use]
     pub const fn new(code: Code, message: String) -> Self {
-        Self { code, message: Cow::Owned(message) }
+        let disclosure = match code {
+            Code::DataLoss => Disclosure::UnreadableValue,
+            Code::Internal | Code::Unavailable => Disclosure::HostFailure,
+            _ => Disclosure::Message,
+        };
+        Self::with(code, Cow::Owned(message), disclosure)
+    }
+
+    const fn with(code: Code, message: Cow<'static, str>, disclosure: Disclosure) -> Self {
+        let limit = if matches!(code, Code::ResourceExhausted) { Some(Limit::Other) } else { None };
+        Self { code, message, disclosure, limit }
+    }
+
+    /// Sets what the clients of an account may learn.
+    #[must_use]
+    pub const fn disclosing(mut self, disclosure: Disclosure) -> Self {
+        self.disclosure = disclosure;
+        self
+    }
+
+    /// Names the limit that has ended the call.
+    #[must_use]
+    pub const fn at_limit(mut self, limit: Limit) -> Self {
+        self.limit = Some(limit);
+        self
+    }
+
+    /// The status for a message that is too large. That is the client's own mistake, and no limit
+    /// that an operator should look at.
+    #[must_use]
+    pub const fn too_large(message: String) -> Self {
+        let mut status = Self::new(Code::ResourceExhausted, message);
+        status.limit = None;
+        status
     }
 
     /// Adds the status to trailers, or to the headers of a trailers-only response.
