@@ -56,11 +56,13 @@ pub struct Failure {
     pub kind: FailureKind,
     /// The cause and the remedy. Never contains a password.
     pub text: String,
+    /// True if one of the attempts that `text` describes has ended with SQLSTATE 53300.
+    pub(crate) too_many_connections: bool,
 }
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into() }
+        Self { kind, text: text.into(), too_many_connections: false }
     }
 
     /// Returns true if the error is transient: a retry can succeed without an operator.
@@ -78,9 +80,9 @@ impl Failure {
         )
     }
 
-    /// True if the server has refused a connection because it has too many (SQLSTATE 53300).
+    /// True if the server has refused a connection because it has too many.
     pub(crate) fn is_out_of_connections(&self) -> bool {
-        self.kind == FailureKind::Unreachable && self.text.contains("(53300)")
+        self.kind == FailureKind::Unreachable && self.too_many_connections
     }
 
     /// Returns true if the statement had no effect, and has left its connection as it was.
@@ -210,7 +212,8 @@ fn of_database(error: &DbError) -> Failure {
         },
     };
     let advice = advice(state, error.routine().unwrap_or_default());
-    Failure::new(kind, format!("{} ({state}){advice}", error.message()))
+    let text = format!("{} ({state}){advice}", error.message());
+    Failure { kind, text, too_many_connections: state == "53300" }
 }
 
 /// Returns true if a notice means that an acknowledged write may be missing on the standbys. That

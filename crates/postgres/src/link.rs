@@ -493,7 +493,8 @@ fn both_failed(with_tls: Failure, plain: Failure) -> Failure {
         return plain;
     }
     let kind = if plain.kind == FailureKind::Rights { with_tls.kind } else { plain.kind };
-    Failure::new(kind, format!("{with_tls}; and without TLS: {plain}"))
+    let too_many_connections = with_tls.too_many_connections || plain.too_many_connections;
+    Failure { kind, text: format!("{with_tls}; and without TLS: {plain}"), too_many_connections }
 }
 
 /// The indexes of the hosts, in the order in which they are tried.
@@ -531,7 +532,8 @@ pub(crate) fn all_failed(failures: &[(String, Failure)]) -> Failure {
     let decisive = permanent.or(failures.first());
     let kind = decisive.map_or(FailureKind::Unreachable, |(_, failure)| failure.kind);
     let reasons: Vec<_> = failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
-    Failure::new(kind, reasons.join("; "))
+    let too_many_connections = failures.iter().any(|(_, failure)| failure.too_many_connections);
+    Failure { kind, text: reasons.join("; "), too_many_connections }
 }
 
 /// Adds a remedy to a connection error. Matches only texts of client libraries, which are never

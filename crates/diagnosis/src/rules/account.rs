@@ -15,19 +15,16 @@ const LEFT_TO_THE_HOST: [Check; 6] = [
     Check::UnnamedRegion,
 ];
 
-const QUOTA_FLAG: &str = "--quota-backend-bytes";
-
 pub(super) fn adapt(findings: &mut Vec<Finding>) {
     findings.retain(|finding| !LEFT_TO_THE_HOST.iter().any(|check| check.name() == finding.check));
     for finding in findings {
-        finding.remedy = match Check::named(&finding.check).and_then(remedy) {
-            Some(remedy) => remedy.to_owned(),
-            None => finding.remedy.replace(QUOTA_FLAG, "`quota` in the account's document"),
-        };
+        if let Some(remedy) = Check::named(&finding.check).and_then(remedy) {
+            remedy.clone_into(&mut finding.remedy);
+        }
     }
 }
 
-/// `None` where the remedy for a single server is right for an account too.
+/// `None` where the rule's own remedy is right for an account too.
 const fn remedy(check: Check) -> Option<&'static str> {
     Some(match check {
         Check::History => {

@@ -47,7 +47,7 @@ fn check_running(facts: &Facts, runtime: &Runtime, member: &str, out: &mut Findi
     store::check_member(runtime, out.about(member));
     damage::check(&runtime.status.damage, facts.settings.backend, out.about(member));
     damage::check_awaited(runtime.status.values.awaited, out.about(member));
-    store::check(runtime, out.about("cluster"));
+    store::check(&facts.settings, runtime, out.about("cluster"));
     members::check(&facts.settings, runtime, out);
     clients::check(runtime, member, facts.now, out);
     growth::check(&runtime.usage, out);

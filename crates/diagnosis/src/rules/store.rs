@@ -9,7 +9,7 @@ use state::{AlarmType, ImportPhase, LONG_REVISIONS};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use crate::check::Check;
-use crate::facts::Runtime;
+use crate::facts::{Runtime, Settings};
 use crate::findings::Findings;
 
 const LARGE_HISTORY_BYTES: u64 = 1 << 30;
@@ -73,7 +73,7 @@ pub(super) fn check_checkpoint(runtime: &Runtime, out: &mut Findings) {
 }
 
 /// The states that all members share.
-pub(super) fn check(runtime: &Runtime, out: &mut Findings) {
+pub(super) fn check(settings: &Settings, runtime: &Runtime, out: &mut Findings) {
     if runtime.has_alarm(AlarmType::Corrupt) {
         out.add(
             Critical,
@@ -83,7 +83,7 @@ pub(super) fn check(runtime: &Runtime, out: &mut Findings) {
         );
     }
     check_import(runtime, out);
-    check_quota(runtime, out);
+    check_quota(settings, runtime, out);
     check_history(runtime, out);
     check_memory(runtime, out);
 
@@ -120,9 +120,14 @@ fn check_import(runtime: &Runtime, out: &mut Findings) {
     out.add(Critical, Check::Import, problem, remedy);
 }
 
-fn check_quota(runtime: &Runtime, out: &mut Findings) {
+fn check_quota(settings: &Settings, runtime: &Runtime, out: &mut Findings) {
     let used = runtime.status.in_use_bytes;
-    let make_room = format!("Raise --quota-backend-bytes, or {DELETE_AND_COMPACT}.");
+    let setting = if settings.is_account {
+        "`quota` in the account's document"
+    } else {
+        "--quota-backend-bytes"
+    };
+    let make_room = format!("Raise {setting}, or {DELETE_AND_COMPACT}.");
     if runtime.has_alarm(AlarmType::NoSpace) {
         let problem = "The NOSPACE alarm is raised: the quota or a disk is full, and writes fail.";
         let remedy = make_room + " An alarm that was raised by hand needs `etcdctl alarm disarm`.";

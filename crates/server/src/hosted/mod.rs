@@ -12,7 +12,6 @@ mod erase;
 mod history;
 mod keys;
 mod missing;
-mod remedy;
 mod restore;
 mod site;
 mod tenant;

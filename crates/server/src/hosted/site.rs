@@ -26,14 +26,13 @@ use tracing::{Instrument, Span};
 
 use super::audit::Trails;
 use super::directory::{self, HostDirectory};
-use super::remedy;
 use super::tenant::{self, Founding, StoreName, Tenant};
 use super::threads::CommitThreads;
 use crate::keys;
 use crate::member::{ArchiveThreads, CommitThread, Committer, Member, MemberError};
 use crate::start::archive::{self, Look};
 use crate::start::journal::{Context, Opened};
-use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError};
+use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError, remedy};
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
 const DIVERGED: &str = "DIVERGED";
@@ -228,9 +227,6 @@ impl Site {
             },
             defers: tenant.defers,
             may_found: self.may_found(tenant),
-            lost: remedy::lost(tenant, config),
-            foreign: remedy::foreign(tenant, config),
-            way_back: remedy::way_back(tenant, config),
         };
 
         let mut directory = Directory::survey(config, Some(&hosting))?;

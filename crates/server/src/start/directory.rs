@@ -66,9 +66,9 @@ impl<'a> Directory<'a> {
             }
             (ArchiveUsed, _) if self.has_store() => remedy::foreign_archive(config, &cause),
             (JournalLost | JournalEmptied | NothingToJoin | ArchiveUsed, Some(hosting)) => {
-                hosting.lost.clone()
+                remedy::lost_on_host(config, hosting)
             }
-            (OtherCluster { .. }, Some(hosting)) => hosting.foreign.clone(),
+            (OtherCluster { .. }, Some(hosting)) => remedy::foreign_on_host(config, hosting),
             // Only the operator knows whether an empty journal is the wrong one or has lost all.
             (JournalEmptied, None) => return MemberError::Diverged(cause),
             (JournalLost, None) => remedy::lost_journal(config, &cause),

@@ -48,12 +48,6 @@ pub(crate) struct Hosting {
     pub(crate) defers: bool,
     /// Whether an empty journal may become a new store.
     pub(crate) may_found: bool,
-    /// The error for an empty journal that should hold the store.
-    pub(crate) lost: String,
-    /// The error for a folder that another store has written.
-    pub(crate) foreign: String,
-    /// The remedy for a store that is behind its archive.
-    pub(crate) way_back: String,
 }
 
 impl Hosting {

@@ -1,4 +1,7 @@
 //! The commands that a refused start prints, spelled out with the member's own settings.
+//!
+//! A host restores an account itself. Its catalogue needs the commands of a single server, which
+//! are spelled out with its folder, its token and its place in the archive.
 
 use std::path::Path;
 
@@ -11,12 +14,13 @@ use super::hosting::Hosting;
 use crate::archive::BACKUP;
 
 const BEHIND: &str = "docs/operate/recover.md#the-store-is-behind-its-archive";
+const RUNBOOK: &str = "docs/operate/recover.md#a-whole-service-is-lost";
 /// The ending of the folder for the temporary files of a restore into a shared journal.
 const SCRATCH: &str = "restore";
 
 /// What a shared journal holds before a restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Target {
+enum Target {
     Empty,
     Outdated,
 }
@@ -32,7 +36,7 @@ pub(crate) struct ArchiveRemedies {
 impl ArchiveRemedies {
     pub(super) fn new(config: &Config, hosting: Option<&Hosting>) -> Self {
         let way_back = match hosting {
-            Some(hosting) => hosting.way_back.clone(),
+            Some(hosting) => way_back_on_host(config, hosting),
             None => {
                 format!(
                     "To go on with the archive's state, run {}",
@@ -131,8 +135,93 @@ pub(super) fn nothing_to_join(config: &Config) -> String {
     )
 }
 
+/// The error for a hosted store that has existed, and whose journal is now empty or missing.
+pub(super) fn lost_on_host(config: &Config, hosting: &Hosting) -> String {
+    let (place, check) = if config.journal.is_shared() {
+        let token = &config.initial_cluster_token;
+        (format!("--journal has nothing under {token:?}"), "--journal names the right place")
+    } else {
+        let folder = config.data_dir.display();
+        (format!("{folder} has no journal"), "the disk of --data-dir is mounted")
+    };
+    let name = &hosting.label;
+    if hosting.is_account {
+        format!(
+            "the store of account {name} is missing: {place}. Check that {check}. If the store is \
+             lost, `meridian account restore {name}` brings it back from the archive"
+        )
+    } else if config.is_observer {
+        format!(
+            "there is no service to observe: {place}. Check that {check}. A host with --observer \
+             cannot create a service, so start a host without that flag first"
+        )
+    } else {
+        format!(
+            "the service's catalogue is missing: {place}. Check that {check}. If the catalogue is \
+             lost, follow {RUNBOOK}, which brings it back from the archive with {}. A new service \
+             needs an empty --data-dir, an --archive of its own, and no --initial-cluster-state \
+             existing",
+            restore(config, Target::Empty)
+        )
+    }
+}
+
+/// The error for a folder on a host that another store has written.
+pub(super) fn foreign_on_host(config: &Config, hosting: &Hosting) -> String {
+    let folder = config.data_dir.display();
+    let name = &hosting.label;
+    if hosting.is_account {
+        format!(
+            "{folder} is the folder of another store, not of account {name}: put the right one \
+             back, or run `meridian account restore {name}` to bring it back from the archive"
+        )
+    } else if config.journal.is_shared() {
+        format!(
+            "{folder} is the folder of another store, not of the catalogue: move it away, and the \
+             host loads the catalogue from --journal"
+        )
+    } else {
+        format!(
+            "{folder} is the folder of another store, not of the catalogue: put the right one \
+             back, or bring the catalogue back from the archive with {}; see {RUNBOOK}",
+            restore(config, Target::Outdated)
+        )
+    }
+}
+
+/// The remedy for a hosted store that is behind its archive.
+fn way_back_on_host(config: &Config, hosting: &Hosting) -> String {
+    if hosting.is_account {
+        let name = &hosting.label;
+        return format!("Run `meridian account restore {name}` to go on with the newest state");
+    }
+    for_old_catalogue(config)
+}
+
+/// The remedy for a catalogue that is behind its archive, or whose database has lost entries.
+pub(crate) fn for_old_catalogue(config: &Config) -> String {
+    let mut ways = Vec::new();
+    if config.archive.is_some() {
+        let restore = restore(config, Target::Outdated);
+        ways.push(format!("bring the catalogue back from the archive with {restore}"));
+    }
+    if config.journal.is_shared() {
+        ways.push(format!(
+            "see what this host has saved of it with `meridian repair --data-dir {}{}{}`",
+            word(&config.data_dir),
+            journal_flags(config),
+            key_flag(config)
+        ));
+    }
+    format!(
+        "A host does not run on an old catalogue, which lacks accounts and trusts revoked \
+         certificates. Unless the newer data can be put back, {}; see {RUNBOOK}",
+        ways.join(", or ")
+    )
+}
+
 /// The command that restores the store from its archive, in quotes.
-pub(crate) fn restore(config: &Config, target: Target) -> String {
+fn restore(config: &Config, target: Target) -> String {
     let command = format!("meridian restore {}{}", backups(config), key_flag(config));
     let folder = &config.data_dir;
     if config.journal.is_shared() {
@@ -174,18 +263,18 @@ pub(crate) fn backups(config: &Config) -> String {
 }
 
 /// The flags that select the store's shared journal, after a space.
-pub(crate) fn journal_flags(config: &Config) -> String {
+fn journal_flags(config: &Config) -> String {
     let journal = shell_word(&format!("{}{}", config.journal, config.journal_query));
     let token = shell_word(&config.initial_cluster_token);
     format!(" --journal {journal} --initial-cluster-token {token}")
 }
 
 /// The flag for the store's keys, after a space; empty if it has none.
-pub(crate) fn key_flag(config: &Config) -> String {
+fn key_flag(config: &Config) -> String {
     let file = config.flags.encryption_config.as_deref();
     file.map(|file| format!(" --encryption-config {}", word(file))).unwrap_or_default()
 }
 
-pub(crate) fn word(path: &Path) -> String {
+fn word(path: &Path) -> String {
     shell_word(&path.to_string_lossy())
 }
