@@ -56,7 +56,7 @@ impl Admin {
     pub fn bind(settings: &HostSettings) -> Result<Self, MemberError> {
         let credentials = settings.admin_tls.as_ref().map(Credentials::open).transpose();
         let credentials =
-            credentials.map_err(|why| MemberError::Refused(why.to_string()))?.map(Arc::new);
+            credentials.map_err(|why| MemberError::refused(why.to_string()))?.map(Arc::new);
 
         let mut ports = Vec::new();
         for listen in &settings.listen_admin_urls {
@@ -116,7 +116,7 @@ fn bind_for_metrics(config: &Config) -> Result<Vec<Port>, MemberError> {
     for listen in &config.listen_metrics_urls {
         let mut credentials = None;
         if listen.url.scheme().is_secure() {
-            let refused = |why: &dyn Display| MemberError::Refused(why.to_string());
+            let refused = |why: &dyn Display| MemberError::refused(why.to_string());
             let needs_files = "--listen-metrics-urls with TLS needs --cert-file and --key-file";
             let tls = config.tls.as_ref().ok_or_else(|| refused(&needs_files))?;
             credentials = Some(Arc::new(Credentials::open(tls).map_err(|why| refused(&why))?));
@@ -138,7 +138,7 @@ fn check_closed_to_others(listen: &Listen, tls: Option<&Tls>) -> Result<(), Memb
     if is_closed {
         return Ok(());
     }
-    Err(MemberError::Refused(format!(
+    Err(MemberError::refused(format!(
         "--listen-admin-urls {} needs mutual TLS: use https:// with --admin-cert-file, \
          --admin-key-file and --admin-trusted-ca-file, or http:// on 127.0.0.1",
         listen.url

@@ -545,8 +545,7 @@ fn failure(error: MemberError, account: &Account) -> Obstacle {
         MemberError::Diverged(why) => format!(
             "{why}. If the database that has these entries cannot be recovered, run {restore}"
         ),
-        // The errors of journals, checkpoints and value files arrive here as text.
-        MemberError::Refused(why) if why.contains("damaged") => {
+        MemberError::Refused(why) if why.is_damage => {
             format!("{why}. On a host, {restore} brings damaged data back from the archive")
         }
         error => error.to_string(),

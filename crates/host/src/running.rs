@@ -73,10 +73,10 @@ impl Running {
             links: bind(peer_urls, Traffic::Peers, incoming_links)?,
         };
         let files = config.tls.as_ref().map(security::Credentials::open).transpose();
-        let files = files.map_err(|error| MemberError::Refused(error.to_string()))?;
+        let files = files.map_err(|error| MemberError::refused(error.to_string()))?;
 
         let site = Arc::new(Site::open(config, &settings.service).await?);
-        let links = Links::new(&config.flags.name).map_err(MemberError::Refused)?;
+        let links = Links::new(&config.flags.name).map_err(MemberError::refused)?;
         let host = Host::new(Parts {
             identity: identity(&settings),
             members: site.clone(),
@@ -92,7 +92,7 @@ impl Running {
         let door = ClientDoor::new(host.clone(), &settings, files, clients);
 
         Ok(Self {
-            door: Arc::new(door.map_err(MemberError::Refused)?),
+            door: Arc::new(door.map_err(MemberError::refused)?),
             has_run_before: site.local_stores().contains(&StoreName::Catalogue),
             gates: Mutex::new(gates),
             origin: watch::Sender::new(None),
@@ -143,7 +143,7 @@ impl Running {
             }
         };
         let reason = self.host.run(stop).await?;
-        refusal.map_or(Ok(reason), |why| Err(MemberError::Refused(why)))
+        refusal.map_or(Ok(reason), |why| Err(MemberError::refused(why)))
     }
 
     /// Accepts clients once the host is ready. Completes only with the reason why it cannot go on.

@@ -13,3 +13,4 @@ pub mod member;
 pub mod resolver;
 pub mod serve;
 pub mod start;
+mod start_error;

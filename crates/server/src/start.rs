@@ -37,7 +37,7 @@ use encryption::{Encryption, unblock};
 use futures::FutureExt;
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Start};
-use offline::restore::{EmptyJournal, StoreError};
+use offline::restore::EmptyJournal;
 use peers::Dialer;
 use security::{Passwords, Tokens};
 use services::{Authentication, Limits};
@@ -61,6 +61,7 @@ use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, Committer, Member, MemberError};
 use crate::serve::Lobby;
+pub use crate::start_error::StartError;
 
 /// A larger request, with its framing, would exceed the maximum journal entry.
 const MAX_REQUEST_BYTES: u64 = 60 << 20;
@@ -70,37 +71,6 @@ const MAX_SHARED_REQUEST_BYTES: u64 = 56 << 20;
 /// At each tick of the commit loop. Only a loss of the entries of this last moment escapes a killed
 /// member.
 pub const RECORD_APPLIED_EVERY: std::time::Duration = std::time::Duration::from_millis(200);
-
-/// A startup error. The message gives the cause and the remedy.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct StartError(pub(crate) String);
-
-impl StartError {
-    /// The log cannot be opened, which the program finds before it starts a member.
-    #[must_use]
-    pub fn of_log(error: &std::io::Error) -> Self {
-        Self(format!("cannot open the log: {error}; see --log-outputs"))
-    }
-}
-
-impl From<::journal::JournalError> for StartError {
-    fn from(error: ::journal::JournalError) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl From<StoreError> for StartError {
-    fn from(error: StoreError) -> Self {
-        Self(error.0)
-    }
-}
-
-impl From<StartError> for MemberError {
-    fn from(why: StartError) -> Self {
-        Self::Refused(why.0)
-    }
-}
 
 /// Opens the listeners, data directory, journal and engine that `config` names. Probes are answered
 /// meanwhile, by other tasks of the runtime. A member that has stopped, or whose start has failed,
@@ -230,7 +200,7 @@ async fn load_keys<'a>(
     let path = config.flags.encryption_config.clone();
     let loaded =
         unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
-    Ok(keys.insert(loaded.map_err(|error| error.to_string()).flatten().map_err(StartError)?))
+    Ok(keys.insert(loaded.map_err(|error| error.to_string()).flatten().map_err(StartError::new)?))
 }
 
 /// Steps that write to disk come last, so that a wrong setting leaves no files behind. A step that
@@ -269,7 +239,7 @@ async fn assemble(
     let client_credentials = sockets.finish(peer_credentials.as_ref(), lobby)?;
 
     let commit_thread = CommitThread::start()
-        .map_err(|error| StartError(format!("cannot start the commit thread: {error}")))?;
+        .map_err(|error| StartError::new(format!("cannot start the commit thread: {error}")))?;
     let assembly = Assembly {
         keys,
         disk,
@@ -307,7 +277,7 @@ async fn decide_start(
 pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {
     let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
     if config.max_request_bytes.0 > max {
-        return Err(StartError(format!(
+        return Err(StartError::new(format!(
             "--max-request-bytes {} does not fit a journal entry; the maximum is {max}",
             config.max_request_bytes.0
         )));
@@ -324,7 +294,7 @@ pub async fn restore_target(
     let store = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
     let opened = backend::open(config, Context::of_command(store)).await?;
     let objects = opened.objects.expect("a shared journal stores objects");
-    EmptyJournal::check(opened.journal, objects, keys).await.map_err(|error| StartError(error.0))
+    EmptyJournal::check(opened.journal, objects, keys).await.map_err(StartError::from)
 }
 
 fn limits(config: &Config) -> Limits {
@@ -344,7 +314,8 @@ fn texts(urls: &[Url]) -> Vec<String> {
 
 /// Reads the token keys. Runs first, so that a bad key leaves no files behind.
 fn authentication(config: &Config) -> Result<Authentication, StartError> {
-    let tokens = Tokens::open(&config.auth_token).map_err(|error| StartError(error.to_string()))?;
+    let tokens =
+        Tokens::open(&config.auth_token).map_err(|error| StartError::new(error.to_string()))?;
     let certificates = config.tls.as_ref().is_some_and(|tls| tls.client_cert_auth);
     Ok(Authentication { tokens, passwords: Passwords::new(config.bcrypt_cost), certificates })
 }

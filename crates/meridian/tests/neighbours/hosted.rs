@@ -65,7 +65,7 @@ async fn start(site: &Site, tenant: &Tenant) -> Result<Member, MemberError> {
             match site.start(tenant).await {
                 // A child that another test is starting holds a copy of the lock until it calls
                 // exec.
-                Err(MemberError::Refused(why)) if why.contains("in use") => {}
+                Err(MemberError::Refused(why)) if why.to_string().contains("in use") => {}
                 started => return started,
             }
         }

@@ -68,7 +68,7 @@ impl Place {
                 match start_on(disk, &self.config, &Default::default()).await {
                     // A child that another test is starting holds copies of the socket and the lock
                     // until it calls exec.
-                    Err(MemberError::Refused(why)) if why.contains("in use") => {}
+                    Err(MemberError::Refused(why)) if why.to_string().contains("in use") => {}
                     started => return started,
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;

@@ -24,7 +24,7 @@ impl Site {
     /// If the journal cannot be read.
     #[boxed]
     pub async fn ends_with(&self, store: StoreName, entries: &[Link]) -> Result<bool, MemberError> {
-        let failed = |error: &dyn std::fmt::Display| StartError(error.to_string());
+        let failed = |error: &dyn std::fmt::Display| StartError::new(error.to_string());
         let config = self.store_config(store);
         let found = if config.journal.is_shared() {
             ends_with(&*self.open_journal(store).await?.journal, entries).await

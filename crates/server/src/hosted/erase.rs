@@ -139,5 +139,5 @@ fn remove_tree(folder: &Path) -> Result<(), StartError> {
 }
 
 fn failed(what: impl Display, why: impl Display) -> StartError {
-    StartError(format!("cannot erase {what}: {why}"))
+    StartError::new(format!("cannot erase {what}: {why}"))
 }

@@ -91,7 +91,7 @@ impl Site {
             site: self.clone(),
             name,
             config: self.store_config(name),
-            keys: keys.map_err(|why| HistoryError::Refused(why.0))?,
+            keys: keys.map_err(|why| HistoryError::Refused(why.message))?,
         })
     }
 }

@@ -83,7 +83,7 @@ impl Site {
         let path = config.flags.encryption_config.clone();
         let loaded =
             unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
-        let keys = loaded.map_err(|error| error.to_string()).flatten().map_err(StartError)?;
+        let keys = loaded.map_err(|error| error.to_string()).flatten().map_err(StartError::new)?;
         let pool = match &config.journal {
             JournalPlace::Postgres(address) => Some(start::postgres::pool(config, address).await?),
             _ => None,
@@ -135,7 +135,7 @@ impl Site {
                 })));
             });
         });
-        started.await.unwrap_or_else(|_| Err(MemberError::Refused("the host stops".to_owned())))
+        started.await.unwrap_or_else(|_| Err(MemberError::refused("the host stops".to_owned())))
     }
 
     async fn assemble(&self, tenant: &Tenant) -> Result<Member, MemberError> {
@@ -198,7 +198,7 @@ impl Site {
         let keys = &tenant.keys.encryption(self.service_keys())?;
         let authentication = Authentication {
             tokens: Tokens::open(&config.auth_token)
-                .map_err(|error| StartError(error.to_string()))?,
+                .map_err(|error| StartError::new(error.to_string()))?,
             passwords: self.0.passwords.with_own_queue(),
             certificates: true,
         };
@@ -289,7 +289,7 @@ impl Site {
         if has_checkpoints && !self.is_whole_in_backend(store).await? {
             let why =
                 "it may be the only copy, because the backend lacks a checkpoint of the store";
-            return Err(MemberError::Refused(why.to_owned()));
+            return Err(MemberError::refused(why.to_owned()));
         }
         self.remove_folder(store).await
     }
@@ -324,7 +324,7 @@ impl Site {
         let opened = self.open_journal(StoreName::Catalogue).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         let urls = backup::owner::bound_urls(&*objects).await;
-        let urls = urls.map_err(|error| MemberError::Refused(error.to_string()))?;
+        let urls = urls.map_err(|error| MemberError::refused(error.to_string()))?;
         Ok(urls.iter().any(|url| url.starts_with("file:")))
     }
 
@@ -384,7 +384,8 @@ impl Site {
     pub(super) async fn remove_folder(&self, store: StoreName) -> Result<(), MemberError> {
         let folder = self.0.directory.folder(store);
         let removed = spawn_blocking(move || directory::remove(&folder)).await;
-        Ok(removed.map_err(|error| StartError(format!("cannot remove a folder: {error}")))??)
+        Ok(removed
+            .map_err(|error| StartError::new(format!("cannot remove a folder: {error}")))??)
     }
 
     /// The clients through which a store reaches Cosmos DB or its prefixes of buckets.
@@ -445,7 +446,7 @@ impl Site {
 fn check_tokens(config: &Config) -> Result<(), StartError> {
     match config.auth_token {
         AuthToken::Off | AuthToken::Simple { .. } => Ok(()),
-        AuthToken::Jwt(_) => Err(StartError(
+        AuthToken::Jwt(_) => Err(StartError::new(
             "a host cannot use --auth-token jwt, because a token of one account would open every \
              other: remove the flag"
                 .to_owned(),
@@ -454,5 +455,5 @@ fn check_tokens(config: &Config) -> Result<(), StartError> {
 }
 
 fn no_thread(error: &std::io::Error) -> StartError {
-    StartError(format!("cannot start a thread: {error}"))
+    StartError::new(format!("cannot start a thread: {error}"))
 }

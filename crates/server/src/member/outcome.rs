@@ -3,6 +3,8 @@
 use engine::{Engine, OpenError, StopReason};
 use journal::{JournalError, StoreFailure};
 
+use crate::start_error::StartError;
+
 /// Exit code: the journal lacks entries that this member has applied, or that the archive has. A
 /// restart does not help.
 pub const DIVERGED: u8 = 3;
@@ -28,7 +30,7 @@ pub enum Stopped {
 pub enum MemberError {
     /// It did not start, because a setting, a file or an address is wrong.
     #[error("{0}")]
-    Refused(String),
+    Refused(StartError),
     /// See [`DIVERGED`]. The text describes the lost entries.
     #[error(
         "{0}. This member serves no requests until it and the database agree. If the \
@@ -62,6 +64,12 @@ pub enum MemberError {
 }
 
 impl MemberError {
+    /// A refusal of which only the message is known.
+    #[must_use]
+    pub const fn refused(why: String) -> Self {
+        Self::Refused(StartError::new(why))
+    }
+
     /// The exit code of a process that ran only this member.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
@@ -77,6 +85,12 @@ impl MemberError {
     }
 }
 
+impl From<StartError> for MemberError {
+    fn from(why: StartError) -> Self {
+        Self::Refused(why)
+    }
+}
+
 impl From<OpenError> for MemberError {
     fn from(why: OpenError) -> Self {
         match why {
@@ -84,7 +98,7 @@ impl From<OpenError> for MemberError {
             OpenError::NoRoom => Self::NoRoom,
             OpenError::Outdated(why) => Self::Outdated(why),
             OpenError::Failed(failure) => Self::Failed(failure),
-            why => Self::Refused(why.to_string()),
+            why => Self::Refused(why.into()),
         }
     }
 }

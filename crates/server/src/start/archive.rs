@@ -279,5 +279,5 @@ fn options(config: &Config, settings: &ArchiveSettings) -> Options {
 }
 
 pub(super) fn failed(settings: &ArchiveSettings, error: &Error) -> StartError {
-    StartError(format!("--archive={}: {error}", settings.url))
+    StartError::new(format!("--archive={}: {error}", settings.url))
 }

@@ -22,8 +22,8 @@ pub(super) async fn open(
     let must_exist = config.initial_cluster_state == InitialClusterState::Existing;
     if must_exist && !DataDir::at(&config.data_dir).has_role() {
         let exists = BucketJournal::exists(address).await;
-        if !exists.map_err(|error| StartError(format!("--journal={address}: {error}")))? {
-            return Err(StartError(remedy::nothing_to_join(config)));
+        if !exists.map_err(|error| StartError::of_journal(address, error))? {
+            return Err(StartError::new(remedy::nothing_to_join(config)));
         }
     }
 
@@ -32,7 +32,10 @@ pub(super) async fn open(
         Some(prefix) => prefix.journal(&cluster, context.failure).await,
         None => BucketJournal::open_for(address, &cluster, context.failure).await,
     };
-    let journal = opened.map_err(|error| StartError(format!("--journal={address}: {error}")))?;
+    let journal = opened.map_err(|error| StartError {
+        is_damage: matches!(error, journal::JournalError::Damaged(_)),
+        ..StartError::of_journal(address, &error)
+    })?;
     tracing::info!(store = journal.store_name(), "opened the journal");
     let journal = Arc::new(journal);
     let objects = objects(config, Arc::<BucketJournal>::clone(&journal));

@@ -36,11 +36,11 @@ impl Clients {
         match &config.journal {
             JournalPlace::Cosmos(address) => {
                 let opened = CosmosClient::open(address, &cosmos_journal::Options::default()).await;
-                let failed = |why| StartError(format!("--journal={address}: {why}"));
+                let failed = |why| StartError::of_journal(address, why);
                 clients.cosmos = Some(opened.map_err(failed)?);
             }
             JournalPlace::Bucket(address) => {
-                let failed = |why| StartError(format!("--journal={address}: {why}"));
+                let failed = |why| StartError::of_journal(address, why);
                 let prefix = Prefix::open(address).map_err(failed)?;
                 prefix.probe(object_journal::START_TIMEOUT).await.map_err(failed)?;
                 clients.journal = Some(prefix);
@@ -49,7 +49,7 @@ impl Clients {
         }
 
         if let Some(ArchiveUrl::Bucket(address)) = config.archive.as_ref().map(|it| &it.url) {
-            let failed = |why| StartError(format!("--archive={address}: {why}"));
+            let failed = |why| StartError::new(format!("--archive={address}: {why}"));
             clients.archive = Some(Prefix::open(address).map_err(failed)?);
         }
         Ok(clients)

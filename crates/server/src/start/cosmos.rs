@@ -27,7 +27,10 @@ pub(super) async fn open(
         Some(client) => client.journal(options, context.clients.charges()).await,
         None => CosmosJournal::open(address.clone(), options).await,
     };
-    let journal = journal.map_err(|why| StartError(format!("--journal={address}: {why}")))?;
+    let journal = journal.map_err(|why| StartError {
+        is_damage: why.kind == cosmos_journal::FailureKind::Damaged,
+        ..StartError::of_journal(address, &why)
+    })?;
     let guarantee = journal.guarantee();
     let throughput = journal.throughput();
     // A host warns once, with its catalogue, and not with every account that it loads.

@@ -59,7 +59,7 @@ impl<'a> Directory<'a> {
 
         let config = self.config;
         let cause = self.data_dir.explain(refusal).0;
-        MemberError::Refused(match (refusal, self.hosting) {
+        let message = match (refusal, self.hosting) {
             (OlderThanArchive, hosting) => {
                 let remedies = ArchiveRemedies::new(config, hosting);
                 return MemberError::Outdated(remedies.explain_older(&cause));
@@ -75,7 +75,9 @@ impl<'a> Directory<'a> {
             (ArchiveUsed, None) => remedy::used_archive(config, &cause),
             (NothingToJoin, None) if config.journal.is_shared() => remedy::nothing_to_join(config),
             _ => cause,
-        })
+        };
+        let is_damage = matches!(refusal, Refusal::Damaged(_));
+        StartError { is_damage, ..StartError::new(message) }.into()
     }
 
     /// True if a restore would put an older state in the place of the one that is here.

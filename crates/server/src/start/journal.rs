@@ -102,13 +102,11 @@ pub(super) fn file_from(
         on_flush: Arc::new(move |flush| store.flushed(flush)),
         ..FileOptions::default()
     };
-    let (journal, opening) = FileJournal::open_on(disk, &config.data_dir, options)
-        .map_err(|e| StartError(e.to_string()))?;
+    let (journal, opening) = FileJournal::open_on(disk, &config.data_dir, options)?;
     if let Some(cut) = &opening.cut {
         tracing::warn!(?cut, "truncated a torn journal tail that held no acknowledged writes");
     }
-    futures::executor::block_on(salvage::finish_interrupted(&config.data_dir, &journal))
-        .map_err(|error| StartError(error.to_string()))?;
+    futures::executor::block_on(salvage::finish_interrupted(&config.data_dir, &journal))?;
     tracing::info!(
         target: SUMMARIZED,
         created = opening.created,

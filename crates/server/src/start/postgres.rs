@@ -18,7 +18,7 @@ pub(crate) async fn pool(config: &Config, address: &Address) -> Result<Pool, Sta
         ..postgres_journal::Options::default()
     };
     let pool = Pool::open(address.clone(), options).await;
-    pool.map_err(|why| StartError(format!("--journal={address}: {why}")))
+    pool.map_err(|why| StartError::of_journal(address, why))
 }
 
 pub(super) async fn open(
@@ -39,7 +39,7 @@ pub(super) async fn open(
         Some(pool) => pool.journal(options).await,
         None => PostgresJournal::open(address.clone(), options).await,
     };
-    let journal = journal.map_err(|why| StartError(format!("--journal={address}: {why}")))?;
+    let journal = journal.map_err(|why| StartError::of_journal(address, why))?;
     // The backend logs what an acknowledged write survives, now and whenever that changes.
     tracing::info!("opened the journal");
     let journal = Arc::new(journal);

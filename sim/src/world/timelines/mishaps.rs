@@ -105,7 +105,8 @@ pub(super) async fn join_with_wrong_token(context: &Context, site: &Site) {
                 .await;
         }
         if let Some(MemberError::Refused(why)) = joiner.exit().await {
-            context.counts().wrong_tokens += u64::from(why.contains("holds no cluster"));
+            context.counts().wrong_tokens +=
+                u64::from(why.to_string().contains("holds no cluster"));
             return;
         }
         patience.wait(|| "a member with a wrong token neither starts nor exits".to_owned()).await;

@@ -76,7 +76,7 @@ impl Opener {
             return self.open(&successor.0).await;
         };
         if *successor != self.successor(FILE) || !self.data_dir().has_segments() {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "the store has moved into the data directory of member {owner}, which is its only \
                  member now"
             )));
@@ -86,14 +86,14 @@ impl Opener {
 
     /// Opens a shared journal.
     pub(super) async fn open(&self, address: &str) -> Result<Backend, StartError> {
-        let place = JournalPlace::parse(address).map_err(StartError)?;
+        let place = JournalPlace::parse(address).map_err(StartError::new)?;
         Ok(Backend { address: address.to_owned(), ..self.open_place(place).await? })
     }
 
     pub(super) async fn open_place(&self, place: JournalPlace) -> Result<Backend, StartError> {
         let config = Config { journal: place.clone(), ..self.config.clone() };
         let opening = timeout(OPEN_TIMEOUT, backend::open(&config, self.context.clone()));
-        let silent = |_| StartError(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
+        let silent = |_| StartError::new(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
         let opened = opening.await.map_err(silent)??;
         Ok(Backend::new(place, opened))
     }
@@ -108,7 +108,7 @@ impl Opener {
         let config = self.config.clone();
         let context = self.context.clone();
         let opened = unblock(move || file_from(first, &config, context)).await;
-        let opened = opened.map_err(|error| StartError(error.to_string()))??;
+        let opened = opened.map_err(|error| StartError::new(error.to_string()))??;
         Ok(Backend { address: FILE.to_owned(), ..Backend::new(JournalPlace::File, opened) })
     }
 }

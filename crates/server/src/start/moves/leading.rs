@@ -55,7 +55,7 @@ pub(super) struct Move<'a> {
 }
 
 fn engine_error(error: EngineError) -> StartError {
-    StartError(error.to_string())
+    StartError::new(error.to_string())
 }
 
 impl Move<'_> {
@@ -65,13 +65,13 @@ impl Move<'_> {
         // Only what comes before the seal is cancelled when the operator leaves.
         let prepared = tokio::select! {
             prepared = self.prepare() => prepared,
-            () = self.steps.closed() => Err(StartError("the move was cancelled".to_owned())),
+            () = self.steps.closed() => Err(StartError::new("the move was cancelled".to_owned())),
         };
         let (target, gate) = match prepared {
             Ok(prepared) => prepared,
             Err(error) => {
                 self.withdraw().await;
-                return Err(StartError(format!(
+                return Err(StartError::new(format!(
                     "{error}. The store stays in {}",
                     self.source.place
                 )));
@@ -82,7 +82,7 @@ impl Move<'_> {
         let sealed = self.seal(target, gate).await;
         let pause = paused.elapsed();
         sealed.map_err(|error| {
-            StartError(format!(
+            StartError::new(format!(
                 "{error}. The old journal may be sealed, and the members then finish the move as \
                  soon as they reach both journals. `meridian status` shows which one they use"
             ))
@@ -90,7 +90,7 @@ impl Move<'_> {
 
         let mut settled = self.member.settled.subscribe();
         if timeout(SETTLE_TIMEOUT, settled.wait_for(|place| *place == self.place)).await.is_err() {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "the store writes to {}, but this member has not completed the move. Its log says \
                  why. Keep the old journal until it has",
                 self.place
@@ -108,12 +108,12 @@ impl Move<'_> {
     fn check(&self) -> Result<(), StartError> {
         self.check_leader()?;
         if *self.member.settled.borrow() != self.source.place {
-            return Err(StartError(
+            return Err(StartError::new(
                 "the last move is still being completed: see the log".to_owned(),
             ));
         }
         if self.place.to_string() == self.source.place.to_string() {
-            return Err(StartError(format!("the store is in {} already", self.place)));
+            return Err(StartError::new(format!("the store is in {} already", self.place)));
         }
 
         let status = self.member.engine.status();
@@ -122,7 +122,7 @@ impl Move<'_> {
             if is_listed { status.cluster.level() } else { self.member.engine.cluster().level() };
         let needed = Command::MembersClear.level();
         if level < needed {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "a move needs level {needed}, and the store is at level {level}: upgrade all \
                  members, and remove --hold-level"
             )));
@@ -136,7 +136,7 @@ impl Move<'_> {
 
         // After the move there would be nowhere to fetch them from.
         if status.values.awaited > 0 {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "this member has yet to fetch {} bytes of values from the shared checkpoint: try \
                  again when its log says \"fetched the value files\"",
                 status.values.awaited
@@ -153,17 +153,17 @@ impl Move<'_> {
         let leader = status.cluster.members().get(&status.leader);
         let urls = leader.map(|leader| leader.client_urls.join(",")).unwrap_or_default();
         if urls.is_empty() {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "{NOT_LEADER}, and this member knows of none: `meridian doctor` says why"
             )));
         }
-        Err(StartError(format!("{NOT_LEADER}, which is at [{urls}]")))
+        Err(StartError::new(format!("{NOT_LEADER}, which is at [{urls}]")))
     }
 
     fn check_alone(&self) -> Result<(), StartError> {
         match self.others().len() {
             0 => Ok(()),
-            others => Err(StartError(format!(
+            others => Err(StartError::new(format!(
                 "a file has one member, and the cluster has {others} more: remove them with \
                  `etcdctl member remove`"
             ))),
@@ -218,7 +218,7 @@ impl Move<'_> {
         &self,
         request: impl Future<Output = Result<T, StartError>>,
     ) -> Result<T, StartError> {
-        let stalled = |_| StartError(format!("a write to {} took over {STALL:?}", self.place));
+        let stalled = |_| StartError::new(format!("a write to {} took over {STALL:?}", self.place));
         timeout(STALL, request).await.map_err(stalled)?
     }
 
@@ -242,7 +242,7 @@ impl Move<'_> {
             marks::cluster_id_among(&names).is_some() && !names.contains(&cluster_name);
         let is_free = successor.is_none() && !is_other_cluster && (tail <= Slot(1) || is_attempt);
         if !is_free || own.assign(objects).await? != own {
-            return Err(StartError(format!(
+            return Err(StartError::new(format!(
                 "{} holds a store with the token {:?}, has held one, or is the target of \
                  another's move: name an empty database, container or prefix",
                 self.place, self.member.storage.config.initial_cluster_token
@@ -264,7 +264,7 @@ impl Move<'_> {
             }
         };
         if nonce_in(&self.source).await? != nonce_in(target).await? {
-            return Err(StartError(format!("another store has written to {}", self.place)));
+            return Err(StartError::new(format!("another store has written to {}", self.place)));
         }
         Ok(())
     }
@@ -284,10 +284,12 @@ impl Move<'_> {
                 }
                 Ok(_) => {
                     let place = &self.place;
-                    return Err(StartError(format!("{name} cannot use {place}; its log says why")));
+                    return Err(StartError::new(format!(
+                        "{name} cannot use {place}; its log says why"
+                    )));
                 }
                 Err(error) if is_connected => {
-                    return Err(StartError(format!(
+                    return Err(StartError::new(format!(
                         "{name} does not answer at its peer URL: {error}"
                     )));
                 }
@@ -424,7 +426,7 @@ impl Move<'_> {
                 return Ok(());
             }
             if let Some(error) = status.checkpoint_error {
-                return Err(StartError(format!("the last checkpoint has failed: {error}")));
+                return Err(StartError::new(format!("the last checkpoint has failed: {error}")));
             }
         }
     }
@@ -433,7 +435,8 @@ impl Move<'_> {
     async fn wait_for_archive(&self, first: Slot) -> Result<(), StartError> {
         let Some(held) = &self.member.storage.held else { return Ok(()) };
         let began = Instant::now();
-        let behind = |why| StartError(format!("the archive is behind, and would get a gap: {why}"));
+        let behind =
+            |why| StartError::new(format!("the archive is behind, and would get a gap: {why}"));
         while held.upgrade().is_none_or(|held| held.archived() < first) {
             if began.elapsed() >= FAILING_ARCHIVE_TIMEOUT
                 && let Some(error) = held.upgrade().and_then(|held| held.last_error())

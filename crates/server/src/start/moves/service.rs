@@ -69,9 +69,9 @@ impl Moves {
         address: &str,
         steps: &mpsc::Sender<Result<Step, Status>>,
     ) -> Result<Moved, StartError> {
-        let busy = |_| StartError("another move is under way: wait for it".to_owned());
+        let busy = |_| StartError::new("another move is under way: wait for it".to_owned());
         let _turn = self.turn.try_lock().map_err(busy)?;
-        let place = JournalPlace::parse(address).map_err(StartError)?;
+        let place = JournalPlace::parse(address).map_err(StartError::new)?;
         let source = self.member.storage.switch.current()?;
         Move { member: &self.member, steps, source, address, place }.run().await
     }
@@ -84,10 +84,10 @@ impl Mover for Moves {
         tokio::spawn(failure.guard_task("a move of the journal", async move {
             let result = self.lead(&to, &steps).await.map(Step::Moved).map_err(|error| {
                 // The command goes on to the leader by itself.
-                if !error.0.starts_with(NOT_LEADER) {
+                if !error.message.starts_with(NOT_LEADER) {
                     tracing::warn!(%error, "the journal was not moved");
                 }
-                Status::new(Code::FailedPrecondition, error.0)
+                Status::new(Code::FailedPrecondition, error.message)
             });
             drop(steps.try_send(result));
         }));
