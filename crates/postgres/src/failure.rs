@@ -1,7 +1,6 @@
 //! Errors and warnings of the server, classified by SQLSTATE and by the place in its source, never
 //! by their text: messages come in the server's language.
 
-use std::fmt;
 use std::time::Duration;
 
 use journal::{JournalError, remote};
@@ -50,25 +49,20 @@ pub enum FailureKind {
 }
 
 /// A classified error with a message for the operator.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct Failure {
     /// The class of the error.
     pub kind: FailureKind,
     /// The cause and the remedy. Never contains a password.
     pub text: String,
+    /// True if one of the attempts that `text` describes has ended with SQLSTATE 53300.
+    pub(crate) too_many_connections: bool,
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.text.fmt(f)
-    }
-}
-
-impl std::error::Error for Failure {}
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into() }
+        Self { kind, text: text.into(), too_many_connections: false }
     }
 
     /// Returns true if the error is transient: a retry can succeed without an operator.
@@ -86,9 +80,9 @@ impl Failure {
         )
     }
 
-    /// True if the server has refused a connection because it has too many (SQLSTATE 53300).
+    /// True if the server has refused a connection because it has too many.
     pub(crate) fn is_out_of_connections(&self) -> bool {
-        self.kind == FailureKind::Unreachable && self.text.contains("(53300)")
+        self.kind == FailureKind::Unreachable && self.too_many_connections
     }
 
     /// Returns true if the statement had no effect, and has left its connection as it was.
@@ -218,7 +212,8 @@ fn of_database(error: &DbError) -> Failure {
         },
     };
     let advice = advice(state, error.routine().unwrap_or_default());
-    Failure::new(kind, format!("{} ({state}){advice}", error.message()))
+    let text = format!("{} ({state}){advice}", error.message());
+    Failure { kind, text, too_many_connections: state == "53300" }
 }
 
 /// Returns true if a notice means that an acknowledged write may be missing on the standbys. That

@@ -26,14 +26,13 @@ use tracing::{Instrument, Span};
 
 use super::audit::Trails;
 use super::directory::{self, HostDirectory};
-use super::remedy;
 use super::tenant::{self, Founding, StoreName, Tenant};
 use super::threads::CommitThreads;
 use crate::keys;
 use crate::member::{ArchiveThreads, CommitThread, Committer, Member, MemberError};
 use crate::start::archive::{self, Look};
 use crate::start::journal::{Context, Opened};
-use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError};
+use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError, remedy};
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
 const DIVERGED: &str = "DIVERGED";
@@ -84,7 +83,7 @@ impl Site {
         let path = config.flags.encryption_config.clone();
         let loaded =
             unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
-        let keys = loaded.map_err(|error| error.to_string()).flatten().map_err(StartError)?;
+        let keys = loaded.map_err(|error| error.to_string()).flatten().map_err(StartError::new)?;
         let pool = match &config.journal {
             JournalPlace::Postgres(address) => Some(start::postgres::pool(config, address).await?),
             _ => None,
@@ -136,7 +135,7 @@ impl Site {
                 })));
             });
         });
-        started.await.unwrap_or_else(|_| Err(MemberError::Refused("the host stops".to_owned())))
+        started.await.unwrap_or_else(|_| Err(MemberError::refused("the host stops".to_owned())))
     }
 
     async fn assemble(&self, tenant: &Tenant) -> Result<Member, MemberError> {
@@ -199,7 +198,7 @@ impl Site {
         let keys = &tenant.keys.encryption(self.service_keys())?;
         let authentication = Authentication {
             tokens: Tokens::open(&config.auth_token)
-                .map_err(|error| StartError(error.to_string()))?,
+                .map_err(|error| StartError::new(error.to_string()))?,
             passwords: self.0.passwords.with_own_queue(),
             certificates: true,
         };
@@ -228,9 +227,6 @@ impl Site {
             },
             defers: tenant.defers,
             may_found: self.may_found(tenant),
-            lost: remedy::lost(tenant, config),
-            foreign: remedy::foreign(tenant, config),
-            way_back: remedy::way_back(tenant, config),
         };
 
         let mut directory = Directory::survey(config, Some(&hosting))?;
@@ -293,7 +289,7 @@ impl Site {
         if has_checkpoints && !self.is_whole_in_backend(store).await? {
             let why =
                 "it may be the only copy, because the backend lacks a checkpoint of the store";
-            return Err(MemberError::Refused(why.to_owned()));
+            return Err(MemberError::refused(why.to_owned()));
         }
         self.remove_folder(store).await
     }
@@ -328,7 +324,7 @@ impl Site {
         let opened = self.open_journal(StoreName::Catalogue).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         let urls = backup::owner::bound_urls(&*objects).await;
-        let urls = urls.map_err(|error| MemberError::Refused(error.to_string()))?;
+        let urls = urls.map_err(|error| MemberError::refused(error.to_string()))?;
         Ok(urls.iter().any(|url| url.starts_with("file:")))
     }
 
@@ -388,7 +384,8 @@ impl Site {
     pub(super) async fn remove_folder(&self, store: StoreName) -> Result<(), MemberError> {
         let folder = self.0.directory.folder(store);
         let removed = spawn_blocking(move || directory::remove(&folder)).await;
-        Ok(removed.map_err(|error| StartError(format!("cannot remove a folder: {error}")))??)
+        Ok(removed
+            .map_err(|error| StartError::new(format!("cannot remove a folder: {error}")))??)
     }
 
     /// The clients through which a store reaches Cosmos DB or its prefixes of buckets.
@@ -449,7 +446,7 @@ impl Site {
 fn check_tokens(config: &Config) -> Result<(), StartError> {
     match config.auth_token {
         AuthToken::Off | AuthToken::Simple { .. } => Ok(()),
-        AuthToken::Jwt(_) => Err(StartError(
+        AuthToken::Jwt(_) => Err(StartError::new(
             "a host cannot use --auth-token jwt, because a token of one account would open every \
              other: remove the flag"
                 .to_owned(),
@@ -458,5 +455,5 @@ fn check_tokens(config: &Config) -> Result<(), StartError> {
 }
 
 fn no_thread(error: &std::io::Error) -> StartError {
-    StartError(format!("cannot start a thread: {error}"))
+    StartError::new(format!("cannot start a thread: {error}"))
 }

@@ -59,23 +59,25 @@ impl<'a> Directory<'a> {
 
         let config = self.config;
         let cause = self.data_dir.explain(refusal).0;
-        MemberError::Refused(match (refusal, self.hosting) {
+        let message = match (refusal, self.hosting) {
             (OlderThanArchive, hosting) => {
                 let remedies = ArchiveRemedies::new(config, hosting);
                 return MemberError::Outdated(remedies.explain_older(&cause));
             }
             (ArchiveUsed, _) if self.has_store() => remedy::foreign_archive(config, &cause),
             (JournalLost | JournalEmptied | NothingToJoin | ArchiveUsed, Some(hosting)) => {
-                hosting.lost.clone()
+                remedy::lost_on_host(config, hosting)
             }
-            (OtherCluster { .. }, Some(hosting)) => hosting.foreign.clone(),
+            (OtherCluster { .. }, Some(hosting)) => remedy::foreign_on_host(config, hosting),
             // Only the operator knows whether an empty journal is the wrong one or has lost all.
             (JournalEmptied, None) => return MemberError::Diverged(cause),
             (JournalLost, None) => remedy::lost_journal(config, &cause),
             (ArchiveUsed, None) => remedy::used_archive(config, &cause),
             (NothingToJoin, None) if config.journal.is_shared() => remedy::nothing_to_join(config),
             _ => cause,
-        })
+        };
+        let is_damage = matches!(refusal, Refusal::Damaged(_));
+        StartError { is_damage, ..StartError::new(message) }.into()
     }
 
     /// True if a restore would put an older state in the place of the one that is here.
