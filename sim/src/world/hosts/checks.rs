@@ -10,16 +10,16 @@ use parking_lot::Mutex;
 use server::hosted::StoreName;
 use state::{Digest, Slot};
 
-use super::Service;
 use super::machine::{Machine, UNLOAD_AFTER};
+use super::service::Service;
 use super::tenancy::Tenancy;
+use crate::clients::workload::{Activity, to_time};
+use crate::machine::database;
 use crate::oracle;
 use crate::oracle::history::{GroundTruth, LeaseTolerance};
-use crate::world::final_checks::{LEASES_LATE, RECOVERY};
-use crate::world::server::to_time;
-use crate::world::truth::{Replayed, replay};
-use crate::world::workload::Activity;
-use crate::world::{MILLISECOND, Nanos, SECOND, journal};
+use crate::runtime::time::{MILLISECOND, Nanos, SECOND};
+use crate::truth::{Replayed, replay};
+use crate::world::deadlines::{LEASES_LATE, RECOVERY};
 
 /// An account that is suspected of several crashes waits for less than this.
 const LONGEST_HOLD: Nanos = 15 * 60 * SECOND;
@@ -140,7 +140,7 @@ fn compare(
 
 /// Replays the account's journal up to `last`.
 fn replayed(service: &Service, account: &Tenancy, last: Slot) -> Result<Replayed, String> {
-    let mut bodies = journal::bodies(service.stores.database(StoreName::Account(account.id.0)));
+    let mut bodies = database::bodies(service.stores.database(StoreName::Account(account.id.0)));
     bodies.retain(|(slot, _)| *slot <= last);
     replay(&bodies)
 }

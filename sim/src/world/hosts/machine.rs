@@ -17,15 +17,18 @@ use server::serve::VirtualListener;
 use state::Level;
 use tokio::sync::oneshot;
 
+use super::addresses::account_of;
 use super::site::{Folders, Site, Stores};
-use super::tenancy::account_of;
-use crate::world::host::Host as Runtime;
-use crate::world::net::Net;
-use crate::world::rng::Rng;
-use crate::world::server::{CLIENT_PORT, PEER_PORT, ServerConfig, Spec, client_url, peer_url};
-use crate::world::spawner::SimSpawner;
-use crate::world::stream::{NodeNetwork, Port};
-use crate::world::{Nanos, Node, SECOND, capture};
+use crate::machine::addresses::{CLIENT_PORT, PEER_PORT, client_url, peer_url};
+use crate::machine::net::Net;
+use crate::machine::stream::{NodeNetwork, Port};
+use crate::member::server::{ServerConfig, Spec};
+use crate::member::spawner::SimSpawner;
+use crate::runtime::capture;
+use crate::runtime::host::Host as Runtime;
+use crate::runtime::node::Node;
+use crate::runtime::rng::Rng;
+use crate::runtime::time::{Nanos, SECOND};
 
 pub(super) const UNLOAD_AFTER: Duration = Duration::from_secs(3);
 /// The longest time until a process that has ended is started again.

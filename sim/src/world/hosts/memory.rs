@@ -11,8 +11,9 @@ use account::AccountId;
 use basics::settings::PROGRAM_MEMORY;
 use parking_lot::Mutex;
 
-use crate::world::rng::Rng;
-use crate::world::{Nanos, SECOND, capture};
+use crate::runtime::capture;
+use crate::runtime::rng::Rng;
+use crate::runtime::time::{Nanos, SECOND};
 
 const MIB: u64 = 1 << 20;
 /// A host has room for two of the largest accounts, and not for three. So four accounts always fit

@@ -7,6 +7,7 @@
 //! The oracle judges each account against that account's journal alone. All accounts use the same
 //! keys and no value occurs twice, so whatever crosses from one to another is a finding.
 
+mod addresses;
 mod checks;
 mod machine;
 mod memory;
@@ -17,8 +18,11 @@ mod tenancy;
 
 use self::service::Service;
 use self::tenancy::Tenancy;
-use super::trace::Trace;
-use super::{MILLISECOND, Nanos, Plan, Report, temporary_folder};
+use super::report::Report;
+use crate::plan::Plan;
+use crate::runtime::folder::temporary_folder;
+use crate::runtime::time::{MILLISECOND, Nanos};
+use crate::runtime::trace::Trace;
 
 /// The interval at which clients may change their activity.
 const ROUND: Nanos = 100 * MILLISECOND;

@@ -7,10 +7,11 @@ use account::{AccountId, Change, Contents};
 use super::machine::{Loss, Machine};
 use super::site::Stores;
 use super::tenancy::{Tenancy, change};
-use crate::world::journal::FaultRates;
-use crate::world::net::Net;
-use crate::world::rng::Rng;
-use crate::world::{JOURNAL, MILLISECOND, Nanos, Node, SECOND};
+use crate::machine::database::FaultRates;
+use crate::machine::net::Net;
+use crate::runtime::node::{JOURNAL, Node};
+use crate::runtime::rng::Rng;
+use crate::runtime::time::{MILLISECOND, Nanos, SECOND};
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {

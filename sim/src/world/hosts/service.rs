@@ -12,18 +12,19 @@ use super::machine::Machine;
 use super::nemesis::{Nemesis, drain};
 use super::site::Stores;
 use super::tenancy::{Tenancy, change};
-use crate::world::host::Host as Runtime;
-use crate::world::journal_message::JournalMessage;
-use crate::world::net::{self, Event, Net};
-use crate::world::rng::Rng;
-use crate::world::scenario::Scenario;
-use crate::world::server::ServerConfig;
-use crate::world::trace::Trace;
-use crate::world::workload::Workload;
-use crate::world::{
-    CLIENTS, Deployment, JOURNAL, Nanos, Node, Plan, Report, SECOND, TICK, capture, entropy,
-    random_links,
-};
+use crate::clients::workload::Workload;
+use crate::machine::journal_message::JournalMessage;
+use crate::machine::net::{self, Event, Net};
+use crate::member::server::ServerConfig;
+use crate::plan::scenario::{Scenario, random_links};
+use crate::plan::{Deployment, Plan};
+use crate::runtime::host::Host as Runtime;
+use crate::runtime::node::{CLIENTS, JOURNAL, Node};
+use crate::runtime::rng::Rng;
+use crate::runtime::time::{Nanos, SECOND, TICK};
+use crate::runtime::trace::Trace;
+use crate::runtime::{capture, entropy};
+use crate::world::report::Report;
 
 const HOSTS: [Node; 3] = [Node(1), Node(2), Node(3)];
 const ACCOUNTS: usize = 4;

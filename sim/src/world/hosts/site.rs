@@ -23,12 +23,13 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::memory::Memory;
-use crate::world::capture;
-use crate::world::journal::Database;
-use crate::world::net::Net;
-use crate::world::rng::Rng;
-use crate::world::server::{CLUSTER, Spec};
-use crate::world::spawner::SimSpawner;
+use crate::machine::addresses::CLUSTER;
+use crate::machine::database::Database;
+use crate::machine::net::Net;
+use crate::member::server::Spec;
+use crate::member::spawner::SimSpawner;
+use crate::runtime::capture;
+use crate::runtime::rng::Rng;
 
 const RETIRE_AFTER: Duration = Duration::from_secs(5);
 

@@ -3,21 +3,14 @@
 use account::{Account, AccountId, Change, Contents, Document};
 use host::CatalogueError;
 
+use super::addresses::{CLIENTS_EACH, WORKERS};
 use super::machine::Machine;
-use crate::world::host::Host as Runtime;
-use crate::world::rng::Rng;
-use crate::world::watcher::Watcher;
-use crate::world::workload::{Activity, Worker, Workload};
-use crate::world::{CLIENTS, Nanos, Node, SECOND};
-
-const WORKERS: u8 = 2;
-/// The workers and one watcher.
-const CLIENTS_EACH: u8 = WORKERS + 1;
-
-/// The number of the account to which a client belongs.
-pub(super) fn account_of(client: Node) -> usize {
-    usize::from((client.0 - CLIENTS.0 - 1) / CLIENTS_EACH)
-}
+use crate::clients::watcher::Watcher;
+use crate::clients::workload::{Activity, Worker, Workload};
+use crate::runtime::host::Host as Runtime;
+use crate::runtime::node::{CLIENTS, Node};
+use crate::runtime::rng::Rng;
+use crate::runtime::time::{Nanos, SECOND};
 
 pub(super) struct Tenancy {
     pub(super) id: AccountId,

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::context::Context;
 use super::network::Line;
-use crate::world::geography::Region;
+use crate::machine::geography::Region;
 
 pub(super) const NO_SUCH_KEY: ErrorResponse = ErrorResponse { status: 404, code: "NoSuchKey" };
 pub(super) const UNAVAILABLE: ErrorResponse = ErrorResponse { status: 503, code: "SlowDown" };

@@ -24,7 +24,7 @@ use super::ledger::{self, KEYS};
 use super::machine::Machine;
 use super::member::{CLUSTER, Spec};
 use super::network::{Endpoint, Line};
-use crate::world::capture;
+use crate::runtime::capture;
 
 /// A rollback whose entry is committed.
 #[derive(Clone, Copy, Debug)]

@@ -11,9 +11,13 @@ use tokio::time::sleep;
 
 use super::ledger::Ledger;
 use super::network::Network;
-use crate::world::rng::Rng;
-use crate::world::trace::Trace;
-use crate::world::{Counts, Node, Plan, Report, capture};
+use crate::plan::Plan;
+use crate::runtime::capture;
+use crate::runtime::counts::Counts;
+use crate::runtime::node::Node;
+use crate::runtime::rng::Rng;
+use crate::runtime::trace::Trace;
+use crate::world::report::Report;
 
 /// The interval at which the run looks for findings.
 const LOOK: Duration = Duration::from_millis(50);

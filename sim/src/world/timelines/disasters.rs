@@ -10,13 +10,14 @@ use state::Revision;
 use tokio::time::sleep;
 
 use super::bucket::Bucket;
+use super::clock::MachineClock;
 use super::commands::{Terminal, perhaps_interrupted};
 use super::context::Context;
-use super::machine::{Machine, MachineClock, Site};
+use super::machine::{Machine, Site};
 use super::mishaps::{stop, wipe, wrong_time};
 use super::network::Line;
 use super::routines::{ATTEMPTS, await_archive, give_up, repair, settle};
-use crate::world::geography::Region;
+use crate::machine::geography::Region;
 
 /// What the members do while their database is replaced.
 #[derive(Clone, Copy, Debug)]

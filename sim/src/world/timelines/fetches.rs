@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, RngSeed};
 
 use super::bucket::Client;
 use super::context::Context;
-use crate::world::journal::is_fetching;
+use crate::machine::journal::is_fetching;
 
 /// The objects beside a member's journal.
 pub(super) struct MemberObjects {

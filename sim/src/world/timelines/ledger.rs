@@ -7,8 +7,8 @@ use engine::Engine;
 use parking_lot::Mutex;
 use state::{Revision, StoredValues, View};
 
-use crate::world::capture;
-use crate::world::trace::Trace;
+use crate::runtime::capture;
+use crate::runtime::trace::Trace;
 
 /// The keys that clients write.
 pub(super) const KEYS: [&str; 8] = ["/a/1", "/a/2", "/a/3", "/a/4", "/b/1", "/b/2", "/b/3", "/b/4"];

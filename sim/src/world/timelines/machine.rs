@@ -5,13 +5,10 @@ use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 
-use engine::{Clock, SystemClock};
 use parking_lot::Mutex;
 use server::member::MemberError;
-use state::{Revision, Timestamp};
+use state::Revision;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
 
@@ -19,8 +16,9 @@ use super::bucket::Bucket;
 use super::context::Context;
 use super::member::{self, Observed, Spec};
 use super::network::{Endpoint, Line};
-use crate::world::geography::Region;
-use crate::world::{JOURNAL, Node, capture};
+use crate::machine::geography::Region;
+use crate::runtime::capture;
+use crate::runtime::node::{JOURNAL, Node};
 
 /// One cluster: production, its replacement after a restore, or a drill.
 pub(super) struct Site {
@@ -76,24 +74,6 @@ impl Site {
 
     pub(super) async fn terminate_all(&mut self) {
         futures::future::join_all(self.machines.iter_mut().map(Machine::terminate)).await;
-    }
-}
-
-/// A clock whose time of day the operator can get wrong.
-#[derive(Default)]
-pub(super) struct MachineClock {
-    /// In milliseconds.
-    pub(super) error: AtomicI64,
-    system: SystemClock,
-}
-
-impl Clock for MachineClock {
-    fn wall(&self) -> Timestamp {
-        Timestamp(self.system.wall().0.saturating_add_signed(self.error.load(Ordering::Relaxed)))
-    }
-
-    fn monotonic(&self) -> Duration {
-        self.system.monotonic()
     }
 }
 

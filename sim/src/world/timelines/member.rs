@@ -23,14 +23,16 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::bucket::Bucket;
+use super::clock::MachineClock;
 use super::context::Context;
+use super::dialer::Dialer;
 use super::fetches::MemberObjects;
 use super::ledger::lacks_values;
-use super::machine::MachineClock;
-use super::network::{Dialer, Endpoint, Line};
-use crate::world::geography::Region;
-use crate::world::server::{client_url, peer_url};
-use crate::world::{Node, capture};
+use super::network::{Endpoint, Line};
+use crate::machine::addresses::{client_url, peer_url};
+use crate::machine::geography::Region;
+use crate::runtime::capture;
+use crate::runtime::node::Node;
 
 /// The cluster id, as a bucket has it.
 pub(super) const CLUSTER: &str = "c1";

@@ -12,7 +12,7 @@ use super::context::Context;
 use super::machine::{Machine, Site};
 use super::member::Spec;
 use super::routines::{Patience, check_archive, give_up};
-use crate::world::capture;
+use crate::runtime::capture;
 
 /// A member that is cut off ends the streams that require a leader after about four election
 /// time-outs of one second.

@@ -10,8 +10,10 @@
 
 mod bucket;
 mod clients;
+mod clock;
 mod commands;
 mod context;
+mod dialer;
 mod disasters;
 mod fetches;
 mod ledger;
@@ -32,8 +34,12 @@ use tokio::time::Instant;
 
 use self::context::Context;
 use self::operator::Operator;
-use super::trace::Trace;
-use super::{Nanos, Plan, Report, capture, entropy, temporary_folder, turns};
+use super::report::Report;
+use crate::plan::Plan;
+use crate::runtime::folder::temporary_folder;
+use crate::runtime::time::Nanos;
+use crate::runtime::trace::Trace;
+use crate::runtime::{capture, entropy, turns};
 
 /// The library draws random bytes once in a process. If a run did that, it would differ from its
 /// own repetition. Call it on another thread than the run's, whose random generator must not have

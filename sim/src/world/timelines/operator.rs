@@ -11,8 +11,8 @@ use super::context::Context;
 use super::machine::Site;
 use super::routines::{check_agreement, check_archive, settle};
 use super::{disasters, mishaps, rollbacks};
-use crate::world::Plan;
-use crate::world::rng::Rng;
+use crate::plan::Plan;
+use crate::runtime::rng::Rng;
 
 #[derive(Clone, Copy, Debug)]
 enum Incident {

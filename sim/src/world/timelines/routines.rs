@@ -18,7 +18,7 @@ use super::context::Context;
 use super::ledger::lacks_values;
 use super::machine::{Machine, Site};
 use super::network::Endpoint;
-use crate::world::capture;
+use crate::runtime::capture;
 
 /// The time within which anything must happen that the operator waits for.
 const PATIENCE: Duration = Duration::from_secs(60);
