@@ -9,13 +9,14 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use crate::{is_test, root, sources};
+use crate::{is_test, root, rust_files};
 
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
     let mut report = String::new();
-    for folder in fs::read_dir(root().join("crates")).expect("the crates") {
-        let folder = folder.expect("a crate").path();
+    let crates = fs::read_dir(root().join("crates")).expect("the crates");
+    let crates = crates.map(|entry| entry.expect("a crate").path());
+    for folder in crates.chain([root().join("sim")]) {
         let name = folder.file_name().and_then(|name| name.to_str()).expect("a name");
         let cycles = Modules::read(&folder.join("src")).cycles();
         cycles.iter().for_each(|cycle| writeln!(report, "{name}: {cycle}").unwrap());
@@ -46,7 +47,7 @@ type Edges<'a> = BTreeMap<(&'a str, &'a str), Vec<&'a Import>>;
 impl Modules {
     fn read(source: &Path) -> Self {
         let mut modules = Self::default();
-        for path in sources().iter().filter(|path| path.starts_with(source) && !is_test(path)) {
+        for path in rust_files(source).iter().filter(|path| !is_test(path)) {
             let file = path.strip_prefix(source).expect("a file of the crate").with_extension("");
             let mut module: ModulePath =
                 file.iter().map(|part| part.to_string_lossy().into_owned()).collect();
