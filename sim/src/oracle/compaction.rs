@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::Context;
 use super::finding::{Findings, invariant};
 use super::history::{Call, History, Op, Outcome, Range, Refusal, Revision, Time};
+use super::visibility::Visibility;
 
 /// The compaction requests of a history, indexed by time.
 #[derive(Debug, Default)]
@@ -61,9 +61,14 @@ impl Compactions {
     }
 
     /// Checks the compaction requests. [`Compactions::check_range`] checks their effect on reads.
-    pub(super) fn check(&self, context: &Context<'_>, findings: &mut Findings) {
+    pub(super) fn check(
+        &self,
+        history: &History,
+        visibility: &Visibility,
+        findings: &mut Findings,
+    ) {
         let mut taken = BTreeSet::new();
-        for call in &context.history.calls {
+        for call in &history.calls {
             let (Op::Compact { revision }, Some(outcome)) = (&call.op, &call.outcome) else {
                 continue;
             };
@@ -72,7 +77,9 @@ impl Compactions {
                     let first = taken.insert(*revision);
                     self.check_success(call, *revision, *header, first)
                 }
-                Outcome::Refused(refusal) => self.check_refusal(context, call, *revision, refusal),
+                Outcome::Refused(refusal) => {
+                    self.check_refusal(history, visibility, call, *revision, refusal)
+                }
             };
             if let Some(violation) = violation {
                 findings.add(invariant::COMPACTION, format!("{call}; {violation}"));
@@ -100,7 +107,8 @@ impl Compactions {
     /// Returns a violation if nothing justifies the refusal.
     fn check_refusal(
         &self,
-        context: &Context<'_>,
+        history: &History,
+        visibility: &Visibility,
         call: &Call,
         revision: Revision,
         refusal: &Refusal,
@@ -111,8 +119,8 @@ impl Compactions {
                 (revision > upto).then(|| format!("only {upto} can have been compacted"))
             }
             Refusal::Future => {
-                let (seen, witness) = context.visibility.before(call.begin)?;
-                let observer = witness.name(context.history);
+                let (seen, witness) = visibility.before(call.begin)?;
+                let observer = witness.name(history);
                 (revision <= seen).then(|| format!("but {seen} had been seen by {observer}"))
             }
             _ => None,
@@ -131,7 +139,8 @@ impl Compactions {
     /// refused.
     pub(super) fn check_refused(
         &self,
-        context: &Context<'_>,
+        history: &History,
+        visibility: &Visibility,
         call: &Call,
         requested: &[Revision],
         refusal: &Refusal,
@@ -144,7 +153,7 @@ impl Compactions {
             }
             Refusal::Future if !super::effect::is_serializable(&call.op) => {
                 let highest = *requested.iter().max()?;
-                let violation = self.check_refusal(context, call, highest, refusal)?;
+                let violation = self.check_refusal(history, visibility, call, highest, refusal)?;
                 Some(format!("{call}; {violation}"))
             }
             _ => None,

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Context;
+use super::context::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{

@@ -7,6 +7,7 @@
 //! histories, to show that both methods agree.
 
 mod compaction;
+mod context;
 mod effect;
 mod finding;
 pub mod history;
@@ -24,6 +25,7 @@ mod writes;
 mod tests;
 
 use compaction::Compactions;
+use context::Context;
 use finding::Findings;
 pub use finding::{Finding, invariant};
 use history::{GroundTruth, History};
@@ -46,21 +48,12 @@ pub fn check(history: &History, truth: &GroundTruth) -> Vec<Finding> {
         visibility: &visibility,
         compactions: &compactions,
     };
-    visibility.check(&context, &mut findings);
-    compactions.check(&context, &mut findings);
+    visibility.check(history, &timeline, &mut findings);
+    compactions.check(history, &visibility, &mut findings);
     reads::check(&context, &mut findings);
     let ends = writes::check(&context, &leases, &mut findings);
     leases::check(&context, &leases, &ends, &mut findings);
     watches::check(&context, &mut findings);
     members::check(history, truth, &mut findings);
     findings.into_list()
-}
-
-/// The input of every check.
-struct Context<'a> {
-    history: &'a History,
-    truth: &'a GroundTruth,
-    timeline: &'a Timeline,
-    visibility: &'a Visibility,
-    compactions: &'a Compactions,
 }

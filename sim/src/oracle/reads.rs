@@ -1,7 +1,7 @@
 //! Checks reads: each returns exactly the state at its revision, and a linearizable one is at least
 //! as new as anything observed before it began.
 
-use super::Context;
+use super::context::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{Call, Op, Outcome, Range, Refusal, Reply, Revision};
@@ -84,7 +84,13 @@ fn check_refusal(context: &Context<'_>, call: &Call, refusal: &Refusal, findings
         Refusal::Compacted | Refusal::Future if requested.is_empty() => {
             Some(format!("{call}; it requested no past revision"))
         }
-        _ => context.compactions.check_refused(context, call, &requested, refusal),
+        _ => context.compactions.check_refused(
+            context.history,
+            context.visibility,
+            call,
+            &requested,
+            refusal,
+        ),
     };
     if let Some(text) = violation {
         findings.add(invariant::COMPACTION, text);

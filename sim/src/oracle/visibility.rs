@@ -1,10 +1,10 @@
 //! Bounds the time at which each revision was committed: no later than its first observation, and
 //! no earlier than the begin of its write or of a linearizable read that did not see it.
 
-use super::Context;
 use super::effect;
 use super::finding::{Findings, invariant};
 use super::history::{Call, History, Op, Outcome, Revision, Time};
+use super::timeline::Timeline;
 
 /// Bounds on the time of each revision.
 #[derive(Debug, Default)]
@@ -72,9 +72,9 @@ impl Visibility {
     }
 
     /// Reports observed revisions that are missing from the ground truth.
-    pub(super) fn check(&self, context: &Context<'_>, findings: &mut Findings) {
-        let end = context.timeline.newest();
-        for call in &context.history.calls {
+    pub(super) fn check(&self, history: &History, timeline: &Timeline, findings: &mut Findings) {
+        let end = timeline.newest();
+        for call in &history.calls {
             if let Some(Outcome::Done { revision, .. }) = &call.outcome
                 && revision.0 < 1
                 && !matches!(call.op, Op::Other(_))
@@ -82,9 +82,9 @@ impl Visibility {
                 findings.add(invariant::EXACT, format!("{call}; no store has this revision"));
             }
         }
-        for (time, revision, witness) in observations(context.history) {
+        for (time, revision, witness) in observations(history) {
             if revision > end {
-                let observer = witness.name(context.history);
+                let observer = witness.name(history);
                 let shown = format!("revision {revision} was shown at {time}");
                 findings.add(
                     invariant::DURABILITY,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Context;
+use super::context::Context;
 use super::finding::{Findings, invariant};
 use super::history::{Event, EventKind, Revision, Time, Watch, WatchResponse};
 
