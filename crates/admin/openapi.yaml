@@ -367,7 +367,7 @@ paths:
       operationId: diagnose
       summary: What is wrong with the service, and its hosts and accounts at a glance
       description: >-
-        It loads no account, and answers also while the database or another host is away.
+        It loads no account, and answers also while the database or another host is unavailable.
       parameters:
         - name: account
           in: query

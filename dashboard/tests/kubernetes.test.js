@@ -16,11 +16,11 @@ await renewLeases(plane, 10);
 const { url } = await startTunnel(plane.connection);
 after(cleanUp);
 
-test("the overview tells the version, the journal's latency and the last proven backup", async (t) => {
+test("the overview tells the version, the journal's latency and the last restore test", async (t) => {
   const page = await open(t, url);
   await see(page, /Meridian \d\S+ · file journal/, ".health");
   await see(page, /Uptime\d+ (s|min)since \d/, ".tiles");
-  await see(page, /Last proven backup\d+ (s|min) agoat revision \d/, ".tiles");
+  await see(page, /Last restore test\d+ (s|min) agoat revision \d/, ".tiles");
   await see(page, /Recent appends took [\d.]+ m?s on average; the limit is 50 ms/);
 
   await eventually(async () => {

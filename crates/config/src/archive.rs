@@ -89,7 +89,7 @@ impl ArchiveSettings {
             text => Some(parse_period(text).ok_or_else(|| {
                 format!(
                     "--archive-proof-interval={text} is invalid: give a period such as 1d or 6h, \
-                     or 0 for no proofs"
+                     or 0 for no restore tests"
                 )
             })?),
         };

@@ -23,8 +23,8 @@ pub fn expose_archive(archiver: &Archiver, out: &mut Exposition) {
     let help = "When the newest backup was last restored and found equal to the store; 0 if never.";
     out.single("meridian_archive_proof_time_seconds", Gauge, help, proved);
     let interval = archiver.options().proof_interval.unwrap_or_default().as_secs_f64();
-    let help = "The pause between two proofs; 0 if there are none.";
+    let help = "The pause between two restore tests; 0 if there are none.";
     out.single("meridian_archive_proof_interval_seconds", Gauge, help, interval);
-    let help = "Proofs that have failed or could not be made.";
+    let help = "Restore tests that have failed or could not be made.";
     out.single("meridian_archive_proof_failures_total", Counter, help, stats.proof_failures);
 }

@@ -551,9 +551,9 @@ pub fn from_checkpoint(
         loaded(done, file.len());
     })?;
     if let Some(Repair { damage, pages }) = loaded.repair {
-        tracing::warn!(damage, "mended the checkpoint from its parity");
+        tracing::warn!(damage, "repaired the checkpoint from its parity");
         if let Err(error) = pages.write_to(&path) {
-            tracing::warn!(%error, "cannot write the mended pages of the checkpoint back");
+            tracing::warn!(%error, "cannot write the repaired pages of the checkpoint back");
         }
     }
 

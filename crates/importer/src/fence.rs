@@ -42,7 +42,7 @@ impl Fence<'_> {
         let remedy = match other.alarm() {
             AlarmType::Corrupt => {
                 "If that is no member of it, another import has fenced it, and that store may have \
-                 taken writes since. Otherwise mend the member"
+                 taken writes since. Otherwise repair the member"
             }
             _ => "Make room in it, and disarm the alarm",
         };

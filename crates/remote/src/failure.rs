@@ -190,7 +190,7 @@ impl Failure {
             }
             Self::Late(_) => "Look for the reason in its log, or raise --command-timeout.",
             Self::NoLogin(_) => {
-                "A login needs the journal, so start its database if that is away. \
+                "A login needs the journal, so start its database if that is unavailable. \
                  `meridian doctor --local SERVER_FLAGS` on the member's machine needs no login, \
                  and shows the database's error."
             }

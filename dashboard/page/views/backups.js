@@ -8,9 +8,10 @@ import { card, heading, note, problem, table, tiles } from "../widgets.js";
 
 /** @type {(archive: Archive) => [string, string, string]} */
 function proofTile({ provedAt, proofInterval, proofFailures }) {
-  const schedule = proofInterval === null ? "proofs are off" : `restored and compared every ${duration(proofInterval)}`;
+  const schedule =
+    proofInterval === null ? "restore tests are off" : `restored and compared every ${duration(proofInterval)}`;
   const failed = proofFailures > 0 ? `; ${count(proofFailures)} failed since this member's start` : "";
-  return ["Last proven backup", provedAt === null ? "Not yet" : moment(provedAt), schedule + failed];
+  return ["Last restore test", provedAt === null ? "Not yet" : moment(provedAt), schedule + failed];
 }
 
 /** @param {Archive} archive */

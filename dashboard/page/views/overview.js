@@ -46,7 +46,7 @@ function describeJournal(health) {
 
 /** @type {(now: Overview, health: Health | null) => [string, string, string]} */
 function backupTile(now, health) {
-  const title = "Last proven backup";
+  const title = "Last restore test";
   if (!health) return [title, "–", ""];
   const { backup } = health.summary;
   if (!backup) return [title, "None", "no --archive"];

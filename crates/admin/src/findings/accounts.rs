@@ -175,7 +175,7 @@ pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut 
         Warning,
         Check::ErasureStuck,
         format!("Its erasure is held up on host {host}: {why}"),
-        "Mend what the reason names, and the host goes on by itself. Until then some of the data \
+        "Fix what the reason names, and the host goes on by itself. Until then some of the data \
          remains, and the name is taken.",
     );
 }
@@ -233,7 +233,7 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
             format!("It has failed on host {host}: {why}"),
             format!(
                 "If its journal is lost or damaged, or has lost entries, run `meridian account \
-                 restore {}`, or with --all for every account. Otherwise mend what the reason \
+                 restore {}`, or with --all for every account. Otherwise fix what the reason \
                  names; the host tries again when a client connects.",
                 account.name()
             ),

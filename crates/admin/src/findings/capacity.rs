@@ -69,7 +69,7 @@ pub(super) fn check_member(
             if is_served { Warning } else { Critical },
             Check::AccountWaiting,
             format!("Host {host} does not load it: {why}."),
-            "Mend what the reason names. Its data is whole, and it is loaded without a command.",
+            "Fix what the reason names. Its data is whole, and it is loaded without a command.",
         );
     }
 

@@ -121,7 +121,7 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
              host {} has last seen, at revision {}.",
             facts.host, facts.contents.revision
         );
-        let remedy = "Mend the other findings, and ask again.";
+        let remedy = "Fix the other findings, and ask again.";
         out.about(Owner::Service, "catalogue").add(Notice, Check::OldCatalogue, problem, remedy);
     }
 

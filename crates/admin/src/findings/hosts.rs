@@ -59,7 +59,7 @@ fn check_presence(
             Warning,
             Check::HostDown,
             "It cannot reach the database, so the other hosts serve its accounts now.",
-            "Mend its network or its credentials; its log has the error. If it still runs, it \
+            "Fix its network or its credentials; its log has the error. If it still runs, it \
              takes its accounts back by itself.",
         ),
         (Presence::Down, _) if host.ailment == Some(Ailment::Disk) => out.add(
@@ -81,7 +81,7 @@ fn check_presence(
             Critical,
             Check::HostSilent,
             format!("Nothing is known of it and of its accounts: {why}."),
-            "Start it, restart it if it hangs, or mend the network to its peer URL. The other \
+            "Start it, restart it if it hangs, or fix the network to its peer URL. The other \
              hosts take its accounts over by themselves, but only while the database answers.",
         ),
         (Presence::Suspected, _) => out.add(
@@ -249,7 +249,7 @@ const fn remedy(check: MemberCheck) -> Option<&'static str> {
              --timeline N` for its timeline. An account that needs the same says so."
         }
         MemberCheck::Database => {
-            "Start the database, or mend what the error names. Leave the hosts running: they go on \
+            "Start the database, or fix what the error names. Leave the hosts running: they go on \
              by themselves."
         }
         MemberCheck::Leader => {

@@ -84,7 +84,7 @@ fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> F
         check: check.to_owned(),
         subject: subject.to_owned(),
         problem: problem.to_owned(),
-        remedy: "Mend it.".to_owned(),
+        remedy: "Fix it.".to_owned(),
         hosts: Vec::new(),
         accounts: Vec::new(),
         caused_by_tenant: false,

@@ -10,7 +10,7 @@ use super::observation::Observation;
 use crate::agenda::Interruption;
 
 const IN_TURN: &str = "Its host loads such accounts one at a time, and does that by itself. If \
-                       this lasts, mend what the other findings name.";
+                       this lasts, fix what the other findings name.";
 const DELETED: &str = "A deleted account is not loaded: undelete it until this finding is gone, or \
                        erase it.";
 
@@ -25,7 +25,7 @@ pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, 
             Warning,
             Check::UpkeepFailed,
             format!("Host {host} could not back it up, test it or encrypt it: {why}"),
-            "Mend what the reason names; the host's log has the details. The host tries again \
+            "Fix what the reason names; the host's log has the details. The host tries again \
              within an hour.",
         );
     }

@@ -91,7 +91,7 @@ impl From<Error> for Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Interrupted => f.write_str("the proof was interrupted"),
+            Self::Interrupted => f.write_str("the restore test was interrupted"),
             Self::NoRoom(text) => write!(
                 f,
                 "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on \

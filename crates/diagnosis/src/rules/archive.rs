@@ -55,10 +55,10 @@ pub(super) fn check(runtime: &Runtime, member: &str, out: &mut Findings) {
             "Test the archive with `meridian backup list URL`; this member's log has the error.";
         out.add(severity, Check::ArchiveLag, problem, remedy);
     } else if archive.is_proof_failing {
-        let problem = "A test restore of the backup has failed, and none has succeeded lately.";
+        let problem = "A restore test of the backup has failed, and none has succeeded lately.";
         let remedy = "The log has the error, which may be a lack of memory or disk for a second \
-                      copy. If the archive was away, wait: the member tries again, at first after \
-                      a minute. Otherwise run `meridian backup verify URL`.";
+                      copy. If the archive was unavailable, wait: the member tries again, at first \
+                      after a minute. Otherwise run `meridian backup verify URL`.";
         out.add(Warning, Check::ArchiveProof, problem, remedy);
     }
 }

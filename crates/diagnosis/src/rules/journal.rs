@@ -141,14 +141,14 @@ const fn mend(backend: Backend) -> &'static str {
     match backend {
         Backend::File => "Check the disk of the data directory.",
         Backend::Postgres => {
-            "Start PostgreSQL, or mend what the error names; `pg_isready -h HOST -p PORT` on the \
-             member's machine tests the way to it."
+            "Start PostgreSQL, or fix what the error names; `pg_isready -h HOST -p PORT` on the \
+             member's machine tests the connection to it."
         }
         Backend::Cosmos => {
-            "Mend what the error names, or check the account's status and the network to it."
+            "Fix what the error names, or check the account's status and the network to it."
         }
         Backend::Bucket => {
-            "Mend what the error names, or check the bucket, its credentials and the network to it."
+            "Fix what the error names, or check the bucket, its credentials and the network to it."
         }
     }
 }

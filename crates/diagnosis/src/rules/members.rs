@@ -169,7 +169,7 @@ fn check_lone_observer(runtime: &Runtime, out: &mut Findings) {
     } else {
         let problem = "No member that can lead answers, and observers never do, so writes wait.";
         let remedy = "Start a member without --observer, or restart this one without it. If such a \
-                      member runs, mend the network to it.";
+                      member runs, fix the network to it.";
         out.add(Critical, Check::OnlyObservers, problem, remedy);
     }
 }

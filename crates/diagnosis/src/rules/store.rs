@@ -50,7 +50,7 @@ pub(super) fn check_member(runtime: &Runtime, out: &mut Findings) {
             WhenFull::Drop => (Warning, "records are lost once its queue is full"),
         };
         let problem = format!("The audit log cannot be written, so {consequence}.");
-        let remedy = "Make room at `output` of --audit-policy, or mend what reads from it.";
+        let remedy = "Make room at `output` of --audit-policy, or fix what reads from it.";
         out.add(severity, Check::Audit, problem, remedy);
     }
 }
@@ -67,7 +67,7 @@ pub(super) fn check_checkpoint(runtime: &Runtime, out: &mut Findings) {
     let Some(error) = &runtime.status.checkpoint_error else { return };
     if !out.has_critical(&[Check::Writes, Check::Disk]) {
         let problem = format!("The last checkpoint has failed, so the journal grows: {error}");
-        let remedy = "Mend what the error names. The member tries again by itself.";
+        let remedy = "Fix what the error names. The member tries again by itself.";
         out.add(Warning, Check::Checkpoint, problem, remedy);
     }
 }

@@ -60,7 +60,7 @@ impl Group {
         match self {
             Running => "Look at a running cluster",
             Backups => "Use backups",
-            Stopped => "Examine and mend a stopped member",
+            Stopped => "Examine and repair a stopped member",
             Migration => "Move in and out",
             Service => "Serve many stores",
             Other => "Other commands",

@@ -29,7 +29,7 @@ pub(super) fn has_action(line: &[OsString], program: &str) -> bool {
 /// The actions and the flags: the usual ones, or all that have an effect on a host.
 pub(super) fn help(length: Length, program: &str) -> Help {
     let mut text = format!(
-        "Run a host of accounts, each of which is a whole etcd\n\n\
+        "Run a host of a multi-tenant service, in which each account is a whole etcd\n\n\
          {HEADING}Usage:{HEADING:#} \
          {LITERAL}{program} host{LITERAL:#} --data-dir DIR [FLAGS]\n       \
          {LITERAL}{program} host{LITERAL:#} COMMAND [FLAGS]\n\n\

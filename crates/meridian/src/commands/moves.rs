@@ -26,7 +26,7 @@ Examples:
 
 /// Move the journal of a running store
 ///
-/// The leader copies the store to an empty journal, has every member prove that it reaches that,
+/// The leader copies the store to an empty journal, has every member check that it reaches that,
 /// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
 /// remember the new journal, so they need no restart; change their --journal before one loses its
 /// data directory. A move that fails or is

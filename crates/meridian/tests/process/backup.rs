@@ -363,7 +363,7 @@ async fn the_leader_proves_its_backup_at_the_interval() {
     process.says(&["found it equal to the store", r#""revision":"1""#]);
     process.client().await.put("key", "value").await;
     process.says(&["found it equal to the store", r#""revision":"2""#]);
-    assert!(site.run("backup list URL").unwrap().contains("last proof: "));
+    assert!(site.run("backup list URL").unwrap().contains("last restore test: "));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -300,7 +300,7 @@ async fn an_encrypted_store_without_a_copy_starts_with_a_damaged_checkpoint_and_
     site.files("checkpoint").iter().for_each(|file| flip(file, 200));
 
     let process = site.spawn(false);
-    process.says(&["mended the checkpoint"]);
+    process.says(&["repaired the checkpoint"]);
     process.says(&["a value is damaged", "/k/0"]);
     process.client().await.put("/later", "v").await;
     stop(process);

@@ -115,7 +115,7 @@ fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Findi
 fn mended(path: &Path, what: &str) -> Finding {
     Finding::new(Severity::Harmless, path, what)
         .means("nothing: its parity has the right bytes")
-        .advice("check the disk; the server mends the file when it starts")
+        .advice("check the disk; the server repairs the file when it starts")
 }
 
 /// Takes back the verdict on damaged checkpoints that the replay has got past without them, as a

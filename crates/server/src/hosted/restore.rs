@@ -255,7 +255,7 @@ impl StoppedStore {
         let unreadable = |why: &dyn std::fmt::Display| {
             HistoryError::Refused(format!(
                 "nothing has changed, because the journal cannot be read: {why}. If its database \
-                 is away, try again when it is back. If the journal is damaged, add \
+                 is unavailable, try again when it is back. If the journal is damaged, add \
                  --discard-journal to give it up"
             ))
         };

@@ -46,7 +46,7 @@ impl ArchiverThread {
         if let Some(prover) = archiver.prover(scratch) {
             let failure = failure.clone();
             let task = move || {
-                failure.guard_task("the proof of the archive", prove(prover, proofs_stopped))
+                failure.guard_task("the restore test", prove(prover, proofs_stopped))
             };
             match shared {
                 Some(threads) => threads.proving().spawn(task),

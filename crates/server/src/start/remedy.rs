@@ -60,7 +60,7 @@ impl ArchiveRemedies {
                 "{refusal}. {trial}. If this store is the one that counts, stop the other first"
             ),
             Refusal::Foreign { .. } => format!(
-                "{refusal}. One of the two was probably founded by mistake, on volumes that were \
+                "{refusal}. One of the two was probably created by mistake, on volumes that were \
                  not mounted, so first check the mounts of --data-dir and --archive. If this store \
                  is the real one, mount its own archive, or give it another --archive. Otherwise \
                  mount the real one's data, or give this store's data up for the other's. \

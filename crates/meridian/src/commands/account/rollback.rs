@@ -19,7 +19,7 @@ Examples:
   meridian account rollback shop --to \"10m ago\" --namespace web
   meridian account rollback shop --revision 81234 --yes";
 
-/// Take an account or some of its keys back in time
+/// Take an account or some keys back: point-in-time recovery
 ///
 /// The state comes from the hosts' --archive, and the other accounts go on serving. The command
 /// first shows which keys would change, and asks. Keys and leases go back; users and roles stay.

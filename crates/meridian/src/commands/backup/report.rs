@@ -55,9 +55,10 @@ pub(super) fn list(catalog: &Catalog, now: Timestamp) -> String {
     }
     text += &match catalog.proof(now) {
         Some(proof) => {
-            format!("last proof: {}, at revision {}", timestamp::format(proof.time), proof.revision)
+            let time = timestamp::format(proof.time);
+            format!("last restore test: {time}, at revision {}", proof.revision)
         }
-        None => "no proof yet: no member has tested a restore from this archive".to_owned(),
+        None => "no restore test yet: no member has tested this archive".to_owned(),
     };
     format!("{text}\ntotal: {} bytes", catalog.bytes())
 }

@@ -17,7 +17,7 @@ Examples:
   meridian drill s3://bucket/prod
   meridian drill file:///mnt/backup --at \"2h ago\" --data-dir copy";
 
-/// Rehearse the recovery of a store or a whole service
+/// Rehearse the disaster recovery of a store or a whole service
 ///
 /// Restores the archive's state into a new data directory, loads that as a server's start would,
 /// and reports how long it took and how recent the data is. For the archive of a service, it does

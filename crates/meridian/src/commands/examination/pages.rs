@@ -11,9 +11,9 @@ use super::series::Series;
 
 const ASK_DOCTOR: &str = "Run `meridian doctor` with a client URL and, if authentication is \
                           enabled, a user with the root role.";
-const START_DATABASE: &str = "Start the database, or mend the way to it. The member's log has the \
-                              error, and so has `meridian doctor --local SERVER_FLAGS` on its \
-                              machine, which needs no login.";
+const START_DATABASE: &str = "Start the database, or fix the connection to it. The member's log \
+                              has the error, and so has `meridian doctor --local SERVER_FLAGS` on \
+                              its machine, which needs no login.";
 
 /// The program that serves the pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ Examples:
   meridian host list
   meridian host drain host-1";
 
-/// Run a host for many accounts, or manage the hosts
+/// Run a host of a multi-tenant service, or manage the hosts
 ///
 /// Without an action it runs a host; "meridian host --help" has the flags for that. An action asks
 /// the admin API of any host of the service.

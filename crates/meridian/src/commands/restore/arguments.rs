@@ -22,11 +22,14 @@ Examples:
 
 const IDENTITY: &str = "The new member's ids, computed as by etcd";
 
-/// Make a store from a backup, or from the data of etcd
+/// Make a store from a backup (disaster recovery) or etcd's data
 ///
 /// Keys with their revisions and versions, the compacted revision, leases, alarms, users and roles
 /// become those of a new data directory or shared journal. SOURCE is not changed. After an
 /// interruption, run the same command again: objects that were downloaded from an archive are kept.
+///
+/// With --at or --revision, this is point-in-time recovery into a new store. To take a running
+/// store back, use "meridian rollback".
 ///
 /// Without any flag for the member's ids, an archive or data directory keeps its member and
 /// cluster. A snapshot or checkpoint then becomes the member named default, with the peer URL of

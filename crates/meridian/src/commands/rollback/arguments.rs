@@ -12,7 +12,7 @@ Examples:
   meridian rollback --to \"10m ago\" --namespace shop
   meridian rollback --revision 81234 --yes";
 
-/// Take a running store or some of its keys back in time
+/// Take a running store or some keys back: point-in-time recovery
 ///
 /// The state comes from the members' --archive. The command first shows which keys would change,
 /// and asks. Keys and leases go back; users, roles and members stay. The revision jumps forward and

@@ -203,9 +203,9 @@ fn backup(backup: Option<&Backup>, now_ms: i64, sheet: &mut Sheet) {
     let restored = format!("restored and compared {} ago", age(backup.proven_ms, now_ms));
     match (backup.proven_ms, backup.proven_revision) {
         (0, _) if backup.lag_seconds.is_none() => {}
-        (0, _) => row("proven", "not yet", sheet),
-        (_, 0) => row("proven", &restored, sheet),
-        (_, revision) => row("proven", &format!("{restored}, at revision {revision}"), sheet),
+        (0, _) => row("tested", "not yet", sheet),
+        (_, 0) => row("tested", &restored, sheet),
+        (_, revision) => row("tested", &format!("{restored}, at revision {revision}"), sheet),
     }
 }
 

@@ -43,7 +43,7 @@ fn check_access(found: &Inspection, out: &mut Findings) {
                 "Correct that setting with `ALTER SYSTEM` and `SELECT pg_reload_conf()`.",
             ),
             _ => {
-                (Check::Database, "Mend what the error names. Running members go on by themselves.")
+                (Check::Database, "Fix what the error names. Running members go on by themselves.")
             }
         };
         out.add(Critical, check, format!("The database cannot be used: {refusal}"), remedy);

@@ -292,8 +292,8 @@ impl Move<'_> {
                     )));
                 }
                 Err(_) => self.tell(Step::Note(format!(
-                    "{name} is away. Keep the old journal until it is back, or give it the new \
-                     --journal"
+                    "{name} is unavailable. Keep the old journal until it is back, or give it the \
+                     new --journal"
                 ))),
             }
         }
