@@ -1,6 +1,7 @@
 // Formats numbers, times and keys for people.
 
 const whole = new Intl.NumberFormat("en");
+const halfToEven = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "halfEven" });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 /** @param {number} value */
@@ -37,10 +38,14 @@ export function moment(milliseconds) {
 /** @type {(value: number, noun: string) => string} */
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
-/** @param {number} value */
+/** As the commands and etcdctl write a size: in powers of 1,000, with a decimal below 10. @param {number} value */
 export function bytes(value) {
-  const power = Math.floor(Math.log2(Math.max(value, 1)) / 10);
-  return `${Number((value / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][power]}`;
+  if (value < 10) return `${Math.round(value)} B`;
+
+  const power = Math.floor(Math.log10(value) / 3);
+  const amount = Math.round((value / 1000 ** power) * 10) / 10;
+  const unit = ["B", "kB", "MB", "GB", "TB", "PB", "EB"][power];
+  return `${amount < 10 ? amount.toFixed(1) : halfToEven.format(amount)} ${unit}`;
 }
 
 /** @param {number} seconds */

@@ -12,10 +12,11 @@ const PAUSE_MS = 5000;
 /** A member answers within a few seconds even if its journal hangs, so one that takes longer is itself stuck. */
 const PATIENCE_MS = 10_000;
 
+/** The titles are the words of `meridian status`. */
 export const VERDICTS = {
   healthy: { title: "Healthy", tone: "ok" },
-  warning: { title: "Needs attention", tone: "warning" },
-  critical: { title: "Unhealthy", tone: "critical" },
+  warning: { title: "Warning", tone: "warning" },
+  critical: { title: "Critical", tone: "critical" },
 };
 
 /**

@@ -164,7 +164,7 @@ test("a compaction ends the history and keeps the value", async (t) => {
 test("an alarm and a dead server are not shown as healthy", async (t) => {
   await api("maintenance/alarm", { action: "ACTIVATE", alarm: "NOSPACE", memberID: 1 });
   const page = await open(t, url);
-  await see(page, /Unhealthy.*alarm disarm/);
+  await see(page, /Critical.*alarm disarm/);
   await kill();
   await see(page, /No answer.*does not respond/);
 });

@@ -85,7 +85,7 @@ test("a value that arrives in parts is saved whole, also after its deletion", as
   await api("kv/deleterange", { key: base64("/files/large") });
   const page = await open(t, `${url}/#changes?prefix=/files/`);
   await follow(page, "/files/large");
-  await see(page, /has since been deleted.*only the first 4 MiB/);
+  await see(page, /has since been deleted.*only the first 4\.2 MB/);
   assert(value.equals(readFileSync(await save(page.locator("main"), "Save bytes"))));
 });
 

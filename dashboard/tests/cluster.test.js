@@ -64,7 +64,7 @@ test("a slow database shows in the leader's chart and verdict", async (t) => {
     const [, figure, unit] = /median ([\d.]+) (m?s)/.exec(text) ?? [];
     return Number(figure) * (unit === "s" ? 1000 : 1) >= 150 && /^slow .* the limit is 100 ms/m.test(text);
   });
-  await see(page, "Needs attention", "h1");
+  await see(page, "Warning", "h1");
   await checkAppearance(page, "slow-journal");
 });
 
@@ -77,7 +77,7 @@ test("a change of leader is listed and marked, although no page was open", async
   const page = await open(t, follower.url);
   await see(page, new RegExp(`^\\d\\d:\\d\\d:\\d\\d${old.name}${leader.name}\\d+$`), ".leader-changes tr");
   await page.getByRole("img", { name: new RegExp(`Requests.*${leader.name} leads from`) }).waitFor();
-  await see(page, new RegExp(`Unhealthy.*${old.name}`), ".health");
+  await see(page, new RegExp(`Critical.*${old.name}`), ".health");
   await see(page, new RegExp(`${old.name}unreachable`), "tr");
   await checkAppearance(page, "new-leader");
 });
@@ -85,9 +85,9 @@ test("a change of leader is listed and marked, although no page was open", async
 test("a stopped database is shown above every view, until it is back", async (t) => {
   const { follower } = await roles();
   const page = await open(t, `${follower.url}/#keys`);
-  await see(page, /Unhealthy.*does not answer at/, "#banner");
+  await see(page, /Critical.*does not answer at/, "#banner");
   database.stop();
-  await see(page, /Unhealthy.*database/, "#banner");
+  await see(page, /Critical.*database/, "#banner");
   await checkAppearance(page, "database-down-keys");
   await follow(page, "See the overview");
   await see(page, "stalled", ".card");

@@ -19,7 +19,7 @@ test("a snapshot shows its time left, and how it ended", async (t) => {
   for (let n = 0; n < 6; n++) await put(`key${n}`, Buffer.alloc(1 << 20));
   const page = await open(t, url);
   const [slow, canceled] = [grpc(clients, "Maintenance/Snapshot"), grpc(clients, "Maintenance/Snapshot")];
-  await see(page, /(sending a snapshot\d+ % of 6[\d.]* MiB, .* left){2}/);
+  await see(page, /(sending a snapshot\d+ % of [67]\.\d MB, .* left){2}/);
   await checkAppearance(page, "snapshot");
   slow.resume();
   await see(page, "finished after");

@@ -35,7 +35,7 @@ test("the overview tells the version, the journal's latency and the last restore
 test("space, clients and leases lead to what Kubernetes stores", async (t) => {
   const page = await open(t, `${url}#space`);
   await follow(page, "/registry/deployments/");
-  await see(page, /\/registry\/deployments\/shop\/.*KiB6/, "tr");
+  await see(page, /\/registry\/deployments\/shop\/.*kB6/, "tr");
 
   await follow(page, "Clients");
   await see(page, "kube-apiserver-etcd-client@127.0.0.1", "tr");

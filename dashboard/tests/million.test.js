@@ -33,7 +33,7 @@ test("folders are counted and paged", async (t) => {
   await go(page, "#keys?prefix=/pods/&revision=102");
   await see(page, /5,000 keys at revision 102.*team-5049/);
   await follow(page, "Space");
-  await see(page, /\/pods\/.*MiB500,000/, "tr");
+  await see(page, /\/pods\/.*MB500,000/, "tr");
   await checkAppearance(page, "million");
   await follow(page, "Changes");
   await see(page, "pod-999999");

@@ -149,7 +149,7 @@ groups:
         expr: increase(meridian_archive_proof_failures_total{job="meridian"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "a test restore of the newest backup has failed"
+          summary: "a restore test of the newest backup has failed"
           description: "The log of {{ $labels.instance }} has the cause. `meridian backup verify` names damaged objects."
       # The hosts of a service. The two rules for findings above apply to them too.
       - alert: MeridianHostNotReady

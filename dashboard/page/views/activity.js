@@ -7,7 +7,8 @@ import { h, refresh } from "../dom.js";
 import { bytes, latency, moment, percent, rate, visible } from "../format.js";
 import { card, choice, note, table } from "../widgets.js";
 
-const POWERS_OF_TWO = Array.from({ length: 50 }, (_, power) => 2 ** power);
+/** Multiples of these lose no digit when they are written as a size. */
+const ROUND_SIZES = Array.from({ length: 15 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
 const MINUTE_MS = 60_000;
 const MAX_MINUTES = 60;
 /** @type {[minutes: number, text: string][]} */
@@ -62,8 +63,8 @@ const CHARTS = [
   {
     title: "Size",
     format: bytes,
-    floor: 1024,
-    steps: POWERS_OF_TWO,
+    floor: 1000,
+    steps: ROUND_SIZES,
     lines: [
       ["bytes", "data", "accent"],
       ["memory", "memory", "second"],

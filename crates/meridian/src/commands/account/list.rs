@@ -52,22 +52,24 @@ fn row(account: &AccountView) -> [Cell; 7] {
     let plain = |text: &str| Cell::new(text, PLAIN);
     let if_known = |text: Option<String>| plain(text.as_deref().unwrap_or("-"));
     let size = account.size();
+    let quota = &account.document.quota;
+    let quota = config::parse_size(quota).map_or_else(|_| quota.clone(), human_size);
     let hosts: Vec<&str> = account.members.keys().map(String::as_str).collect();
     [
         plain(&account.name),
         state(account),
         if_known(size.map(|size| human_size(size.size_bytes))),
-        plain(&account.document.quota),
+        plain(&quota),
         if_known(size.map(|size| size.keys.to_string())),
         if_known(account.connections().map(|count| count.to_string())),
         if_known((!hosts.is_empty()).then(|| hosts.join(","))),
     ]
 }
 
-/// An alarm matters more than that the account serves.
+/// The state as `status` and the dashboard name it, and an alarm that keeps it from taking writes.
 fn state(account: &AccountView) -> Cell {
     if let Some(alarm) = account.store().and_then(|store| store.alarms.last()) {
-        return Cell::new(alarm, BAD);
+        return Cell::new(&format!("{} ({alarm})", account.state.as_str()), BAD);
     }
     let style = match account.state {
         AccountState::Serving => GOOD,
