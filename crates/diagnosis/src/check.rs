@@ -1,25 +1,45 @@
-//! All that a member can find wrong with itself. `docs/reference/findings.md` has the same list.
+//! All that a member can find wrong with itself. The tables of `docs/reference/findings.md`
+//! are generated from this list by `UPDATE=1 cargo test -p admin findings_md`.
 
 use engine::EngineError;
 
-/// Declares [`Check`] from lines of a variant, its name and the state that it stands for.
+/// A check as `docs/reference/findings.md` lists it.
+#[derive(Clone, Copy, Debug)]
+pub struct ReferenceRow {
+    /// The heading above its table.
+    pub section: &'static str,
+    /// The name on which scripts and alerts rely.
+    pub name: &'static str,
+    /// The state in general.
+    pub state: &'static str,
+    /// What to do in general, in Markdown. A finding has its own remedy for the case at hand.
+    pub remedy: &'static str,
+}
+
+/// Declares [`Check`]. Below the heading of its table in the manual, each has a variant, its name,
+/// the state that it stands for, and the manual's remedy.
 macro_rules! checks {
-    ($($variant:ident $name:literal $state:literal)*) => {
+    ($([$section:literal] $($variant:ident $name:literal $state:literal $remedy:literal)*)*) => {
         /// The kind of a finding.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Check {
-            $(#[doc = $state] $variant,)*
+            $($(#[doc = $state] $variant,)*)*
         }
 
         impl Check {
             /// All checks.
-            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+            pub const ALL: &[Self] = &[$($(Self::$variant,)*)*];
+
+            /// All checks, as the manual lists them.
+            pub const REFERENCE: &[ReferenceRow] = &[$($(
+                ReferenceRow { section: $section, name: $name, state: $state, remedy: $remedy },
+            )*)*];
 
             /// The name on which scripts and alerts rely.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
-                    $(Self::$variant => $name,)*
+                    $($(Self::$variant => $name,)*)*
                 }
             }
 
@@ -27,7 +47,7 @@ macro_rules! checks {
             #[must_use]
             pub const fn state(self) -> &'static str {
                 match self {
-                    $(Self::$variant => $state,)*
+                    $($(Self::$variant => $state,)*)*
                 }
             }
         }
@@ -35,109 +55,261 @@ macro_rules! checks {
 }
 
 checks! {
-    // Starting and stopping.
-    Starting "starting" "The member is still starting, and requests wait."
-    Stopping "stopping" "The member is stopping, and refuses new requests."
+    ["Starting and stopping"]
+    Starting "starting"
+        "The member is still starting, and requests wait."
+        "`/readyz` names the step that it is at. Let it finish, or provide what it waits for."
+    Stopping "stopping"
+        "The member is stopping, and refuses new requests."
+        "Use another member. The last line of its log gives the reason."
 
-    // The journal.
-    Database "database" "The journal's database or bucket cannot be used."
-    EmptyDatabase "empty-database" "The database answers, but the journal is gone from it."
-    LostEntries "lost-entries" "The database lacks entries that the member has applied."
-    Read "read" "A linearizable read fails."
-    Lag "lag" "A member is slow to catch up with the journal."
-    Stalled "stalled" "A write has been waiting for the journal for five seconds or more."
-    Latency "latency" "Appends to the journal are slow."
-    Durability "durability" "Acknowledged writes are not safely stored."
+    ["The journal"]
+    Database "database"
+        "The journal's database or bucket cannot be used."
+        "Fix what the error names, and [leave the members \
+         running](../operate/recover.md#the-database-is-unavailable)."
+    EmptyDatabase "empty-database"
+        "The database answers, but the journal is gone from it."
+        "Keep the members running, and [fill the database from \
+         one](../operate/recover.md#when-the-database-has-lost-everything)."
+    LostEntries "lost-entries"
+        "The database lacks entries that the member has applied."
+        "Run [`meridian repair`](../operate/recover.md#the-database-lost-entries)."
+    Read "read"
+        "A linearizable read fails."
+        "Check the journal's storage and the member's log."
+    Lag "lag"
+        "A member is slow to catch up with the journal."
+        "Check its processor load, and its network to the database and the leader."
+    Stalled "stalled"
+        "A write has been waiting for the journal for five seconds or more."
+        "Check the disk or the database that holds the journal."
+    Latency "latency"
+        "Appends to the journal are slow."
+        "Use a faster disk, or run the members closer to the database."
+    Durability "durability"
+        "Acknowledged writes are not safely stored."
+        "Remove `--unsafe-no-fsync`, or correct the database's setting."
     SharedCheckpoint "shared-checkpoint"
         "A member with an empty disk could not start from the journal's backend alone."
+        "Keep the data directories and the archive's folder. The leader stores a checkpoint by \
+         itself, as [after an upgrade](releases.md#checkpoints-in-the-archives-folder)."
     JournalFlagOutdated "journal-flag-outdated"
         "The store has moved, and `--journal` still names the journal that it has left."
-    NotExamined "not-examined" "The database or bucket was not examined."
+        "Give the member the `--journal` that `meridian move` was given, and restart it."
+    NotExamined "not-examined"
+        "The database or bucket was not examined."
+        "Ask again, or start the member."
 
-    // The members.
-    Leader "leader" "The member has no leader, or cannot reach it."
-    Unreachable "unreachable" "A member does not answer on its peer URLs."
-    Unstarted "unstarted" "A member was added but has never started."
-    PeerUrl "peer-url" "The member is listed with peer URLs that do not lead to it."
-    Learner "learner" "A member is a learner, which serves only serializable reads."
-    Versions "versions" "The members run different versions."
-    Level "level" "The level is held back, so requests that need a higher one are refused."
+    ["The members"]
+    Leader "leader"
+        "The member has no leader, or cannot reach it."
+        "Wait for the election, start the leader, or correct its peer URL."
+    Unreachable "unreachable"
+        "A member does not answer on its peer URLs."
+        "Start or restart it, or [remove it](../operate/recover.md#a-machine-is-lost)."
+    Unstarted "unstarted"
+        "A member was added but has never started."
+        "Start it, or remove it."
+    PeerUrl "peer-url"
+        "The member is listed with peer URLs that do not lead to it."
+        "Run `etcdctl member update` with the right ones."
+    Learner "learner"
+        "A member is a learner, which serves only serializable reads."
+        "Run `etcdctl member promote`."
+    Versions "versions"
+        "The members run different versions."
+        "Finish the upgrade."
+    Level "level"
+        "The level is held back, so requests that need a higher one are refused."
+        "Finish the [upgrade](../operate/upgrade.md), and restart without `--hold-level`."
     Downgrade "downgrade"
         "A downgrade is in progress, so members of a newer version are not wanted."
+        "Finish it, or run `etcdctl downgrade cancel`."
 
-    // Regions.
-    OnlyObservers "only-observers" "No member that can lead is running, so writes wait."
-    FarLeader "far-leader" "The leader is further from the journal than another member."
+    ["Regions"]
+    OnlyObservers "only-observers"
+        "No member that can lead is running, so writes wait."
+        "Start a member without `--observer`."
+    FarLeader "far-leader"
+        "The leader is further from the journal than another member."
+        "If that member is an observer, restart it without `--observer`. Otherwise see why it has \
+         not caught up."
     UnnamedRegion "unnamed-region"
         "Far members without a region of their own seem to be in one place."
+        "Give them the same `--region`."
 
-    // The store.
-    Quota "quota" "The quota is nearly used up, or the NOSPACE alarm is raised."
-    History "history" "Old revisions take most of the space, because they are not compacted."
-    Memory "memory" "The memory limit holds writes back or refuses them."
-    Corruption "corruption" "The CORRUPT alarm is raised."
-    Import "import" "The store is being imported, and serves no clients yet."
-    Damage "damage" "Values are damaged on disk, or have been."
-    Fetching "fetching" "A new member lacks some value files, so it is not yet a full copy."
-    PrefixGrowth "prefix-growth" "The keys under a prefix keep growing."
-    LongRevisions "long-revisions" "Revisions have more than 14 digits, which clients in Lua round."
+    ["The store"]
+    Quota "quota"
+        "The quota is nearly used up, or the NOSPACE alarm is raised."
+        "[Make room](../operate/recover.md#the-store-is-full), or raise `--quota-backend-bytes`."
+    History "history"
+        "Old revisions take most of the space, because they are not compacted."
+        "Set `--auto-compaction-retention`, or run `etcdctl compact`."
+    Memory "memory"
+        "The memory limit holds writes back or refuses them."
+        "Raise `--memory-limit`, or delete keys and compact."
+    Corruption "corruption"
+        "The CORRUPT alarm is raised."
+        "Stop the member that it names, and run `meridian check`."
+    Import "import"
+        "The store is being imported, and serves no clients yet."
+        "End the [import](../operate/migrate.md#import-a-running-etcd) with its cut-over."
+    Damage "damage"
+        "Values are damaged on disk, or have been."
+        "[Repair them](../operate/recover.md#a-value-is-damaged) from another member or a backup."
+    Fetching "fetching"
+        "A new member lacks some value files, so it is not yet a full copy."
+        "Keep the other members' data until it [has them](../deploy/cluster.md#shared-checkpoints)."
+    PrefixGrowth "prefix-growth"
+        "The keys under a prefix keep growing."
+        "See what is written there."
+    LongRevisions "long-revisions"
+        "Revisions have more than 14 digits, which clients in Lua round."
+        "Nothing, unless you have such clients, as APISIX is. Then copy their keys into a new \
+         store with `etcdctl make-mirror`."
 
-    // The machine.
+    ["The machine"]
     Writes "writes"
         "Writes are refused for lack of disk space, file descriptors or room in the journal."
-    Disk "disk" "The data directory cannot be used."
-    DiskSpace "disk-space" "The disk of the data directory is nearly full."
-    Checkpoint "checkpoint" "The last checkpoint could not be written, so the journal grows."
-    OpenFiles "open-files" "Most of the file descriptors or connections are in use."
-    Certificate "certificate" "A certificate of the member cannot be used, or expires soon."
-    Audit "audit" "The audit log cannot be written."
+        "[Make room](../operate/recover.md#the-store-is-full), or raise the limit of open files."
+    Disk "disk"
+        "The data directory cannot be used."
+        "Check its permissions, its mount and the disk."
+    DiskSpace "disk-space"
+        "The disk of the data directory is nearly full."
+        "Free space, or enlarge the volume."
+    Checkpoint "checkpoint"
+        "The last checkpoint could not be written, so the journal grows."
+        "Fix what the error names. The member tries again by itself."
+    OpenFiles "open-files"
+        "Most of the file descriptors or connections are in use."
+        "Find the client that holds them, or raise `LimitNOFILE`."
+    Certificate "certificate"
+        "A certificate of the member cannot be used, or expires soon."
+        "[Replace the file](../operate/recover.md#a-certificate-has-expired)."
+    Audit "audit"
+        "The audit log cannot be written."
+        "Fix [its output](../deploy/security.md#audit-log)."
 
-    // Clients.
-    Overload "overload" "Requests were refused, because too many were waiting."
+    ["Clients"]
+    Overload "overload"
+        "Requests were refused, because too many were waiting."
+        "Send fewer or smaller requests at a time, or use faster storage."
     Logins "logins"
         "Logins were refused, because too many were waiting or too many tokens are in use."
-    Snapshots "snapshots" "A snapshot was refused, because too many were in progress."
-    SlowReader "slow-reader" "A response was ended, because its client read it too slowly."
+        "Make the client log in once and keep its token."
+    Snapshots "snapshots"
+        "A snapshot was refused, because too many were in progress."
+        "Take fewer snapshots at a time."
+    SlowReader "slow-reader"
+        "A response was ended, because its client read it too slowly."
+        "Make the client read faster or in pages, or raise `--memory-limit`."
     RequestMemory "request-memory"
         "A request was refused, because it needs more memory than the limit leaves."
-    SlowWatchers "slow-watchers" "Watchers are behind."
-    ClientCertificate "client-certificate" "The certificate of a connected client expires soon."
-    LeaseLeak "lease-leak" "A client holds ever more leases."
-    WatchLeak "watch-leak" "A client holds ever more watches."
+        "Split it, or raise `--memory-limit`."
+    SlowWatchers "slow-watchers"
+        "Watchers are behind."
+        "Nothing, unless it lasts. Then make their clients read faster."
+    ClientCertificate "client-certificate"
+        "The certificate of a connected client expires soon."
+        "Renew it, and have the client connect again."
+    LeaseLeak "lease-leak"
+        "A client holds ever more leases."
+        "Make it reuse or revoke them."
+    WatchLeak "watch-leak"
+        "A client holds ever more watches."
+        "Make it cancel those that it does not need."
 
-    // Backups and encryption.
-    Backup "backup" "No continuous backup is configured."
+    ["Backups and encryption"]
+    Backup "backup"
+        "No continuous backup is configured."
+        "Set [`--archive`](../operate/backup.md#turn-the-archive-on), or schedule snapshots. A \
+         host also reports this of accounts whose backup is missing or outdated, and [backs them \
+         up by itself](../service/hosts.md#change-the-archive-or-the-key)."
     ArchiveLag "archive-lag"
         "The archive is behind, so new writes have no backup and the journal is not trimmed."
-    ArchiveProof "archive-proof" "The backup could not be restored as a test."
-    ArchiveForked "archive-forked" "Another store has written a timeline of its own to the archive."
-    Encryption "encryption" "The KMS, the key file or the key rotation is failing."
-    Rotation "rotation" "A key rotation is in progress, or makes no progress."
+        "[Fix the archive](../operate/recover.md#the-archive-is-failing). The member catches up by \
+         itself."
+    ArchiveProof "archive-proof"
+        "The backup could not be restored as a test."
+        "If the archive was unavailable, wait for the next attempt. Otherwise run `meridian backup \
+         verify`."
+    ArchiveForked "archive-forked"
+        "Another store has written a timeline of its own to the archive."
+        "Stop the store that does not count, and [abandon its \
+         timeline](../operate/recover.md#the-archive-has-forked)."
+    Encryption "encryption"
+        "The KMS, the key file or the key rotation is failing."
+        "Keep the members running, and [bring the KMS or the key \
+         back](../operate/recover.md#an-encryption-key-is-missing)."
+    Rotation "rotation"
+        "A key rotation is in progress, or makes no progress."
+        "Keep all keys, and give all members the same `--encryption-config`."
 
-    // PostgreSQL.
-    MissingStandby "missing-standby" "Writes wait for a synchronous standby."
+    ["PostgreSQL"]
+    MissingStandby "missing-standby"
+        "Writes wait for a synchronous standby."
+        "Start the standby."
     AsynchronousStandby "asynchronous-standby"
         "Commits wait for no standby, so a failover can lose writes."
-    SingleCopy "single-copy" "The database keeps its data on one machine, or in one region."
-    StandbyOptional "standby-optional" "Writes go on if synchronous replication is turned off."
-    Pooler "pooler" "A pooler in transaction or statement mode is in the way."
-    UniqueIndex "unique-index" "A table has no unique index on its key."
-    Privileges "privileges" "The role lacks privileges that members need."
-    ReadCost "read-cost" "The role cannot see the standbys, so reads use up transaction ids."
-    Connections "connections" "The database has too few connections left for a member to start."
-    ConnectionLimit "connection-limit" "No limit keeps the members from taking all connections."
-    DatabaseTls "database-tls" "The database's certificate is not checked."
-    LoggedValues "logged-values" "The database writes keys and values to its log."
-    Vacuum "vacuum" "Vacuum is off or held back, so the journal's table grows."
-    Wraparound "wraparound" "The database is running out of transaction ids."
-    TornPages "torn-pages" "The database does not protect itself from torn pages."
+        "Set `synchronous_standby_names`."
+    SingleCopy "single-copy"
+        "The database keeps its data on one machine, or in one region."
+        "Add standbys or regions."
+    StandbyOptional "standby-optional"
+        "Writes go on if synchronous replication is turned off."
+        "Add `durability=standby` to `--journal`."
+    Pooler "pooler"
+        "A pooler in transaction or statement mode is in the way."
+        "Connect to the server itself, or use session mode."
+    UniqueIndex "unique-index"
+        "A table has no unique index on its key."
+        "Create the primary key of [tables.sql](../../deploy/postgres/tables.sql)."
+    Privileges "privileges"
+        "The role lacks privileges that members need."
+        "Run the `GRANT` that the finding gives."
+    ReadCost "read-cost"
+        "The role cannot see the standbys, so reads use up transaction ids."
+        "Grant it `pg_read_all_stats`."
+    Connections "connections"
+        "The database has too few connections left for a member to start."
+        "Raise `max_connections` or the role's `CONNECTION LIMIT`."
+    ConnectionLimit "connection-limit"
+        "No limit keeps the members from taking all connections."
+        "Give the role a `CONNECTION LIMIT`."
+    DatabaseTls "database-tls"
+        "The database's certificate is not checked."
+        "Add `sslmode=verify-full` and `sslrootcert` to `--journal`."
+    LoggedValues "logged-values"
+        "The database writes keys and values to its log."
+        "Run the `ALTER ROLE` that the finding gives."
+    Vacuum "vacuum"
+        "Vacuum is off or held back, so the journal's table grows."
+        "Turn autovacuum on, or end the old transaction."
+    Wraparound "wraparound"
+        "The database is running out of transaction ids."
+        "End old transactions, and run `vacuumdb --all`."
+    TornPages "torn-pages"
+        "The database does not protect itself from torn pages."
+        "Turn `full_page_writes` on."
 
-    // Azure Cosmos DB.
-    Throttling "throttling" "Cosmos DB throttles the member's requests."
-    BoundedStaleness "bounded-staleness" "A forced failover of the account can lose writes."
-    Indexing "indexing" "The container's indexing policy is wrong or wasteful."
-    Autoscale "autoscale" "Autoscale costs more than manual throughput under a steady load."
-    MetadataAddress "metadata-address" "The Azure SDK contacts the metadata address without need."
+    ["Azure Cosmos DB"]
+    Throttling "throttling"
+        "Cosmos DB throttles the member's requests."
+        "Buy more [throughput](backends.md#throughput-and-cost)."
+    BoundedStaleness "bounded-staleness"
+        "A forced failover of the account can lose writes."
+        "Set its consistency to Strong."
+    Indexing "indexing"
+        "The container's indexing policy is wrong or wasteful."
+        "Set the policy that the finding gives."
+    Autoscale "autoscale"
+        "Autoscale costs more than manual throughput under a steady load."
+        "Migrate to manual throughput."
+    MetadataAddress "metadata-address"
+        "The Azure SDK contacts the metadata address without need."
+        "Set `COSMOS_DISABLE_IMDS=1`."
 }
 
 impl Check {
@@ -167,29 +339,5 @@ impl Check {
 impl AsRef<str> for Check {
     fn as_ref(&self) -> &str {
         self.name()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_manual_lists_every_check_with_its_state_and_a_remedy() {
-        let page = include_str!("../../../docs/reference/findings.md");
-        let (_, tables) = page.split_once("\n## Findings of a member\n").unwrap();
-        let tables = tables.split("\n## ").next().unwrap();
-
-        let rows = tables.lines().filter_map(|line| line.strip_prefix("| `"));
-        let listed: Vec<_> = rows
-            .map(|row| {
-                let (name, rest) = row.split_once("` | ").unwrap();
-                let (state, remedy) = rest.split_once(" | ").unwrap();
-                assert!(remedy.ends_with(". |"), "{name} needs a remedy");
-                (name, state)
-            })
-            .collect();
-        let all: Vec<_> = Check::ALL.iter().map(|check| (check.name(), check.state())).collect();
-        assert_eq!(listed, all);
     }
 }

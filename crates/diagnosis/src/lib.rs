@@ -29,7 +29,7 @@ pub use archive_metrics::expose_archive;
 pub use asker::Asker;
 use boxed::boxed;
 pub use cached::{Cached, Reading};
-pub use check::Check;
+pub use check::{Check, ReferenceRow};
 pub use clock::now_ms;
 use config::Config;
 pub use distance::is_spread;

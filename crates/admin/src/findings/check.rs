@@ -1,25 +1,31 @@
-//! All that can be wrong with a service beside what its members find. `docs/reference/findings.md`
-//! has the same list.
+//! All that can be wrong with a service beside what its members find. The test below generates
+//! the tables of `docs/reference/findings.md` from both lists.
 
-/// Declares [`Check`] from lines of a variant, its name and the state that it stands for.
+#[cfg(test)]
+use diagnosis::ReferenceRow;
+
+/// Declares [`Check`]. Below the heading of its table in the manual, each has a variant, its name,
+/// the state that it stands for, and the manual's remedy.
 macro_rules! checks {
-    ($($variant:ident $name:literal $state:literal)*) => {
+    ($([$section:literal] $($variant:ident $name:literal $state:literal $remedy:literal)*)*) => {
         /// The kind of a finding about a service.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(super) enum Check {
-            $(#[doc = $state] $variant,)*
+            $($(#[doc = $state] $variant,)*)*
         }
 
         impl Check {
-            /// The name and the state of each check.
+            /// All checks, as the manual lists them.
             #[cfg(test)]
-            const ALL: &[(&str, &str)] = &[$(($name, $state),)*];
+            const REFERENCE: &[ReferenceRow] = &[$($(
+                ReferenceRow { section: $section, name: $name, state: $state, remedy: $remedy },
+            )*)*];
         }
 
         impl AsRef<str> for Check {
             fn as_ref(&self) -> &str {
                 match self {
-                    $(Self::$variant => $name,)*
+                    $($(Self::$variant => $name,)*)*
                 }
             }
         }
@@ -27,66 +33,145 @@ macro_rules! checks {
 }
 
 checks! {
-    // Hosts.
-    HostSilent "host-silent" "A host that counts as running does not answer."
-    HostDown "host-down" "A host has stopped or cannot serve, and the others have its accounts."
-    HostSuspected "host-suspected" "A host answers, but another cannot reach it."
-    HostDrained "host-drained" "A host is drained, so it gets no accounts while another can."
-    HostMemory "host-memory" "The accounts of a host have claimed most of its memory."
+    ["Hosts"]
+    HostSilent "host-silent"
+        "A host that counts as running does not answer."
+        "Start or restart it, and check the network to its peer URL."
+    HostDown "host-down"
+        "A host has stopped or cannot serve, and the others have its accounts."
+        "Fix its connection to the database or its disk, if the finding names one. Otherwise start \
+         it, or run `meridian host forget` if it is gone for good."
+    HostSuspected "host-suspected"
+        "A host answers, but another cannot reach it."
+        "Check its processor load, and the network between the hosts."
+    HostDrained "host-drained"
+        "A host is drained, so it gets no accounts while another can."
+        "Wait while the finding names accounts that it still runs. Then stop it, or run `meridian \
+         host undrain`."
+    HostMemory "host-memory"
+        "The accounts of a host have claimed most of its memory."
+        "Add a host, or raise `--memory-limit`."
     FailoverMemory "failover-memory"
         "The other hosts would have no room for all accounts of a host that is lost."
-    HostVersions "host-versions" "The hosts run different versions."
-    HostKeys "host-keys" "Only some of the hosts have an encryption key."
-    HostArchives "host-archives" "The hosts do not write to the same archive."
+        "Add a host, or raise `--memory-limit`."
+    HostVersions "host-versions"
+        "The hosts run different versions."
+        "Finish the upgrade."
+    HostKeys "host-keys"
+        "Only some of the hosts have an encryption key."
+        "Start every host with the same `--encryption-config`."
+    HostArchives "host-archives"
+        "The hosts do not write to the same archive."
+        "Start every host with the same `--archive`."
 
-    // The catalogue.
-    OldCatalogue "old-catalogue" "The diagnosis rests on a catalogue that may be out of date."
-    UnreadableRecord "unreadable-record" "A record of the catalogue cannot be read."
-    OldKey "old-key" "The service has a key that it does not write with."
+    ["The catalogue"]
+    OldCatalogue "old-catalogue"
+        "The diagnosis rests on a catalogue that may be out of date."
+        "Fix the other findings, and ask again."
+    UnreadableRecord "unreadable-record"
+        "A record of the catalogue cannot be read."
+        "Upgrade the host if a newer release has written the record."
+    OldKey "old-key"
+        "The service has a key that it does not write with."
+        "Keep it while the finding says that it is needed. Once it may be destroyed, remove it \
+         from `--encryption-config` on every host."
 
-    // Accounts.
-    NoHost "no-host" "No host runs in the regions of an account."
-    EmptyRegion "empty-region" "One of the regions of an account has no host for it."
-    NoLeadingHost "no-leading-host" "All hosts of an account are observers, so it cannot write."
-    FarFromJournal "far-from-journal" "An account runs only far from the journal."
-    FewCopies "few-copies" "An account has fewer copies than it declares."
-    AccountFailed "account-failed" "An account has stopped, could not be loaded, or has no store."
+    ["Accounts"]
+    NoHost "no-host"
+        "No host runs in the regions of an account."
+        "Start a host with one of them as its `--region`, or change `regions`."
+    EmptyRegion "empty-region"
+        "One of the regions of an account has no host for it."
+        "Start or undrain a host with that `--region`, or remove the region from `regions`."
+    NoLeadingHost "no-leading-host"
+        "All hosts of an account are observers, so it cannot write."
+        "Start a host without `--observer` in one of its regions, or add the region of such a host."
+    FarFromJournal "far-from-journal"
+        "An account runs only far from the journal."
+        "Add the region of the database to its `regions`, if it may run there."
+    FewCopies "few-copies"
+        "An account has fewer copies than it declares."
+        "Start or undrain a host, or lower `copies`."
+    AccountFailed "account-failed"
+        "An account has stopped, could not be loaded, or has no store."
+        "If its journal is lost or damaged, run [`meridian account restore \
+         NAME`](../service/accounts.md#restore-an-account). Otherwise fix what the reason names; \
+         the host tries again when a client connects."
     AccountWaiting "account-waiting"
         "An account fits on no host, or is suspected of having ended hosts."
-    ClientMemory "client-memory" "The connections and streams of an account fill their budget."
-    ErasureStuck "erasure-stuck" "The erasure of an account fails, or is slow."
-    Interrupted "interrupted" "A restore, a branch or a rollback of some keys was interrupted."
-    UpkeepFailed "upkeep-failed" "An account could not be backed up, tested or encrypted."
+        "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. It \
+         is loaded without a command."
+    ClientMemory "client-memory"
+        "The connections and streams of an account fill their budget."
+        "Find the client that leaks them, or raise [`memory`](hosts.md#memory)."
+    ErasureStuck "erasure-stuck"
+        "The erasure of an account fails, or is slow."
+        "Fix what the reason names, such as an archive that is unavailable. The host goes on by \
+         itself."
+    Interrupted "interrupted"
+        "A restore, a branch or a rollback of some keys was interrupted."
+        "Run the command that the finding gives."
+    UpkeepFailed "upkeep-failed"
+        "An account could not be backed up, tested or encrypted."
+        "Fix what the reason names. The host tries again within an hour."
     AccountThrottled "account-throttled"
         "The requests of an account have been delayed for five minutes, or it writes too much."
+        "Raise its [`throughput` or `quota`](../service/hosts.md#fairness), add a host, or slow \
+         its clients."
     TrustedCertificate "trusted-certificate"
         "A certificate or a CA in the document of an account expires soon."
+        "Add its successor to `clients`, move the clients to that, and remove the old one."
     RefusedCertificate "refused-certificate"
         "A client of an account is refused, because its certificate has expired or was revoked."
+        "Give the client a new certificate, if it should have access."
     RefusedConnections "refused-connections"
         "A client of an account is refused, because the account has too many connections."
+        "Find the client that leaks connections, or raise its `memory` or the host's limit on open \
+         files."
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use super::*;
 
-    #[test]
-    fn the_manual_lists_every_check_with_its_state_and_a_remedy() {
-        let page = include_str!("../../../../docs/reference/findings.md");
-        let (_, section) = page.split_once("\n## Findings of a service\n").unwrap();
-        let section = section.split("\n## ").next().unwrap();
+    /// Replaces the table that follows the heading of `rows`, and keeps the text below it.
+    fn replace_table(page: &mut String, rows: &[ReferenceRow]) {
+        let mut table = "| check | state | remedy |\n|---|---|---|".to_owned();
+        for ReferenceRow { name, state, remedy, .. } in rows {
+            table += &format!("\n| `{name}` | {state} | {remedy} |");
+        }
 
-        let rows = section.lines().filter_map(|line| line.strip_prefix("| `"));
-        let listed: Vec<_> = rows
-            .map(|row| {
-                let (name, rest) = row.split_once("` | ").unwrap();
-                let (state, remedy) = rest.split_once(" | ").unwrap();
-                assert!(remedy.ends_with(". |"), "{name} needs a remedy");
-                assert!(diagnosis::Check::named(name).is_none(), "a member has {name} too");
-                (name, state)
-            })
-            .collect();
-        assert_eq!(listed, Check::ALL);
+        let heading = format!("\n### {}\n\n", rows[0].section);
+        let start = page.find(&heading).expect(&heading) + heading.len();
+        let length = page[start..].find("\n\n").expect("the end of the table");
+        page.replace_range(start..start + length, &table);
+    }
+
+    #[test]
+    fn findings_md_matches_the_checks() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/findings.md");
+        let current = fs::read_to_string(&path).unwrap();
+
+        let mut page = current.clone();
+        let rows = [diagnosis::Check::REFERENCE, Check::REFERENCE].concat();
+        for section in rows.chunk_by(|one, next| one.section == next.section) {
+            replace_table(&mut page, section);
+        }
+
+        if std::env::var_os("UPDATE").is_some() {
+            fs::write(&path, page).unwrap();
+        } else {
+            assert!(current == page, "the page is old: UPDATE=1 cargo test -p admin findings_md");
+        }
+    }
+
+    #[test]
+    fn no_check_has_the_name_of_a_members_check() {
+        for ReferenceRow { name, .. } in Check::REFERENCE {
+            assert!(diagnosis::Check::named(name).is_none(), "a member has {name} too");
+        }
     }
 }
