@@ -5,7 +5,7 @@
 //! from which it gets its help, suggestions, completion and man page.
 
 pub(crate) mod account;
-mod admin_client;
+pub(crate) mod admin_client;
 pub(crate) mod backup;
 mod changes;
 pub(crate) mod check;

@@ -45,9 +45,8 @@ impl ArchiverThread {
         let (stop_proofs, proofs_stopped) = oneshot::channel();
         if let Some(prover) = archiver.prover(scratch) {
             let failure = failure.clone();
-            let task = move || {
-                failure.guard_task("the restore test", prove(prover, proofs_stopped))
-            };
+            let task =
+                move || failure.guard_task("the restore test", prove(prover, proofs_stopped));
             match shared {
                 Some(threads) => threads.proving().spawn(task),
                 None => Worker::for_proofs()?.spawn(task),

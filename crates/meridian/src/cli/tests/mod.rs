@@ -3,6 +3,7 @@
 mod compatibility;
 mod describing;
 mod mistakes;
+mod reference;
 
 use std::ffi::OsString;
 
