@@ -545,9 +545,9 @@ pub fn from_checkpoint(
         loaded(done, file.len());
     })?;
     if let Some(repair) = loaded.repair {
-        tracing::warn!(damage = repair.damage, "mended the checkpoint from its parity");
+        tracing::warn!(damage = repair.damage, "repaired the checkpoint from its parity");
         if let Err(error) = repair.write_to(&path) {
-            tracing::warn!(%error, "cannot write the mended pages of the checkpoint back");
+            tracing::warn!(%error, "cannot write the repaired pages of the checkpoint back");
         }
     }
 
