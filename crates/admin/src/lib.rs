@@ -40,5 +40,5 @@ mod upkeep;
 mod views;
 
 pub use error::{ApiError, Code};
-pub use request::{Answer, ExchangeError, MAX_REQUEST_BYTES, Request};
+pub use request::{Answer, MAX_REQUEST_BYTES, Request};
 pub use serve::Admin;

@@ -11,7 +11,7 @@ use wire::grpc::ByteStream;
 
 use crate::api::Api;
 use crate::error::ApiError;
-use crate::request::{Answer, ExchangeError, Request};
+use crate::request::{Answer, Request};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// One host that hangs must not hold up a look at all of them for long.
@@ -85,9 +85,6 @@ impl Api {
             self.host.connect_admin(host).await.map_err(|error| error.to_string())?
         };
 
-        request.exchange(stream, "localhost").await.map_err(|error| match error {
-            ExchangeError::NotHttp => "its answer is no HTTP".to_owned(),
-            ExchangeError::Connection(error) => error.to_string(),
-        })
+        request.exchange(stream, "localhost").await.map_err(|error| error.to_string())
     }
 }

@@ -1,14 +1,10 @@
 //! The client's side of one request, for the commands and for a host that asks another.
 
-use std::error::Error;
 use std::time::Duration;
 
-use boxed::boxed;
 use bytes::Bytes;
 use http::{Method, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use remote::ExchangeError;
 use serde::Serialize;
 use wire::grpc::ByteStream;
 
@@ -35,15 +31,6 @@ pub struct Answer {
     pub status: StatusCode,
     /// The whole body.
     pub body: Bytes,
-}
-
-/// Why a request has no [`Answer`].
-#[derive(Debug)]
-pub enum ExchangeError {
-    /// What the server has sent is no HTTP/1.
-    NotHttp,
-    /// The connection has failed. An I/O error is among the sources of this one.
-    Connection(Box<dyn Error + Send + Sync>),
 }
 
 impl Request {
@@ -104,7 +91,6 @@ impl Request {
 
     /// Sends it on a connection of its own, with `authority` as its `Host`. The caller limits the
     /// time.
-    #[boxed]
     pub async fn exchange(
         &self,
         stream: Box<dyn ByteStream>,
@@ -115,23 +101,11 @@ impl Request {
             .uri(&self.path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::new(self.body.clone()))
+            .body(self.body.clone())
             .map_err(|error| ExchangeError::Connection(error.into()))?;
 
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let answer = async {
-            let (head, body) = sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, MAX_ANSWER_BYTES).collect().await;
-            let body = body.map_err(ExchangeError::Connection)?.to_bytes();
-            Ok(Answer { status: head.status, body })
-        };
-
-        // The connection does the I/O. It may end well before the last of the body is taken.
-        tokio::select! {
-            biased;
-            answer = answer => answer,
-            Err(error) = connection => Err(error.into()),
-        }
+        let (head, body) = remote::exchange(stream, request, MAX_ANSWER_BYTES).await?.into_parts();
+        Ok(Answer { status: head.status, body })
     }
 }
 
@@ -143,11 +117,5 @@ impl Answer {
             return None;
         }
         serde_json::from_slice(&self.body).ok()
-    }
-}
-
-impl From<hyper::Error> for ExchangeError {
-    fn from(error: hyper::Error) -> Self {
-        if error.is_parse() { Self::NotHttp } else { Self::Connection(error.into()) }
     }
 }

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use wire::grpc::ByteStream;
 
+use super::exchange::{ExchangeError, exchange};
 use super::failure::{Failure, Port, Refusal};
 use super::page::{self, Page};
 
@@ -32,7 +33,7 @@ pub struct Limits {
 pub enum Protocol {
     /// gRPC, on HTTP/2.
     Grpc,
-    /// HTTP/1.1, for pages.
+    /// HTTP/1, for pages and the admin API.
     Http1,
 }
 
@@ -81,10 +82,10 @@ impl<'a> Dialer<'a> {
     /// Fetches `path` over a connection of its own. Any HTTP status is a success.
     pub async fn page(&self, url: &Url, path: &str) -> Result<Page, Failure> {
         let stream = self.connect(url, Protocol::Http1).await?;
-        let fetched = timeout(self.limits.answer, page::fetch(stream, authority(url), path)).await;
-        match fetched {
-            Ok(Ok(response)) => Page::parse(&response),
-            Ok(Err(error)) => Err(self.explain(&error)),
+        let exchange = exchange(stream, page::request(authority(url), path)?, page::MAX_BYTES);
+        match timeout(self.limits.answer, exchange).await {
+            Ok(Ok(response)) => Page::of(&response),
+            Ok(Err(error)) => Err(self.explain_exchange(&error)),
             Err(_) => Err(Failure::Silent(self.limits.answer)),
         }
     }
@@ -141,6 +142,17 @@ impl<'a> Dialer<'a> {
         Err(failure)
     }
 
+    /// Tells what the failure of a request on one of its connections means.
+    pub fn explain_exchange(&self, error: &ExchangeError) -> Failure {
+        match error {
+            ExchangeError::NotHttp | ExchangeError::TooLarge => Failure::WrongPort(Port::Foreign),
+            ExchangeError::NeedsTls => Failure::NeedsTls,
+            ExchangeError::Connection(_) => {
+                error.io_error().map_or(Failure::Closed, |error| self.explain(error))
+            }
+        }
+    }
+
     /// Tells what an error of a connection means.
     pub fn explain(&self, error: &io::Error) -> Failure {
         if let Some(refusal) = tls::verify_error(error) {
@@ -161,7 +173,6 @@ impl<'a> Dialer<'a> {
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                 Failure::Closed
             }
-            ErrorKind::FileTooLarge => Failure::WrongPort(Port::Foreign),
             _ => Failure::transport(error),
         }
     }

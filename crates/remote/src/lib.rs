@@ -1,8 +1,9 @@
-//! The way of a command to running members: a gRPC client that connects as etcdctl does, and the
-//! reason why an endpoint does not answer.
+//! The way of a command to running members: a gRPC client that connects as etcdctl does, the one
+//! HTTP/1 client, and the reason why an endpoint does not answer.
 
 mod client;
 mod dial;
+mod exchange;
 mod failure;
 mod identify;
 mod page;
@@ -10,6 +11,7 @@ mod settings;
 
 pub use self::client::{Channel, Client, Responses};
 pub use self::dial::{Dialer, Limits, Protocol, authority};
+pub use self::exchange::{ExchangeError, exchange};
 pub use self::failure::{Failure, Port, Refusal};
 pub use self::identify::identify;
 pub use self::page::{FailedCheck, Page};

@@ -1,17 +1,16 @@
 //! The way of a subcommand to the admin API of a service: its flags, and a client.
 
-use std::error::Error;
 use std::ffi::OsString;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use std::{fmt, io};
 
-use admin::{Answer, ApiError, ExchangeError, MAX_REQUEST_BYTES, Request};
+use admin::{Answer, ApiError, MAX_REQUEST_BYTES, Request};
 use basics::{shell_word, without_controls};
 use bytes::Bytes;
 use clap::{Arg, ValueHint};
 use config::Url;
-use remote::{Dialer, Failure, Limits, Protocol, authority, block_on};
+use remote::{Dialer, ExchangeError, Failure, Limits, Protocol, authority, block_on};
 use security::{ClientTls, SettingNames};
 use serde::de::DeserializeOwned;
 use tls::Cause;
@@ -220,9 +219,6 @@ impl AdminClient {
         }
         Err(match answer.error() {
             Some(error) => ClientError::Refused(error),
-            None if answer.body.starts_with(b"Client sent an HTTP request to an HTTPS") => {
-                self.explain(&Failure::NeedsTls)
-            }
             None => self.unanswered(&format!("It answers {}. {OTHER_PORT}", answer.status)),
         })
     }
@@ -241,12 +237,8 @@ impl AdminClient {
             Ok(Err(ExchangeError::NotHttp)) => {
                 return Err(self.unanswered(&format!("It does not speak HTTP/1. {OTHER_PORT}")));
             }
-            Ok(Err(ExchangeError::Connection(error))) => {
-                let first: &(dyn Error + 'static) = &*error;
-                let mut causes = std::iter::successors(Some(first), |cause| (*cause).source());
-                let of_io = causes.find_map(|cause| cause.downcast_ref::<io::Error>());
-                of_io.map_or(Failure::Closed, |error| dialer.explain(error))
-            }
+            Ok(Err(ExchangeError::NeedsTls)) => return Err(self.explain(&Failure::NeedsTls)),
+            Ok(Err(error)) => dialer.explain_exchange(&error),
             Err(_) => Failure::Silent(limit),
         };
 
