@@ -4,13 +4,15 @@
 //! connections, `connection` guards and bounds their requests, and `routes` lists the handlers.
 //! What a host has loaded only that host knows, so the others ask it through the same API.
 //!
-//! The commands use [`Request`], the answers in [`model`] and [`report`], and [`document`].
+//! The commands use [`AdminClient`] and [`Request`], the answers in [`model`] and [`report`], and
+//! [`document`].
 
 mod accounts;
 mod agenda;
 mod api;
 mod apply;
 mod call;
+mod client;
 mod connection;
 mod countdown;
 mod credentials;
@@ -39,6 +41,7 @@ mod serve;
 mod upkeep;
 mod views;
 
+pub use client::{AdminClient, ClientError};
 pub use error::{ApiError, Code};
-pub use request::{Answer, MAX_REQUEST_BYTES, Request};
+pub use request::Request;
 pub use serve::Admin;

@@ -11,7 +11,7 @@ use wire::grpc::ByteStream;
 use crate::error::ApiError;
 
 /// The largest body of a request.
-pub const MAX_REQUEST_BYTES: usize = 16 << 20;
+pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// The largest answer is the list of all accounts with their certificates.
 const MAX_ANSWER_BYTES: usize = 1 << 30;
 
@@ -26,11 +26,11 @@ pub struct Request {
 
 /// The status and the body that a server has sent.
 #[derive(Debug)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// The HTTP status.
-    pub status: StatusCode,
+    pub(crate) status: StatusCode,
     /// The whole body.
-    pub body: Bytes,
+    pub(crate) body: Bytes,
 }
 
 impl Request {
@@ -78,20 +78,18 @@ impl Request {
     }
 
     /// The size of the body in bytes.
-    #[must_use]
-    pub const fn size(&self) -> usize {
+    pub(crate) const fn size(&self) -> usize {
         self.body.len()
     }
 
     /// True unless it only reads.
-    #[must_use]
-    pub fn may_change(&self) -> bool {
+    pub(crate) fn may_change(&self) -> bool {
         self.method != Method::GET
     }
 
     /// Sends it on a connection of its own, with `authority` as its `Host`. The caller limits the
     /// time.
-    pub async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         stream: Box<dyn ByteStream>,
         authority: &str,
@@ -111,8 +109,7 @@ impl Request {
 
 impl Answer {
     /// The error that the body has. `None` for a success, and for the answer of another program.
-    #[must_use]
-    pub fn error(&self) -> Option<ApiError> {
+    pub(crate) fn error(&self) -> Option<ApiError> {
         if self.status.is_success() {
             return None;
         }

@@ -5,7 +5,8 @@
 //! from which it gets its help, suggestions, completion and man page.
 
 pub(crate) mod account;
-mod admin_client;
+mod admin_flags;
+mod admin_task;
 pub(crate) mod backup;
 mod changes;
 pub(crate) mod check;

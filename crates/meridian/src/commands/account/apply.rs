@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use admin::document::{self, Files};
 use admin::model::{Action, Plan};
-use admin::{ApiError, Request};
+use admin::{AdminClient, ApiError, ClientError, Request};
 use basics::without_controls;
 use clap::ValueHint;
 use serde_json::{Value, json};
 use text::Cause;
 
-use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\
@@ -60,7 +60,7 @@ impl Task for Apply {
         let request = Request::post(format!("/v1/apply?dry_run={}", self.dry_run))
             .json(&declared.documents)
             .within(TIME_PER_ACCOUNT * declared.documents.len() as u32);
-        let plan: Plan = admin.try_call(request).map_err(|error| declared.locate(&error))?;
+        let plan: Plan = admin.call(request).map_err(|error| declared.locate(&error))?;
 
         warn(console, &plan.warnings);
         console.result(&describe(&plan), &json!(plan));

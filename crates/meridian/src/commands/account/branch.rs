@@ -1,12 +1,12 @@
 //! `meridian account branch`: makes a new account from a present or earlier state of another.
 
 use account::Name;
-use admin::Request;
 use admin::history::model::{Branch, BranchRequest};
+use admin::{AdminClient, Request};
 use serde_json::json;
 
 use super::job;
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::changes;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;

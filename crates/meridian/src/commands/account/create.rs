@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use account::Name;
-use admin::Request;
 use admin::document::{self, Files, Located};
 use admin::model::Plan;
+use admin::{AdminClient, Request};
 use clap::ValueHint;
 use config::node::{Entry, Node};
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\

@@ -6,14 +6,14 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use account::{AccountId, Name};
-use admin::Request;
 use admin::model::{AccountView, Credentials, CredentialsRequest};
+use admin::{AdminClient, Request};
 use basics::without_controls;
 use clap::ValueHint;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use account::Name;
 use admin::model::AccountView;
-use admin::{ApiError, Code, Request};
+use admin::{AdminClient, ApiError, ClientError, Code, Request};
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, ClientError, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const DELETE_EXAMPLES: &str = "\
@@ -109,7 +109,7 @@ fn wait_until_erased(
     let begun = Instant::now();
     let mut told: Vec<String> = Vec::new();
     while begun.elapsed() < ERASE_TIMEOUT {
-        match admin.try_call::<AccountView>(Request::get(format!("/v1/accounts/{name}"))) {
+        match admin.call::<AccountView>(Request::get(format!("/v1/accounts/{name}"))) {
             Ok(found) if found.id == account.id => {
                 warn(console, found.warnings.iter().filter(|warning| !told.contains(*warning)));
                 told = found.warnings;

@@ -1,11 +1,11 @@
 //! `meridian account export`: prints documents that `account apply` takes.
 
 use account::Name;
-use admin::Request;
 use admin::document::{NoNames, Written};
 use admin::model::{AccountList, AccountState, AccountView};
+use admin::{AdminClient, Request};
 
-use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\

@@ -5,11 +5,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use admin::history::model::{Job, Progress, Step, TIMEOUT};
-use admin::{Code, Request};
+use admin::{AdminClient, ClientError, Code, Request};
 use observe::progress::Lines;
 use serde::de::DeserializeOwned;
 
-use crate::commands::admin_client::{AdminClient, ClientError};
 use crate::commands::progress;
 
 /// The pause between two questions for the progress. Work that takes less shows none.
@@ -26,7 +25,7 @@ pub(super) fn run<T: DeserializeOwned + Send>(
     let (sender, answered) = mpsc::channel();
 
     std::thread::scope(|scope| {
-        scope.spawn(move || drop(sender.send(admin.try_call::<T>(request.within(TIMEOUT)))));
+        scope.spawn(move || drop(sender.send(admin.call::<T>(request.within(TIMEOUT)))));
 
         let mut answer = None;
         let mut next = || match answered.recv_timeout(POLL) {

@@ -1,12 +1,12 @@
 //! `meridian account list`: a line for each account.
 
-use admin::Request;
 use admin::model::{AccountList, AccountState, AccountView, RegionState, RegionView};
+use admin::{AdminClient, Request};
 use basics::human_size;
 use diagnosis::latency;
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet};
 use crate::commands::output::Console;
 

@@ -13,7 +13,8 @@ mod revoke;
 mod rollback;
 mod show;
 
-use super::admin_client::{AdminFlags, AdminJob, Task};
+use super::admin_flags::AdminFlags;
+use super::admin_task::{AdminJob, Task};
 use super::contract::{Sources, Subcommand, UsageError};
 
 const EXAMPLES: &str = "\

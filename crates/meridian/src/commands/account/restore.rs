@@ -2,14 +2,14 @@
 //! lost entries.
 
 use account::Name;
-use admin::Request;
 use admin::history::model::{Outcome, Place, Restore, RestoreRequest};
 use admin::model::{AccountList, AccountState, AccountView};
+use admin::{AdminClient, Request};
 use basics::counted;
 use serde_json::json;
 
 use super::job;
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::changes;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;

@@ -1,11 +1,11 @@
 //! `meridian account revoke`: shuts out certificates that `account credentials` has issued.
 
 use account::{Clients, Name};
-use admin::Request;
 use admin::model::{AccountView, Issued, Revocation};
+use admin::{AdminClient, Request};
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 

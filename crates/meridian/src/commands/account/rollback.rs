@@ -2,12 +2,12 @@
 //! its host do it.
 
 use account::Name;
-use admin::Request;
 use admin::history::model::Rollback;
+use admin::{AdminClient, Request};
 use serde_json::json;
 
 use super::job;
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 use crate::commands::rollback::choice::{self, Choice, ChoiceFlags, Consent};

@@ -5,14 +5,14 @@ use admin::model::{
     AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
 use admin::report::{Diagnosis, Finding};
-use admin::{Request, document};
+use admin::{AdminClient, Request, document};
 use basics::{counted, human_size};
 use diagnosis::latency;
 use serde_json::json;
 use wire::doctor::Severity;
 
 use super::list::region_state;
-use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::examination::write_findings;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;

@@ -3,10 +3,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use admin::AdminClient;
 use remote::Remote;
 
 use super::browser::Browser;
-use crate::commands::admin_client::{AdminClient, AdminFlags};
+use crate::commands::admin_flags::AdminFlags;
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::remote_flags::RemoteFlags;
 

@@ -18,6 +18,7 @@ use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use admin::ClientError;
 use dashboard::Api;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -32,7 +33,6 @@ use self::page::Page;
 use self::secret::Secret;
 use self::service::ServiceSite;
 use self::tunnel::Tunnel;
-use super::admin_client::ClientError;
 use super::contract::Job;
 use super::output::Console;
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use account::Name;
-use admin::Request;
+use admin::{AdminClient, ClientError, Request};
 use bytes::Bytes;
 use dashboard::{Api, Call};
 use futures::future::BoxFuture;
@@ -17,7 +17,6 @@ use wire::grpc::{Code, Status};
 use super::page::{INDEX, tagged};
 use super::secret::Secret;
 use super::tunnel::admit;
-use crate::commands::admin_client::{AdminClient, ClientError};
 
 /// `repeated` lets the hosts reuse what they know of the database, as for a member's page.
 const DIAGNOSIS: &str = "/v1/diagnosis?repeated=true";

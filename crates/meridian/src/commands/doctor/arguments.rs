@@ -3,9 +3,10 @@
 use std::ffi::OsString;
 
 use account::Name;
+use admin::AdminClient;
 use config::{Config, FlagError, Flags};
 
-use crate::commands::admin_client::{AdminClient, AdminFlags};
+use crate::commands::admin_flags::AdminFlags;
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::examination::Scope;
 use crate::commands::remote_flags::RemoteFlags;

@@ -4,8 +4,8 @@
 mod arguments;
 
 use account::Name;
-use admin::Request;
 use admin::report::Diagnosis;
+use admin::{AdminClient, Request};
 use config::Config;
 use diagnosis::{Check, Findings, Verdict};
 use remote::block_on;
@@ -14,7 +14,6 @@ use wire::doctor::Severity::Critical;
 
 pub(crate) use self::arguments::DoctorFlags;
 use self::arguments::{Arguments, Target, UNKNOWN};
-use super::admin_client::AdminClient;
 use super::contract::Job;
 use super::examination::{Examination, Report, write_findings};
 use super::layout::{self, Cell, Medium, Sheet, Wrap};

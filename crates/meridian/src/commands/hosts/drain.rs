@@ -4,12 +4,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use account::Presence;
-use admin::Request;
 use admin::model::{HostList, HostView};
+use admin::{AdminClient, Request};
 use basics::{counted, without_controls};
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, Task, time_limit};
+use crate::commands::admin_flags::time_limit;
+use crate::commands::admin_task::Task;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 

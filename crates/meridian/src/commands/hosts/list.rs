@@ -1,12 +1,12 @@
 //! `meridian host list`: a line for each host.
 
 use account::Presence;
-use admin::Request;
 use admin::model::{HostList, HostView};
+use admin::{AdminClient, Request};
 use diagnosis::latency;
 use serde_json::json;
 
-use crate::commands::admin_client::{AdminClient, Task, warn};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet};
 use crate::commands::output::Console;
 

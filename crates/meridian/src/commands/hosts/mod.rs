@@ -4,7 +4,8 @@
 mod drain;
 mod list;
 
-use super::admin_client::{AdminFlags, AdminJob, Task};
+use super::admin_flags::AdminFlags;
+use super::admin_task::{AdminJob, Task};
 use super::contract::{Sources, Subcommand, UsageError};
 
 const EXAMPLES: &str = "\

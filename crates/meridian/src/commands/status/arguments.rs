@@ -1,8 +1,9 @@
 //! The command line of `meridian status`.
 
+use admin::AdminClient;
 use remote::Remote;
 
-use crate::commands::admin_client::{AdminClient, AdminFlags};
+use crate::commands::admin_flags::AdminFlags;
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::examination::Scope;
 use crate::commands::remote_flags::RemoteFlags;

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use admin::Request;
 use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
+use admin::{AdminClient, Request};
 use basics::{counted, human_size};
 use diagnosis::{Verdict, latency};
 use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
 use super::text::{encryption_row, headline, notice_names, row, styled_row};
-use crate::commands::admin_client::AdminClient;
 use crate::commands::examination::{Report, write_findings};
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
