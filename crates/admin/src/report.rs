@@ -1,8 +1,9 @@
 //! The diagnosis of a service, as the API sends it and the commands read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use diagnosis::Verdict;
+use basics::without_error_numbers;
+use diagnosis::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 use wire::doctor::Severity;
 
@@ -30,6 +31,23 @@ pub struct Diagnosis {
     pub hosts: Vec<HostRow>,
     /// In the order of their names.
     pub accounts: Vec<AccountRow>,
+}
+
+impl Diagnosis {
+    /// The findings in the form that those of members have. The host that was asked has sorted and
+    /// merged them already.
+    pub fn report(&self) -> Report {
+        let answered = self.hosts.iter().filter(|host| host.loaded.is_some());
+        let names: BTreeSet<_> =
+            answered.map(|host| &host.name).chain([&self.examined_by]).collect();
+        let mut findings: Vec<_> = self.findings.iter().map(Finding::plain).collect();
+        for finding in &mut findings {
+            finding.problem = without_error_numbers(&finding.problem);
+        }
+
+        let examined = names.iter().map(|name| format!("host {name}")).collect();
+        Report { examined, findings, verdict: Some(self.verdict) }
+    }
 }
 
 /// A problem, which several hosts or accounts may share.

@@ -4,6 +4,9 @@
 //! cannot disagree. Begin with `examiner.rs`. It collects facts (`facts.rs`) and changes nothing.
 //! `rules/` turns the facts into findings without I/O, so its tests make up the facts. `check.rs`
 //! lists all that can be found.
+//!
+//! The two commands run an [`Examination`], which asks the members and adds what only shows from
+//! outside.
 
 mod archive_metrics;
 mod asker;
@@ -11,6 +14,8 @@ mod cached;
 mod check;
 mod clock;
 mod distance;
+mod endpoints;
+mod examination;
 mod examiner;
 mod facts;
 mod findings;
@@ -20,6 +25,7 @@ mod metrics;
 mod peers;
 mod recent;
 mod redact;
+mod report;
 mod rules;
 mod summary;
 mod verdict;
@@ -33,6 +39,8 @@ pub use check::Check;
 pub use clock::now_ms;
 use config::Config;
 pub use distance::is_spread;
+pub use endpoints::{Attempt, Pages, Product, Scope};
+pub use examination::Examination;
 pub use examiner::{Examiner, Surroundings};
 pub use facts::Database;
 pub use findings::Findings;
@@ -41,6 +49,7 @@ pub use json::finding_json;
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
+pub use report::{NOT_EXAMINED, Report};
 pub use rules::{Expiry, check_certificate, latency, period};
 pub use verdict::{Verdict, severity_name};
 pub use went_back::last_way_back;

@@ -7,6 +7,7 @@ mod archive;
 mod clients;
 mod damage;
 mod encryption;
+pub(crate) mod endpoints;
 mod files;
 mod format;
 mod growth;

@@ -17,7 +17,7 @@ pub(crate) mod dashboard;
 mod directory;
 pub(crate) mod doctor;
 pub(crate) mod drill;
-mod examination;
+mod findings;
 pub(crate) mod hosts;
 pub(crate) mod import;
 mod layout;

@@ -13,7 +13,7 @@ use wire::doctor::Severity;
 
 use super::list::region_state;
 use crate::commands::admin_task::{Task, warn};
-use crate::commands::examination::write_findings;
+use crate::commands::findings::write_findings;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
 

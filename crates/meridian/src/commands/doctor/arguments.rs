@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use account::Name;
 use admin::AdminClient;
 use config::{Config, FlagError, Flags};
+use diagnosis::Scope;
 
 use crate::commands::admin_flags::AdminFlags;
 use crate::commands::contract::{Sources, Subcommand, UsageError};
-use crate::commands::examination::Scope;
 use crate::commands::remote_flags::RemoteFlags;
 
 /// Exit code: wrong usage, or nothing could be examined. The codes are those of Nagios plugins.

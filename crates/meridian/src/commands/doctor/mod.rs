@@ -7,7 +7,7 @@ use account::Name;
 use admin::report::Diagnosis;
 use admin::{AdminClient, Request};
 use config::Config;
-use diagnosis::{Check, Findings, Verdict};
+use diagnosis::{Check, Examination, Findings, Report, Verdict};
 use remote::block_on;
 use serde_json::{Value, json};
 use wire::doctor::Severity::Critical;
@@ -15,7 +15,7 @@ use wire::doctor::Severity::Critical;
 pub(crate) use self::arguments::DoctorFlags;
 use self::arguments::{Arguments, Target, UNKNOWN};
 use super::contract::Job;
-use super::examination::{Examination, Report, write_findings};
+use super::findings::write_findings;
 use super::layout::{self, Cell, Medium, Sheet, Wrap};
 use super::output::Console;
 
@@ -49,7 +49,7 @@ fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<(Repor
     let query = account.map_or_else(String::new, |name| format!("?account={name}"));
     let found: Diagnosis = admin.call(Request::get(format!("/v1/diagnosis{query}")))?;
 
-    let mut report = Report::of_service(&found);
+    let mut report = found.report();
     if let Some(name) = account {
         report.examined = vec![format!("account {name}")];
     }

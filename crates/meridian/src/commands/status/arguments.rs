@@ -1,11 +1,11 @@
 //! The command line of `meridian status`.
 
 use admin::AdminClient;
+use diagnosis::Scope;
 use remote::Remote;
 
 use crate::commands::admin_flags::AdminFlags;
 use crate::commands::contract::{Sources, Subcommand, UsageError};
-use crate::commands::examination::Scope;
 use crate::commands::remote_flags::RemoteFlags;
 
 const PLAIN_DEFAULT: &str = "http://127.0.0.1:2379";

@@ -4,12 +4,12 @@
 //! because jq and JavaScript round numbers above 2^53.
 
 use backup::timestamp;
+use diagnosis::Attempt;
 use serde_json::{Value, json};
 use state::Timestamp;
 use wire::doctor::{Backup, Detail, Journal, Summary, WentBack};
 
 use super::view::{MemberRow, View};
-use crate::commands::examination::Attempt;
 
 pub(super) fn document(view: &View<'_>) -> Value {
     let summary = view.summary();

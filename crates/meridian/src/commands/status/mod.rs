@@ -7,13 +7,13 @@ mod service;
 mod text;
 mod view;
 
+use diagnosis::{Attempt, Examination};
 use remote::{Failure, block_on};
 
 pub(crate) use self::arguments::StatusFlags;
 use self::arguments::{Arguments, Members};
 use self::view::View;
 use super::contract::Job;
-use super::examination::{Attempt, Examination};
 use super::layout::Medium;
 use super::output::Console;
 

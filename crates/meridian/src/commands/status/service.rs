@@ -10,7 +10,7 @@ use serde_json::json;
 use wire::doctor::{Finding, Severity};
 
 use super::text::{encryption_row, headline, notice_names, row, styled_row};
-use crate::commands::examination::{Report, write_findings};
+use crate::commands::findings::write_findings;
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
 
@@ -25,7 +25,7 @@ pub(super) fn show(admin: &AdminClient, console: &mut Console<'_>) -> Result<boo
 
 fn text(found: &Diagnosis, medium: Medium) -> String {
     let mut sheet = Sheet::new(medium);
-    let report = Report::of_service(found);
+    let report = found.report();
     let (notices, causes): (Vec<&Finding>, Vec<&Finding>) =
         report.findings.iter().partition(|finding| finding.severity() == Severity::Notice);
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use diagnosis::Findings;
+use diagnosis::{Attempt, Examination, Findings, Pages};
 use remote::{Failure, Page};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Backup, Detail, Diagnosis, Journal, Member, Progress, Standing, Summary};
@@ -10,7 +10,6 @@ use wire::grpc::Code;
 
 use super::view::View;
 use super::{json, text};
-use crate::commands::examination::{Attempt, Examination, Pages};
 use crate::commands::layout::Medium;
 
 const NOW_MS: i64 = 1_800_000_000_000;

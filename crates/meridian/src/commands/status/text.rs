@@ -5,14 +5,14 @@
 use anstyle::Style;
 use backup::timestamp;
 use basics::{counted, human_size, without_error_numbers};
-use diagnosis::{Verdict, period};
+use diagnosis::{Attempt, NOT_EXAMINED, Verdict, period};
 use remote::Failure;
 use state::Timestamp;
 use wire::doctor::{Backup, Finding, Journal, Severity, Summary};
 
 use super::members;
 use super::view::View;
-use crate::commands::examination::{Attempt, NOT_EXAMINED, write_findings};
+use crate::commands::findings::write_findings;
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 
 /// The longest label, `encryption`, and two spaces.

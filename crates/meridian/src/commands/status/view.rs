@@ -1,8 +1,7 @@
 //! Chooses, from the answers of all endpoints, what the text and the JSON of a status show.
 
+use diagnosis::{Attempt, Examination, Report};
 use wire::doctor::{Member, Progress, Standing, Summary, WentBack};
-
-use crate::commands::examination::{Attempt, Examination, Report};
 
 /// The contents of a status.
 pub(super) struct View<'a> {

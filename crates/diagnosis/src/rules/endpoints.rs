@@ -1,16 +1,15 @@
-//! Rules that need the responses of all endpoints. No I/O.
+//! The rules of a command, which need the responses of all endpoints. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnosis::Findings;
 use remote::{Failure, Port, Refusal};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Diagnosis, Finding, Member};
 use wire::grpc::Code;
 
-use super::attempt::Attempt;
-use super::pages::Product;
-use super::report::{NOT_EXAMINED, Report};
+use crate::endpoints::{Attempt, Product};
+use crate::findings::Findings;
+use crate::report::{NOT_EXAMINED, Report};
 
 /// etcd warns from the same difference.
 const MAX_SKEW_MS: i64 = 1000;
@@ -31,7 +30,7 @@ fn known_members(attempts: &[Attempt]) -> impl Iterator<Item = &Member> {
 }
 
 /// The known members that have neither responded nor been called.
-pub(super) fn unexamined(attempts: &[Attempt]) -> Vec<&Member> {
+pub(crate) fn unexamined(attempts: &[Attempt]) -> Vec<&Member> {
     let mut members: BTreeMap<_, _> =
         known_members(attempts).map(|member| (member.id, member)).collect();
     members.retain(|_, member| !attempts.iter().any(|attempt| was_called(member, attempt)));
@@ -46,7 +45,7 @@ fn was_called(member: &Member, attempt: &Attempt) -> bool {
 }
 
 /// `out` has the findings about this command's certificate.
-pub(super) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
+pub(crate) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
     collect_diagnoses(attempts, &mut out);
     for attempt in attempts {
         match &attempt.result {

@@ -1,42 +1,28 @@
 //! The examination that `meridian status` and `meridian doctor` share, so that the two cannot
 //! disagree.
 //!
-//! Each endpoint is asked for its diagnosis (`attempt.rs`), or, where that is refused, for the
-//! pages that need no credentials (`pages.rs`). `rules.rs` adds what only the caller can know, and
+//! `endpoints/` asks the members, `rules/endpoints.rs` adds what only the caller can know, and
 //! `report.rs` holds the findings and their verdict.
-
-mod attempt;
-mod pages;
-mod report;
-mod rules;
-mod series;
 
 use std::path::Path;
 
 use config::Url;
-use diagnosis::Findings;
 use futures::future::join_all;
-use remote::{Client, Remote};
+use remote::Client;
 
-pub(super) use self::attempt::Attempt;
-#[cfg(test)]
-pub(super) use self::pages::Pages;
-pub(super) use self::report::{NOT_EXAMINED, Report, write_findings};
-
-/// The members to examine.
-#[derive(Debug)]
-pub(super) struct Scope {
-    pub(super) remote: Remote,
-    /// Also examine the members that the endpoints know of.
-    pub(super) whole_cluster: bool,
-    /// The path, such as `/etcd`, below which a proxy serves the endpoint's pages.
-    pub(super) proxy_path: Option<String>,
-}
+use crate::clock::now_ms;
+use crate::endpoints::{Attempt, Scope};
+use crate::findings::Findings;
+use crate::gather::certificate;
+use crate::report::Report;
+use crate::rules::{check_certificate, endpoints};
 
 /// What the endpoints have answered, and what follows from it.
-pub(super) struct Examination {
-    pub(super) attempts: Vec<Attempt>,
-    pub(super) report: Report,
+pub struct Examination {
+    /// One for each endpoint that was asked.
+    pub attempts: Vec<Attempt>,
+    /// The findings of all of them.
+    pub report: Report,
 }
 
 impl Examination {
@@ -44,7 +30,7 @@ impl Examination {
     ///
     /// # Errors
     /// If the certificates of this command cannot be read.
-    pub(super) async fn run(scope: &Scope) -> Result<Self, String> {
+    pub async fn run(scope: &Scope) -> Result<Self, String> {
         let client = Client::new(&scope.remote)?;
         let ask = async |urls: &[Url]| {
             join_all(urls.iter().map(|url| Attempt::make(&client, scope, url))).await
@@ -52,7 +38,7 @@ impl Examination {
 
         let mut attempts = ask(&scope.remote.endpoints).await;
         if scope.whole_cluster {
-            let others = rules::unexamined(&attempts).into_iter().filter_map(|member| {
+            let others = endpoints::unexamined(&attempts).into_iter().filter_map(|member| {
                 let urls = member.client_urls.iter().filter_map(|url| Url::parse(url).ok());
                 urls.min_by_key(|url| (!url.is_tcp(), !url.scheme().is_secure()))
             });
@@ -62,9 +48,9 @@ impl Examination {
 
         let mut own = Findings::default();
         if let Some((path, key)) = &scope.remote.tls.identity {
-            let file = diagnosis::certificate("--cert", path, Some(key));
-            let now = diagnosis::now_ms() / 1000;
-            diagnosis::check_certificate(&file, "this command", now, &mut own);
+            let file = certificate("--cert", path, Some(key));
+            let now = now_ms() / 1000;
+            check_certificate(&file, "this command", now, &mut own);
             if !own.all.is_empty() {
                 forget_client_certificate(path, &mut attempts);
             }
@@ -73,8 +59,8 @@ impl Examination {
     }
 
     /// `own` are the findings about this command's certificate.
-    pub(super) fn of(attempts: Vec<Attempt>, own: Findings) -> Self {
-        let report = rules::evaluate(&attempts, own);
+    pub fn of(attempts: Vec<Attempt>, own: Findings) -> Self {
+        let report = endpoints::evaluate(&attempts, own);
         Self { attempts, report }
     }
 }

@@ -2,12 +2,12 @@
 //! releases have them too, so they stand in for a diagnosis that cannot be had.
 
 use config::Url;
-use diagnosis::Findings;
 use remote::{Dialer, Failure, Page, Port};
 use wire::doctor::Severity::{Critical, Warning};
 use wire::doctor::{Backup, Detail, Finding, Journal, Severity, Summary};
 
 use super::series::Series;
+use crate::findings::Findings;
 
 const ASK_DOCTOR: &str = "Run `meridian doctor` with a client URL and, if authentication is \
                           enabled, a user with the root role.";
@@ -17,22 +17,27 @@ const START_DATABASE: &str = "Start the database, or mend the way to it. The mem
 
 /// The program that serves the pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum Product {
+pub enum Product {
+    /// Any release of Meridian.
     Meridian,
+    /// etcd itself.
     Etcd,
 }
 
 /// The contents of one member's pages.
-pub(in crate::commands) struct Pages {
-    pub(in crate::commands) product: Product,
-    pub(in crate::commands) version: String,
-    pub(in crate::commands) member_id: Option<u64>,
+pub struct Pages {
+    /// The program.
+    pub product: Product,
+    /// Its own version.
+    pub version: String,
+    /// `None` if the metrics lack it.
+    pub member_id: Option<u64>,
     /// Lacks the places of journal and archive, and the leader unless it is this member.
-    pub(in crate::commands) summary: Summary,
+    pub summary: Summary,
     /// Without subjects.
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
     /// True if the metrics name all of the member's findings, so that they give its verdict.
-    pub(super) has_verdict: bool,
+    pub(crate) has_verdict: bool,
 }
 
 impl Pages {
@@ -50,7 +55,9 @@ impl Pages {
         Self::read(readyz.ok().as_ref(), health.ok().as_ref(), &metrics?)
     }
 
-    pub(in crate::commands) fn read(
+    /// A page is `None` if it could not be fetched. Fails for a member that is still starting, and
+    /// for the metrics of another program.
+    pub fn read(
         readyz: Option<&Page>,
         health: Option<&Page>,
         metrics: &Page,

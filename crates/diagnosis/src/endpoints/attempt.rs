@@ -1,27 +1,30 @@
 //! Asks one endpoint for as much as it will tell.
 
 use config::Url;
-use diagnosis::now_ms;
 use remote::{Client, Failure, Port};
 use tokio::time::timeout;
 use wire::doctor::{DiagnoseRequest, Diagnosis, Summary};
 
-use super::Scope;
 use super::pages::Pages;
+use super::scope::Scope;
+use crate::clock::now_ms;
 
 /// The answers of one endpoint.
-pub(in crate::commands) struct Attempt {
-    pub(in crate::commands) endpoint: String,
-    /// This machine's clock before and after the call for the diagnosis.
-    pub(in crate::commands) sent_ms: i64,
-    pub(in crate::commands) received_ms: i64,
-    pub(in crate::commands) result: Result<Diagnosis, Failure>,
+pub struct Attempt {
+    /// Its URL, with the path of a proxy.
+    pub endpoint: String,
+    /// This machine's clock before the call for the diagnosis.
+    pub sent_ms: i64,
+    /// The same after the call.
+    pub received_ms: i64,
+    /// The outcome of that call.
+    pub result: Result<Diagnosis, Failure>,
     /// Fetched only from a server that answers, but gives no summary.
-    pub(in crate::commands) pages: Option<Pages>,
+    pub pages: Option<Pages>,
 }
 
 impl Attempt {
-    pub(super) async fn make(client: &Client<'_>, scope: &Scope, url: &Url) -> Self {
+    pub(crate) async fn make(client: &Client<'_>, scope: &Scope, url: &Url) -> Self {
         let sent_ms = now_ms();
         let mut result = match scope.proxy_path {
             // A gRPC call has no room for a path.
@@ -51,23 +54,25 @@ impl Attempt {
         Self { endpoint: format!("{}{prefix}", url.as_str()), sent_ms, received_ms, result, pages }
     }
 
-    pub(in crate::commands) fn diagnosis(&self) -> Option<&Diagnosis> {
+    /// `None` if the member gave none.
+    pub fn diagnosis(&self) -> Option<&Diagnosis> {
         self.result.as_ref().ok()
     }
 
     /// The member's own summary, or else what its pages give of one.
-    pub(in crate::commands) fn summary(&self) -> Option<&Summary> {
+    pub fn summary(&self) -> Option<&Summary> {
         let own = self.diagnosis().and_then(|diagnosis| diagnosis.summary.as_ref());
         own.or(self.pages.as_ref().map(|pages| &pages.summary))
     }
 
-    pub(in crate::commands) fn member_id(&self) -> Option<u64> {
+    /// The id from the diagnosis, or else from the pages.
+    pub fn member_id(&self) -> Option<u64> {
         let own = self.diagnosis().map(|diagnosis| diagnosis.member_id);
         own.or(self.pages.as_ref().and_then(|pages| pages.member_id))
     }
 
     /// True only if the member is known to pass `/readyz`.
-    pub(in crate::commands) fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         self.summary().is_some_and(|summary| summary.ready)
     }
 }
