@@ -10,6 +10,8 @@
 //! Clients remember more than revisions. `sessions` ends the leases of those whose locks change,
 //! and `takeover` makes every leader give up before a running store goes back. [`partial`] takes a
 //! part of the keys back by ordinary writes, and so installs nothing.
+//!
+//! [`sources`] reads the states that a restore begins with.
 
 mod difference;
 mod install;
@@ -17,7 +19,9 @@ mod kubernetes;
 pub mod partial;
 mod plan;
 pub mod repair;
+pub mod risk;
 mod sessions;
+pub mod sources;
 mod takeover;
 pub mod targets;
 #[cfg(test)]

@@ -11,5 +11,6 @@ pub mod http;
 pub mod keys;
 pub mod member;
 pub mod resolver;
+pub mod restore;
 pub mod serve;
 pub mod start;

@@ -1,11 +1,8 @@
-//! The flags that choose a state in an archive, and its rebuilding: shared by all commands that
-//! read one.
+//! The flags that choose a state in an archive, shared by all commands that read one.
 
-use backup::{Error, Restored, Selection, Store, Target, TimelineId, timestamp};
+use backup::{Selection, Target, TimelineId, timestamp};
 use engine::{Clock, SystemClock};
-use observe::progress::Lines;
 use state::{Revision, Timestamp};
-use tokio::runtime::Runtime;
 
 /// The flags that choose a state in an archive.
 #[derive(clap::Args)]
@@ -56,26 +53,4 @@ pub(super) fn past_time(text: &str) -> Result<Timestamp, &'static str> {
         return Err("that time is in the future; check its zone");
     }
     Ok(time)
-}
-
-/// Rebuilds the selected state and reports the progress.
-pub(super) fn rebuild(
-    runtime: &Runtime,
-    store: &Store,
-    selection: Selection,
-    lines: &mut Lines<'_>,
-) -> Result<Restored, Error> {
-    let restored = lines.phase("reading the archive", |step| {
-        runtime.block_on(backup::restore(store, selection, step))
-    })?;
-    for warning in restored.warnings(SystemClock::new().wall()) {
-        lines.warn(&warning.to_string());
-    }
-    let revision = restored.state.revision();
-    let time = timestamp::format(restored.time);
-    lines.say(&format!(
-        "reached revision {revision} of timeline {}, as of {time}",
-        restored.timeline
-    ));
-    Ok(restored)
 }

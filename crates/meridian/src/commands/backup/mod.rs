@@ -9,6 +9,7 @@ use std::path::Path;
 use backup::{Restored, Selection, Store, TimelineId, timestamp};
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
+use recovery::sources::archived;
 use serde_json::{Value, json};
 use server::archive;
 use server::keys;
@@ -19,7 +20,6 @@ use self::arguments::{Action, Arguments};
 use self::snapshot::SnapshotFile;
 use super::contract::Job;
 use super::output::Console;
-use super::selection;
 use crate::commands::progress;
 
 /// The result of a command, in both formats.
@@ -123,7 +123,7 @@ fn export(
     let unwritable = |error| BackupError::Local(format!("cannot write {name}: {error}"));
     let snapshot = SnapshotFile::create(file).map_err(unwritable)?;
     let Restored { state, timeline, time, .. } =
-        selection::rebuild(runtime, store, selection, lines)?;
+        archived::rebuild(runtime, store, selection, lines)?;
     lines.phase("writing", |step| snapshot.write(&state, step)).map_err(unwritable)?;
 
     let revision = state.revision();

@@ -1,40 +1,33 @@
 //! `meridian restore`: creates a data directory or fills a shared journal. The source is an
 //! archive, an etcd snapshot or data directory, or a checkpoint or data directory of Meridian.
 
-mod archived;
 mod arguments;
-mod checksum;
 mod contents;
-mod local;
 mod options;
 mod outcome;
 mod output;
-mod packed;
-mod risk;
 
 use std::io;
 use std::path::Path;
 
+use backup::Store;
 use encryption::Encryption;
 use observe::progress::Lines;
 use offline::restore::{Destination, Loaded, StoreError};
-use recovery::Content;
+use recovery::sources::{LocalSource, archived, unpack};
+use recovery::{Content, Revisions};
 use serde_json::Value;
-use server::keys;
+use server::{archive, etcd_log, keys};
 use tokio::runtime::Runtime;
 
 pub(crate) use self::arguments::RestoreFlags;
 use self::contents::Contents;
-use self::local::LocalSource;
 use self::options::{Options, Source};
 use self::outcome::Outcome;
 use self::output::Output;
 use super::contract::Job;
 use super::output::Console;
 use crate::commands::progress;
-
-/// The first bytes of a checkpoint file.
-const CHECKPOINT: &[u8] = b"MRDNCKP";
 
 impl Job for Options {
     fn run(&self, console: &mut Console<'_>) -> u8 {
@@ -71,12 +64,13 @@ fn restore(options: &Options, lines: &mut Lines<'_>) -> Result<Outcome, StoreErr
     match &options.source {
         Source::Archive(source) => {
             let failed = |error| StoreError(format!("{}: {error}", source.url));
-            let store = archived::open(&source.url, encryption).map_err(failed)?;
+            let store = Store::new(archive::find(&source.url).map_err(failed)?, encryption.clone());
             let destination = claim(options, encryption)?;
-            let loaded = archived::load(runtime, store, source, destination.as_ref(), lines);
-            output.write(loaded.map_err(failed)?, destination, lines)
+            let loaded =
+                archived::load(runtime, store, source.selection, destination.as_ref(), lines);
+            output.write(Contents::of_archive(loaded.map_err(failed)?, source), destination, lines)
         }
-        Source::Path(path) => match packed::unpack(path, &options.data_dir, lines)? {
+        Source::Path(path) => match unpack(path, &options.data_dir, lines)? {
             Some(unpacked) => restore_local(&unpacked.path(), encryption, output, lines)
                 .map_err(|error| unpacked.explain(&error)),
             None => restore_local(path, encryption, output, lines),
@@ -94,8 +88,19 @@ fn restore_local(
     if options.wal_dir.is_some() && !path.is_dir() {
         lines.say("--wal-dir has no effect on a single file: the journal is in --data-dir");
     }
-    let source = LocalSource { path, options, encryption };
-    if let Some((transcribed, destination)) = source.transcribe(lines)? {
+    let source = LocalSource {
+        path,
+        wal_dir: options.wal_dir.as_deref(),
+        translate: etcd_log::command,
+        skip_hash_check: options.skip_hash_check,
+        encryption,
+    };
+
+    let needs_state_in_memory =
+        options.is_dry_run || options.revisions != Revisions::Kept || options.journal.is_some();
+    if !needs_state_in_memory
+        && let Some((transcribed, destination)) = source.transcribe(&options.data_dir, lines)?
+    {
         transcribed.notes.iter().for_each(|note| lines.say(note));
         let source = recovery::Source::of(Content::Written(transcribed));
         let contents = Contents { source, identity: None, archive: None };

@@ -1,22 +1,20 @@
 //! Installs a restored state in a data directory or a shared journal, and says how to go on.
 
 use basics::{counted, shell_word};
-use config::{Config, Identity};
+use config::Identity;
 use encryption::Encryption;
 use engine::SystemClock;
 use observe::progress::Lines;
-use offline::restore::{Destination, EmptyJournal, StoreError};
-use offline::timeline::OpenStore;
+use offline::restore::{Destination, StoreError};
 use recovery::targets::{Cluster, Directory, Journal};
-use recovery::{Difference, Installed, Plan, Present, Target, WRONG_CLOCK};
-use server::start;
-use state::{Checkpoint, Digest, Slot};
+use recovery::{Difference, Installed, Plan, Present, Target, WRONG_CLOCK, risk};
+use server::restore::{TargetJournal, WantedJournal};
+use state::{Checkpoint, Digest};
 use tokio::runtime::Runtime;
 
 use super::contents::{Contents, SourceArchive};
 use super::options::Options;
 use super::outcome::Outcome;
-use super::risk;
 use crate::commands::changes;
 
 /// A plain server on a catalogue would give the service's private keys to any client.
@@ -32,12 +30,6 @@ pub(super) struct Output<'a> {
     journal: Option<TargetJournal>,
 }
 
-enum TargetJournal {
-    Empty(EmptyJournal),
-    /// With `--replace`.
-    InUse(Box<OpenStore>),
-}
-
 impl<'a> Output<'a> {
     pub(super) fn open(
         options: &'a Options,
@@ -47,18 +39,15 @@ impl<'a> Output<'a> {
     ) -> Result<Self, StoreError> {
         let journal = match &options.journal {
             None => None,
-            Some(config)
-                if options.is_dry_run && !runtime.block_on(may_open(options, config, lines))? =>
-            {
-                None
-            }
-            Some(config) if options.replace => {
-                let store = runtime.block_on(open_cluster(options, config, encryption))?;
-                Some(TargetJournal::InUse(Box::new(store)))
-            }
             Some(config) => {
-                let empty = runtime.block_on(start::restore_target(config, encryption));
-                Some(TargetJournal::Empty(empty.map_err(unusable)?))
+                let wanted = WantedJournal {
+                    config,
+                    keys: encryption,
+                    data_dir: &options.data_dir,
+                    replace: options.replace,
+                    is_dry_run: options.is_dry_run,
+                };
+                runtime.block_on(wanted.open(lines))?
             }
         };
         Ok(Self { options, runtime, journal })
@@ -234,49 +223,6 @@ impl<'a> Output<'a> {
 struct Origin {
     identity: Option<Identity>,
     archive: Option<SourceArchive>,
-}
-
-/// Opening a journal creates it, so a dry run opens only one that exists.
-async fn may_open(
-    options: &Options,
-    config: &Config,
-    lines: &mut Lines<'_>,
-) -> Result<bool, StoreError> {
-    match (start::journal_exists(config).await.map_err(unusable)?, options.replace) {
-        (Some(true), _) | (None, true) => Ok(true),
-        (Some(false), true) => Err(no_cluster(config)),
-        (Some(false), false) => Ok(false),
-        (None, false) => {
-            lines.say("only the restore itself checks that this journal is empty");
-            Ok(false)
-        }
-    }
-}
-
-/// Reads the cluster whose state is to be replaced.
-async fn open_cluster(
-    options: &Options,
-    config: &Config,
-    keys: &Encryption,
-) -> Result<OpenStore, StoreError> {
-    let store = start::shared_store(config, keys).await.map_err(unusable)?;
-    let store = OpenStore::open(store, &options.data_dir.with_extension("present")).await?;
-    if store.state().slot() == Slot(0) {
-        return Err(no_cluster(config));
-    }
-    Ok(store)
-}
-
-fn no_cluster(config: &Config) -> StoreError {
-    StoreError(format!(
-        "the journal has no cluster with the token {:?}: check --journal and \
-         --initial-cluster-token, or leave out --replace to create one",
-        config.initial_cluster_token
-    ))
-}
-
-fn unusable(error: impl std::error::Error) -> StoreError {
-    StoreError(error.to_string())
 }
 
 /// Says so if the cluster id is not the one that the archive has noted, `found`.

@@ -3,34 +3,35 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Store, Target};
+use backup::{Error, Restored, Retention, Selection, Store, Target, timestamp};
 use basics::counted;
-use config::{ArchiveUrl, Identity};
-use encryption::Encryption;
-use journal::Objects;
+use config::Identity;
+use engine::{Clock, SystemClock};
 use observe::progress::Lines;
 use offline::restore::Destination;
-use recovery::Source;
-use server::archive::{self, FolderPlace};
 use tokio::runtime::Runtime;
 
-use super::contents::{Contents, SourceArchive};
-use super::options::ArchiveSource;
-use crate::commands::selection;
+use crate::plan::Source;
 
-pub(super) fn open(url: &ArchiveUrl, encryption: &Encryption) -> Result<Store, Error> {
-    Ok(Store::new(archive::find(url)?, encryption.clone()))
+/// A state from an archive, and what the archive tells of its store.
+pub struct Archived {
+    /// The state.
+    pub source: Source,
+    /// The member that wrote the archive, if that is recorded.
+    pub identity: Option<Identity>,
+    /// The retention that it had, if that is recorded.
+    pub retention: Option<Retention>,
 }
 
 /// Rebuilds the state. The downloads stay in `destination` until the restore has finished. A dry
 /// run has none.
-pub(super) fn load(
+pub fn load(
     runtime: &Runtime,
     mut store: Store,
-    source: &ArchiveSource,
+    selection: Selection,
     destination: Option<&Destination>,
     lines: &mut Lines<'_>,
-) -> Result<Contents, Error> {
+) -> Result<Archived, Error> {
     let mut kept = 0;
     if let Some(destination) = destination {
         let downloads = destination.downloads()?;
@@ -41,7 +42,7 @@ pub(super) fn load(
         lines.say(&format!("resuming with {} downloaded before", counted(kept, "object")));
     }
 
-    let rebuilt = selection::rebuild(runtime, &store, source.selection, lines);
+    let rebuilt = rebuild(runtime, &store, selection, lines);
     if kept == 0 && matches!(rebuilt, Err(Error::Refused(_))) {
         // The same command would be refused again. The refusal matters more than a failed cleanup.
         drop(destination.map(Destination::remove_downloads));
@@ -57,20 +58,10 @@ pub(super) fn load(
         owner => owner?,
     };
 
-    let place = match &source.url {
-        ArchiveUrl::Folder(folder) => FolderPlace::of(folder),
-        ArchiveUrl::Bucket(_) => None,
-    };
-    let archive = SourceArchive {
-        url: place
-            .as_ref()
-            .map_or(source.text.clone(), |it| format!("file://{}", it.mounted.display())),
-        token: place.map(|place| place.token),
-        retention: origin.map(|origin| origin.retention),
-    };
+    let retention = origin.map(|origin| origin.retention);
     let identity = origin.map(|it| Identity { member_id: it.member_id, cluster_id: it.cluster_id });
 
-    let is_earlier = source.selection.target != Target::Latest;
+    let is_earlier = selection.target != Target::Latest;
     let mut source = Source::of_archive(restored, owner);
     if is_earlier {
         let newest = lines.phase("reading the newest state", |step| {
@@ -78,5 +69,27 @@ pub(super) fn load(
         });
         source.set_newest(newest).iter().for_each(|warning| lines.warn(warning));
     }
-    Ok(Contents { source, identity, archive: Some(archive) })
+    Ok(Archived { source, identity, retention })
+}
+
+/// Rebuilds the selected state and reports the progress.
+pub fn rebuild(
+    runtime: &Runtime,
+    store: &Store,
+    selection: Selection,
+    lines: &mut Lines<'_>,
+) -> Result<Restored, Error> {
+    let restored = lines.phase("reading the archive", |step| {
+        runtime.block_on(backup::restore(store, selection, step))
+    })?;
+    for warning in restored.warnings(SystemClock::new().wall()) {
+        lines.warn(&warning.to_string());
+    }
+    let revision = restored.state.revision();
+    let time = timestamp::format(restored.time);
+    lines.say(&format!(
+        "reached revision {revision} of timeline {}, as of {time}",
+        restored.timeline
+    ));
+    Ok(restored)
 }

@@ -38,19 +38,19 @@ const KNOWN: [(&[u8], &str, Option<&str>); 9] = [
 ];
 
 /// A file that was unpacked.
-pub(super) struct Unpacked {
+pub struct Unpacked {
     file: File,
     source: PathBuf,
 }
 
 impl Unpacked {
     /// A path that is valid until this is dropped.
-    pub(super) fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 
     /// Replaces the temporary path in an error by the operator's.
-    pub(super) fn explain(&self, error: &StoreError) -> StoreError {
+    pub fn explain(&self, error: &StoreError) -> StoreError {
         let name = format!("{} (unpacked)", self.source.display());
         StoreError(error.0.replace(&*self.path().to_string_lossy(), &name))
     }
@@ -60,7 +60,7 @@ impl Unpacked {
 ///
 /// # Errors
 /// [`StoreError`] if it is damaged, holds no snapshot, or cannot be unpacked here.
-pub(super) fn unpack(
+pub fn unpack(
     source: &Path,
     data_dir: &Path,
     lines: &mut Lines<'_>,

@@ -1,18 +1,16 @@
 //! Says what it risks if a restored store does not begin a new timeline.
 
-use recovery::Revisions;
 use state::{LONG_REVISIONS, Revision};
+
+use crate::plan::Revisions;
 
 /// What happens to clients that have seen a revision which the restored store gives out again.
 const RISK: &str = "caches such as those of Kubernetes then stay wrong without an error";
 
 /// The warnings for a state of revision `before`. `archived` is the highest revision in the source,
 /// if that is an archive.
-pub(super) fn warnings(
-    revisions: Revisions,
-    before: Revision,
-    archived: Option<Revision>,
-) -> Vec<String> {
+#[must_use]
+pub fn warnings(revisions: Revisions, before: Revision, archived: Option<Revision>) -> Vec<String> {
     let after = match (revisions, archived) {
         (Revisions::NewTimeline, _) => return Vec::new(),
         (Revisions::Kept, None) => {

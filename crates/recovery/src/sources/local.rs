@@ -13,41 +13,45 @@ use offline::data_dir::DataDir;
 use offline::restore::{
     Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
 };
-use recovery::Revisions;
-use server::etcd_log;
+use state::Command;
 use tokio::runtime::Runtime;
 
 use super::CHECKPOINT;
 use super::checksum::Checksum;
-use super::options::Options;
+
+/// Turns a request in etcd's write-ahead log into a command; `None` if it changes nothing.
+pub type Translate = fn(&[u8]) -> Result<Option<Command>, String>;
 
 /// An uncompressed source on the local file system.
-pub(super) struct LocalSource<'a> {
-    pub(super) path: &'a Path,
-    pub(super) options: &'a Options,
-    pub(super) encryption: &'a Encryption,
+pub struct LocalSource<'a> {
+    /// The file or directory.
+    pub path: &'a Path,
+    /// Where an etcd's directory has its log.
+    pub wal_dir: Option<&'a Path>,
+    /// Reads that log. It needs etcd's services, which stand above this crate.
+    pub translate: Translate,
+    /// Do without the checksum of a snapshot.
+    pub skip_hash_check: bool,
+    /// The keys that decrypt the source and encrypt the result.
+    pub encryption: &'a Encryption,
 }
 
 impl LocalSource<'_> {
-    /// Converts an etcd snapshot to the data directory's checkpoint without loading its keys.
-    /// Returns `None` if the source or the flags need the state in memory.
-    pub(super) fn transcribe(
+    /// Converts an etcd snapshot to the checkpoint of `data_dir` without loading its keys.
+    /// Returns `None` for any other source.
+    pub fn transcribe(
         &self,
+        data_dir: &Path,
         lines: &mut Lines<'_>,
     ) -> Result<Option<(Transcribed, Destination)>, StoreError> {
-        let Self { path, options, encryption } = *self;
-        if path.is_dir()
-            || options.is_dry_run
-            || options.revisions != Revisions::Kept
-            || options.journal.is_some()
-            || is_checkpoint(path)?
-        {
+        let Self { path, skip_hash_check, encryption, .. } = *self;
+        if path.is_dir() || is_checkpoint(path)? {
             return Ok(None);
         }
-        let checksum = Checksum::begin(path, options.skip_hash_check)?;
+        let checksum = Checksum::begin(path, skip_hash_check)?;
         let done: Result<_, StoreError> = lines.phase("restoring the snapshot", |step| {
             let database = Database::open(path)?;
-            let destination = Destination::claim(&options.data_dir, encryption)?;
+            let destination = Destination::claim(data_dir, encryption)?;
             Ok(database
                 .transcribe(&destination, SystemClock::new().wall(), step)?
                 .zip(Some(destination)))
@@ -57,7 +61,7 @@ impl LocalSource<'_> {
     }
 
     /// Loads the state, and the identity of its member if the source has one.
-    pub(super) fn load(
+    pub fn load(
         &self,
         runtime: &Runtime,
         lines: &mut Lines<'_>,
@@ -91,11 +95,11 @@ impl LocalSource<'_> {
         &self,
         lines: &mut Lines<'_>,
     ) -> Result<(Loaded, Option<Identity>), StoreError> {
-        let wal_dir = self.options.wal_dir.as_deref();
-        let member = lines
-            .phase("reading the write-ahead log", |step| Member::open(self.path, wal_dir, step))?;
-        let loaded = lines
-            .phase("reading the database", |step| member.load(&mut etcd_log::command, step))?;
+        let Self { path, wal_dir, mut translate, .. } = *self;
+        let member =
+            lines.phase("reading the write-ahead log", |step| Member::open(path, wal_dir, step))?;
+        let loaded =
+            lines.phase("reading the database", |step| member.load(&mut translate, step))?;
         let owner = member.owner();
         let identity = Identity { member_id: owner.member, cluster_id: owner.cluster };
         Ok((loaded, Some(identity).filter(|identity| identity.member_id != 0)))
@@ -110,7 +114,7 @@ impl LocalSource<'_> {
                 notes: Vec::new(),
             });
         }
-        let checksum = Checksum::begin(self.path, self.options.skip_hash_check)?;
+        let checksum = Checksum::begin(self.path, self.skip_hash_check)?;
         let loaded =
             lines.phase("reading the snapshot", |step| Database::open(self.path)?.load(step));
         checksum.end().and(loaded)

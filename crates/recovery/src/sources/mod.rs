@@ -1,0 +1,13 @@
+//! Reads the states that a restore can begin with: from an archive, or from a local file or
+//! directory, which may be compressed.
+
+pub mod archived;
+mod checksum;
+mod local;
+mod packed;
+
+pub use self::local::{LocalSource, Translate};
+pub use self::packed::{Unpacked, unpack};
+
+/// The first bytes of a checkpoint file.
+const CHECKPOINT: &[u8] = b"MRDNCKP";
