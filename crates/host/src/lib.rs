@@ -19,6 +19,7 @@ mod context;
 mod copies;
 mod detour;
 mod door;
+pub mod drill;
 mod health;
 mod host;
 mod incoming;

@@ -11,9 +11,10 @@
 //! and `takeover` makes every leader give up before a running store goes back. [`partial`] takes a
 //! part of the keys back by ordinary writes, and so installs nothing.
 //!
-//! [`sources`] reads the states that a restore begins with.
+//! [`sources`] reads the states that a restore begins with, and [`drill`] rehearses one.
 
 mod difference;
+pub mod drill;
 mod install;
 mod kubernetes;
 pub mod partial;

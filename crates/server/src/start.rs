@@ -325,7 +325,7 @@ pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {
 
 /// Opens the shared journal that `meridian restore` is to fill, and checks that it is empty.
 #[boxed]
-pub async fn restore_target(
+pub(crate) async fn restore_target(
     config: &Config,
     keys: &Encryption,
 ) -> Result<EmptyJournal, StartError> {

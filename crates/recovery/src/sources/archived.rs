@@ -7,6 +7,7 @@ use backup::{Error, Restored, Retention, Selection, Store, Target, timestamp};
 use basics::counted;
 use config::Identity;
 use engine::{Clock, SystemClock};
+use journal::Objects;
 use observe::progress::Lines;
 use offline::restore::Destination;
 use tokio::runtime::Runtime;

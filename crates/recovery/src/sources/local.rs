@@ -11,16 +11,13 @@ use journal::file::{RealDisk, refuse_mixed};
 use observe::progress::Lines;
 use offline::data_dir::DataDir;
 use offline::restore::{
-    Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, checkpoint,
+    Database, Destination, Directory, Loaded, Member, StoreError, Transcribed, Translate,
+    checkpoint,
 };
-use state::Command;
 use tokio::runtime::Runtime;
 
 use super::CHECKPOINT;
 use super::checksum::Checksum;
-
-/// Turns a request in etcd's write-ahead log into a command; `None` if it changes nothing.
-pub type Translate = fn(&[u8]) -> Result<Option<Command>, String>;
 
 /// An uncompressed source on the local file system.
 pub struct LocalSource<'a> {
@@ -28,8 +25,6 @@ pub struct LocalSource<'a> {
     pub path: &'a Path,
     /// Where an etcd's directory has its log.
     pub wal_dir: Option<&'a Path>,
-    /// Reads that log. It needs etcd's services, which stand above this crate.
-    pub translate: Translate,
     /// Do without the checksum of a snapshot.
     pub skip_hash_check: bool,
     /// The keys that decrypt the source and encrypt the result.
@@ -60,10 +55,12 @@ impl LocalSource<'_> {
         checksum.end().and(done)
     }
 
-    /// Loads the state, and the identity of its member if the source has one.
+    /// Loads the state, and the identity of its member if the source has one. `translate` reads
+    /// the requests in an etcd's log.
     pub fn load(
         &self,
         runtime: &Runtime,
+        translate: Translate<'_>,
         lines: &mut Lines<'_>,
     ) -> Result<(Loaded, Option<Identity>), StoreError> {
         let path = self.path;
@@ -72,7 +69,7 @@ impl LocalSource<'_> {
         }
         if Member::is_at(path) {
             refuse_mixed(&RealDisk, path).map_err(|error| StoreError(error.to_string()))?;
-            return self.load_etcd_directory(lines);
+            return self.load_etcd_directory(translate, lines);
         }
         let data_dir = DataDir::at(path);
         let identity = data_dir.of_file_store()?.ids();
@@ -93,13 +90,13 @@ impl LocalSource<'_> {
 
     fn load_etcd_directory(
         &self,
+        translate: Translate<'_>,
         lines: &mut Lines<'_>,
     ) -> Result<(Loaded, Option<Identity>), StoreError> {
-        let Self { path, wal_dir, mut translate, .. } = *self;
+        let Self { path, wal_dir, .. } = *self;
         let member =
             lines.phase("reading the write-ahead log", |step| Member::open(path, wal_dir, step))?;
-        let loaded =
-            lines.phase("reading the database", |step| member.load(&mut translate, step))?;
+        let loaded = lines.phase("reading the database", |step| member.load(translate, step))?;
         let owner = member.owner();
         let identity = Identity { member_id: owner.member, cluster_id: owner.cluster };
         Ok((loaded, Some(identity).filter(|identity| identity.member_id != 0)))

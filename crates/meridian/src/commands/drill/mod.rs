@@ -1,8 +1,6 @@
 //! `meridian drill`: rehearses the recovery of a store or a service from its archive, and reports.
 
 mod arguments;
-mod service;
-mod store;
 
 use std::path::Path;
 use std::time::Instant;
@@ -11,8 +9,10 @@ use backup::{Store, timestamp};
 use basics::{counted, human_size, shell_word};
 use diagnosis::period;
 use engine::{Clock, SystemClock};
+use host::drill::{self, Service};
 use observe::progress::Lines;
 use offline::restore::Destination;
+use recovery::drill::{Drill, Recovered};
 use serde_json::{Value, json};
 use server::{archive, keys};
 use state::Timestamp;
@@ -20,8 +20,6 @@ use tokio::runtime::Runtime;
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::DrillFlags;
-use self::service::Service;
-use self::store::{Drill, Recovered};
 use super::contract::Job;
 use super::output::Console;
 use super::progress;
@@ -64,7 +62,7 @@ impl Arguments {
         folder.map(Destination::check).transpose().map_err(|error| error.0)?;
         let keys = keys::load(self.encryption_config.as_deref()).map_err(|it| it.to_string())?;
         let runtime = Runtime::new().map_err(|error| format!("cannot start threads: {error}"))?;
-        let drill = Drill { runtime: &runtime, keys: &keys };
+        let drill = Drill { runtime: &runtime, keys: &keys, is_catalogue: host::is_catalogue };
 
         let failed = |error: backup::Error| format!("{}: {error}", self.url);
         if let Some(service) =
@@ -105,7 +103,7 @@ impl Arguments {
         let mut accounts = Vec::new();
         let mut failed = Vec::new();
         let mut last_kept = None;
-        for account in service::accounts(&contents) {
+        for account in drill::accounts(&contents) {
             let name = account.name().as_str();
             let folder = self.data_dir.as_ref().map(|folder| folder.join(name));
             progress.say(&format!("recovering {name}"));

@@ -91,7 +91,6 @@ fn restore_local(
     let source = LocalSource {
         path,
         wal_dir: options.wal_dir.as_deref(),
-        translate: etcd_log::command,
         skip_hash_check: options.skip_hash_check,
         encryption,
     };
@@ -106,7 +105,8 @@ fn restore_local(
         let contents = Contents { source, identity: None, archive: None };
         return output.write(contents, Some(destination), lines);
     }
-    let (Loaded { state, notes }, identity) = source.load(output.runtime, lines)?;
+    let (Loaded { state, notes }, identity) =
+        source.load(output.runtime, &mut etcd_log::command, lines)?;
     notes.iter().for_each(|note| lines.say(note));
     let source = recovery::Source::of(Content::Whole(state));
     output.write(Contents { source, identity, archive: None }, claim(options, encryption)?, lines)

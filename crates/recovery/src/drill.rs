@@ -1,4 +1,4 @@
-//! The drill of one store.
+//! Rehearses the recovery of one store from its archive.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,39 +12,50 @@ use engine::values::Scratch;
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
 use offline::restore::{self, Destination, StoreError};
-use recovery::targets::Directory;
-use recovery::{Present, Revisions, Source};
-use state::{Revision, Timestamp};
+use state::{Revision, Timestamp, View};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+
+use crate::install::install;
+use crate::plan::{Present, Revisions, Source, plan};
+use crate::targets::Directory;
 
 /// How the name of a drill's temporary folder begins.
 const TEMPORARY: &str = ".meridian-drill-";
 
 /// What the stores of one drill share.
-pub(super) struct Drill<'a> {
-    pub(super) runtime: &'a Runtime,
+pub struct Drill<'a> {
+    /// Runs the reads and writes.
+    pub runtime: &'a Runtime,
     /// The keys of `--encryption-config`, with which the results are encrypted.
-    pub(super) keys: &'a Encryption,
+    pub keys: &'a Encryption,
+    /// Recognises the catalogue of a service, whose records this crate does not know.
+    pub is_catalogue: fn(&View) -> bool,
 }
 
 /// A store that was restored, and has loaded.
-pub(super) struct Recovered {
+pub struct Recovered {
     /// The revision of the archived state.
-    pub(super) revision: Revision,
+    pub revision: Revision,
     /// The time of its last entry.
-    pub(super) time: Timestamp,
-    pub(super) timeline: u32,
-    pub(super) keys: usize,
-    pub(super) bytes: u64,
-    pub(super) cluster_id: u64,
-    pub(super) took: Duration,
-    pub(super) warnings: Vec<String>,
+    pub time: Timestamp,
+    /// The timeline that it is on.
+    pub timeline: u32,
+    /// The number of its keys.
+    pub keys: usize,
+    /// Its size in use.
+    pub bytes: u64,
+    /// The random id that the copy has got.
+    pub cluster_id: u64,
+    /// The time to restore and load it.
+    pub took: Duration,
+    /// What is doubtful about the archive.
+    pub warnings: Vec<String>,
 }
 
 impl Drill<'_> {
     /// Restores a state of `archive` into `folder`, or else into a temporary one, and loads it.
-    pub(super) fn recover(
+    pub fn recover(
         &self,
         archive: &Store,
         selection: Selection,
@@ -68,7 +79,7 @@ impl Drill<'_> {
             self.runtime.block_on(backup::restore(archive, selection, step))
         });
         let restored = restored.map_err(|error| StoreError(error.to_string()))?;
-        if host::is_catalogue(&restored.state.view()) {
+        if (self.is_catalogue)(&restored.state.view()) {
             return Err(StoreError(
                 "this is the catalogue of a service, of which a drill makes no copy, because it \
                  has the keys of the CAs. Give the hosts' --archive, and their --service if they \
@@ -90,15 +101,14 @@ impl Drill<'_> {
         };
 
         // The copy has no client to keep in step with, so it keeps its history.
-        let plan =
-            recovery::plan(Source::copy_of(restored.state), Present::Nothing, Revisions::Kept)?;
+        let plan = plan(Source::copy_of(restored.state), Present::Nothing, Revisions::Kept)?;
         let identity = Identity {
             member_id: rand::random_range(1..u64::MAX),
             cluster_id: recovered.cluster_id,
         };
         let directory = Directory { destination, identity };
         let written = lines.phase("writing", |step| {
-            self.runtime.block_on(recovery::install(plan, directory, &clock, step))
+            self.runtime.block_on(install(plan, directory, &clock, step))
         })?;
         let expected = written.receipt.digest;
         drop(written);

@@ -10,16 +10,18 @@ use backup::{Catalog, Restored, Selection, Store, Target};
 use config::ArchiveUrl;
 use observe::progress::Lines;
 use offline::restore::StoreError;
+use recovery::drill::{Drill, Recovered};
 use server::archive;
 use server::hosted::StoreName;
 
-use super::store::{Drill, Recovered};
+use crate::catalogue::read_all;
+use crate::tenant::keys_of;
 
 /// The `--service` of hosts that are given none.
 const DEFAULT_NAME: &str = "meridian";
 
 /// The archive of a service.
-pub(super) struct Service<'a> {
+pub struct Service<'a> {
     url: &'a ArchiveUrl,
     name: &'a str,
     catalogue: Store,
@@ -27,7 +29,7 @@ pub(super) struct Service<'a> {
 
 impl<'a> Service<'a> {
     /// `None` if no `name` is given, and `url` has no catalogue under the default one.
-    pub(super) fn find(
+    pub fn find(
         drill: &Drill<'_>,
         url: &'a ArchiveUrl,
         name: Option<&'a str>,
@@ -46,7 +48,7 @@ impl<'a> Service<'a> {
     }
 
     /// The state of the catalogue, and its contents.
-    pub(super) fn read_catalogue(
+    pub fn read_catalogue(
         &self,
         drill: &Drill<'_>,
         selection: Selection,
@@ -59,12 +61,12 @@ impl<'a> Service<'a> {
         let restored = lines.phase("reading the catalogue", |step| {
             drill.runtime.block_on(backup::restore(&self.catalogue, selection, step))
         })?;
-        let contents = host::read_catalogue(&restored.state.view());
+        let contents = read_all(&restored.state.view());
         Ok((restored, contents))
     }
 
     /// Recovers one account into `folder`. `None` for one that had no data yet.
-    pub(super) fn recover(
+    pub fn recover(
         &self,
         drill: &Drill<'_>,
         account: &Account,
@@ -72,7 +74,7 @@ impl<'a> Service<'a> {
         folder: Option<&Path>,
         lines: &mut Lines<'_>,
     ) -> Result<Option<Recovered>, StoreError> {
-        let keys = host::keys_of(account).encryption(drill.keys);
+        let keys = keys_of(account).encryption(drill.keys);
         let keys = keys.map_err(|error| StoreError(error.to_string()))?;
         let token = StoreName::Account(account.id.0).token(self.name);
         let backups = archive::of_hosted(self.url, &token);
@@ -94,7 +96,7 @@ impl<'a> Service<'a> {
 }
 
 /// The accounts that a recovery of the service brings back.
-pub(super) fn accounts(contents: &Contents) -> impl Iterator<Item = &Account> {
+pub fn accounts(contents: &Contents) -> impl Iterator<Item = &Account> {
     let is_wanted = |account: &&Account| matches!(account.phase, Phase::Active | Phase::Filling);
     contents.accounts().map(|account| &**account).filter(is_wanted)
 }
