@@ -2,6 +2,7 @@
 //! HTTP/1 client, and the reason why an endpoint does not answer.
 
 mod client;
+pub mod dashboard;
 mod dial;
 mod exchange;
 mod failure;

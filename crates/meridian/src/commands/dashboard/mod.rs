@@ -1,14 +1,12 @@
 //! `meridian dashboard`: serves the page of a remote cluster on loopback.
 //!
 //! The browser talks to `tunnel.rs`, which admits only calls that have this run's secret
-//! (`secret.rs`). `link.rs` passes them on to a member, with the command's credentials, which the
-//! browser never sees. The page itself comes from that member too (`page.rs`). With `--admin`,
-//! `service.rs` answers the calls instead, from the admin API of a service.
+//! (`secret.rs`). A [`Link`] passes them on to a member, with the command's credentials, which the
+//! browser never sees. The page itself comes from that member too. With `--admin`, `service.rs`
+//! answers the calls instead, from the admin API of a service.
 
 mod arguments;
 mod browser;
-mod link;
-mod page;
 mod secret;
 mod service;
 mod tunnel;
@@ -20,6 +18,7 @@ use std::sync::Arc;
 
 use admin::ClientError;
 use dashboard::Api;
+use remote::dashboard::{Link, NoMember, Page};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use tokio::net::TcpListener;
@@ -28,8 +27,6 @@ use tokio::sync::watch;
 
 pub(crate) use self::arguments::DashboardFlags;
 use self::arguments::{Arguments, Source};
-use self::link::{Link, NoMember};
-use self::page::Page;
 use self::secret::Secret;
 use self::service::ServiceSite;
 use self::tunnel::Tunnel;

@@ -11,10 +11,10 @@ use admin::{AdminClient, ClientError, Request};
 use bytes::Bytes;
 use dashboard::{Api, Call};
 use futures::future::BoxFuture;
+use remote::dashboard::{INDEX, tagged};
 use serde_json::{Value, json};
 use wire::grpc::{Code, Status};
 
-use super::page::{INDEX, tagged};
 use super::secret::Secret;
 use super::tunnel::admit;
 

@@ -11,12 +11,11 @@
 use bytes::Bytes;
 use dashboard::{Api, Call};
 use futures::future::BoxFuture;
+use remote::dashboard::{Link, Page};
 use serde_json::Value;
 use wire::dashboard::CallRequest;
 use wire::grpc::{Code, Status};
 
-use super::link::Link;
-use super::page::Page;
 use super::secret::Secret;
 
 const SECRET_HEADER: &str = "x-meridian-secret";

@@ -2,8 +2,9 @@
 //!
 //! They come from the member and not from this program, because the JSON of the calls changes with
 //! the release, and an operator's copy of `meridian` is seldom of the cluster's release. What page
-//! and command must agree on is small, and has to stay as it is: see `tunnel.rs`. The member's
-//! scripts get no more trust than on its own listener, since the command sets the content policy.
+//! and command must agree on is small, and has to stay as it is: see the command's `tunnel.rs`.
+//! The member's scripts get no more trust than on its own listener, since the command sets the
+//! content policy.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -14,15 +15,17 @@ use config::Url;
 use prost::Message;
 use wire::dashboard::PageResponse;
 
-pub(super) const INDEX: &str = "index.html";
+/// The file with which a browser begins.
+pub const INDEX: &str = "index.html";
 
 /// A member's page. It is kept in memory, so it loads, and can say why, while no member answers.
-pub(super) struct Page {
+pub struct Page {
     /// The member's name.
-    pub(super) member: String,
-    pub(super) endpoint: String,
+    pub member: String,
+    /// The URL at which it was reached.
+    pub endpoint: String,
     /// Differs between members and between releases. A browser finds it in `index.html`.
-    pub(super) tag: String,
+    pub tag: String,
     files: HashMap<String, Bytes>,
 }
 
@@ -41,13 +44,14 @@ impl Page {
         Self { member: response.member_name, endpoint, tag, files }
     }
 
-    pub(super) fn file(&self, path: &str) -> Option<Bytes> {
+    /// `None` if the member has sent no such file.
+    pub fn file(&self, path: &str) -> Option<Bytes> {
         self.files.get(path).cloned()
     }
 }
 
 /// Puts `tag` into `index.html`, which also tells the page that its calls need the secret.
-pub(super) fn tagged(index: &[u8], tag: &str) -> Bytes {
+pub fn tagged(index: &[u8], tag: &str) -> Bytes {
     let marked = format!(r#"<meta name="meridian-tunnel" content="{tag}"></head>"#);
     String::from_utf8_lossy(index).replacen("</head>", &marked, 1).into()
 }

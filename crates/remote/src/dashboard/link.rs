@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use config::Url;
 use prost::Message;
-use remote::{Channel, Client, Failure, Remote};
 use state::Refusal;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -19,6 +18,9 @@ use wire::dashboard::{CallRequest, CallResponse, PageRequest};
 use wire::grpc::{Code, Status};
 
 use super::page::Page;
+use crate::client::{Channel, Client};
+use crate::failure::Failure;
+use crate::settings::Remote;
 
 const PAGE: &str = "meridian.dashboard.v1.Dashboard/Page";
 const CALL: &str = "meridian.dashboard.v1.Dashboard/Call";
@@ -39,17 +41,12 @@ const NO_USER: &str = "Authentication is on: give any user with --user and ETCDC
                        with --cert and --key.";
 
 /// Why no endpoint can be used: for each, the cause and the remedy.
-#[derive(Clone)]
-pub(super) struct NoMember(Vec<String>);
-
-impl fmt::Display for NoMember {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join("\n"))
-    }
-}
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", .0.join("\n"))]
+pub struct NoMember(Vec<String>);
 
 /// The way to the cluster, shared by all calls.
-pub(super) struct Link {
+pub struct Link {
     remote: Arc<Remote>,
     /// Locked while connecting, so that one call does it for all.
     connection: Mutex<Connection>,
@@ -76,7 +73,7 @@ enum State {
 
 impl Link {
     /// Connects to the first endpoint that answers and accepts the credentials.
-    pub(super) async fn open(remote: Arc<Remote>) -> Result<Self, NoMember> {
+    pub async fn open(remote: Arc<Remote>) -> Result<Self, NoMember> {
         let mut endpoints = remote.endpoints.iter().cloned().collect();
         let (channel, page) = connect(&remote, &mut endpoints).await?;
 
@@ -85,18 +82,19 @@ impl Link {
         Ok(Self { remote, connection, page: watch::Sender::new(Arc::new(page)) })
     }
 
-    pub(super) fn page(&self) -> Arc<Page> {
+    /// The page of the member that was last connected.
+    pub fn page(&self) -> Arc<Page> {
         Arc::clone(&self.page.borrow())
     }
 
     /// Tells when another member, or another release, has taken over.
-    pub(super) fn pages(&self) -> watch::Receiver<Arc<Page>> {
+    pub fn pages(&self) -> watch::Receiver<Arc<Page>> {
         self.page.subscribe()
     }
 
     /// Returns the member's answer or refusal. Trouble with the connection or the credentials is
     /// `Unavailable`, with a text for the operator.
-    pub(super) async fn call(&self, request: &CallRequest) -> Result<CallResponse, Status> {
+    pub async fn call(&self, request: &CallRequest) -> Result<CallResponse, Status> {
         let mut is_repeated = false;
         loop {
             let channel = self.channel().await.map_err(unavailable)?;
