@@ -1,21 +1,17 @@
 //! The client's side of one request, for the commands and for a host that asks another.
 
-use std::error::Error;
 use std::time::Duration;
 
-use boxed::boxed;
 use bytes::Bytes;
 use http::{Method, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use remote::ExchangeError;
 use serde::Serialize;
 use wire::grpc::ByteStream;
 
 use crate::error::ApiError;
 
 /// The largest body of a request.
-pub const MAX_REQUEST_BYTES: usize = 16 << 20;
+pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// The largest answer is the list of all accounts with their certificates.
 const MAX_ANSWER_BYTES: usize = 1 << 30;
 
@@ -30,20 +26,11 @@ pub struct Request {
 
 /// The status and the body that a server has sent.
 #[derive(Debug)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// The HTTP status.
-    pub status: StatusCode,
+    pub(crate) status: StatusCode,
     /// The whole body.
-    pub body: Bytes,
-}
-
-/// Why a request has no [`Answer`].
-#[derive(Debug)]
-pub enum ExchangeError {
-    /// What the server has sent is no HTTP/1.
-    NotHttp,
-    /// The connection has failed. An I/O error is among the sources of this one.
-    Connection(Box<dyn Error + Send + Sync>),
+    pub(crate) body: Bytes,
 }
 
 impl Request {
@@ -91,21 +78,18 @@ impl Request {
     }
 
     /// The size of the body in bytes.
-    #[must_use]
-    pub const fn size(&self) -> usize {
+    pub(crate) const fn size(&self) -> usize {
         self.body.len()
     }
 
     /// True unless it only reads.
-    #[must_use]
-    pub fn may_change(&self) -> bool {
+    pub(crate) fn may_change(&self) -> bool {
         self.method != Method::GET
     }
 
     /// Sends it on a connection of its own, with `authority` as its `Host`. The caller limits the
     /// time.
-    #[boxed]
-    pub async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         stream: Box<dyn ByteStream>,
         authority: &str,
@@ -115,39 +99,20 @@ impl Request {
             .uri(&self.path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::new(self.body.clone()))
+            .body(self.body.clone())
             .map_err(|error| ExchangeError::Connection(error.into()))?;
 
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let answer = async {
-            let (head, body) = sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, MAX_ANSWER_BYTES).collect().await;
-            let body = body.map_err(ExchangeError::Connection)?.to_bytes();
-            Ok(Answer { status: head.status, body })
-        };
-
-        // The connection does the I/O. It may end well before the last of the body is taken.
-        tokio::select! {
-            biased;
-            answer = answer => answer,
-            Err(error) = connection => Err(error.into()),
-        }
+        let (head, body) = remote::exchange(stream, request, MAX_ANSWER_BYTES).await?.into_parts();
+        Ok(Answer { status: head.status, body })
     }
 }
 
 impl Answer {
     /// The error that the body has. `None` for a success, and for the answer of another program.
-    #[must_use]
-    pub fn error(&self) -> Option<ApiError> {
+    pub(crate) fn error(&self) -> Option<ApiError> {
         if self.status.is_success() {
             return None;
         }
         serde_json::from_slice(&self.body).ok()
-    }
-}
-
-impl From<hyper::Error> for ExchangeError {
-    fn from(error: hyper::Error) -> Self {
-        if error.is_parse() { Self::NotHttp } else { Self::Connection(error.into()) }
     }
 }

@@ -11,6 +11,7 @@ pub mod http;
 pub mod keys;
 pub mod member;
 pub mod resolver;
+pub mod restore;
 pub mod serve;
 pub mod start;
 mod start_error;

@@ -5,7 +5,8 @@
 //! from which it gets its help, suggestions, completion and man page.
 
 pub(crate) mod account;
-pub(crate) mod admin_client;
+pub(crate) mod admin_flags;
+mod admin_task;
 pub(crate) mod backup;
 mod changes;
 pub(crate) mod check;
@@ -16,7 +17,7 @@ pub(crate) mod dashboard;
 mod directory;
 pub(crate) mod doctor;
 pub(crate) mod drill;
-mod examination;
+mod findings;
 pub(crate) mod hosts;
 pub(crate) mod import;
 mod layout;

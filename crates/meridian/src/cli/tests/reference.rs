@@ -7,7 +7,7 @@ use std::path::Path;
 use clap::{Arg, Args, Command};
 
 use crate::cli::definition::COMMANDS;
-use crate::commands::admin_client::AdminFlags;
+use crate::commands::admin_flags::AdminFlags;
 use crate::commands::remote_flags::RemoteFlags;
 
 /// Flags that many commands take, and that the page therefore lists once.

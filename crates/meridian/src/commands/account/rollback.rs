@@ -2,11 +2,11 @@
 //! its host do it.
 
 use account::Name;
-use admin::Request;
 use admin::history::model::Rollback;
+use admin::{AdminClient, Request};
 
 use super::job;
-use crate::commands::admin_client::{AdminClient, Task};
+use crate::commands::admin_task::Task;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 use crate::commands::rollback::choice::{self, Choice, ChoiceFlags, Consent};

@@ -10,6 +10,7 @@ use std::path::Path;
 use backup::{Restored, Selection, Store, TimelineId};
 use engine::{Clock, SystemClock};
 use observe::progress::Lines;
+use recovery::sources::archived;
 use server::archive;
 use server::keys;
 use tokio::runtime::Runtime;
@@ -20,7 +21,6 @@ use self::json::{Document, Listing, Moment, Verification};
 use self::snapshot::SnapshotFile;
 use super::contract::Job;
 use super::output::Console;
-use super::selection;
 use crate::commands::progress;
 
 /// The result of a command, in both formats.
@@ -126,7 +126,7 @@ fn export(
     let unwritable = |error| BackupError::Local(format!("cannot write {name}: {error}"));
     let snapshot = SnapshotFile::create(file).map_err(unwritable)?;
     let Restored { state, timeline, time, .. } =
-        selection::rebuild(runtime, store, selection, lines)?;
+        archived::rebuild(runtime, store, selection, lines)?;
     lines.phase("writing", |step| snapshot.write(&state, step)).map_err(unwritable)?;
 
     let revision = state.revision();

@@ -4,19 +4,18 @@
 mod arguments;
 
 use account::Name;
-use admin::Request;
 use admin::report::{Diagnosis, Finding as ServiceFinding};
+use admin::{AdminClient, Request};
 use config::Config;
-use diagnosis::{Check, FindingJson, Findings, Verdict};
+use diagnosis::{Check, Examination, FindingJson, Findings, Report, Verdict};
 use remote::block_on;
 use serde::Serialize;
 use wire::doctor::Severity::Critical;
 
 pub(crate) use self::arguments::DoctorFlags;
 use self::arguments::{Arguments, Target, UNKNOWN};
-use super::admin_client::AdminClient;
 use super::contract::Job;
-use super::examination::{Examination, Report, write_findings};
+use super::findings::write_findings;
 use super::layout::{self, Cell, Medium, Sheet, Wrap};
 use super::output::Console;
 
@@ -77,7 +76,7 @@ fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<Examin
     let query = account.map_or_else(String::new, |name| format!("?account={name}"));
     let found: Diagnosis = admin.call(Request::get(format!("/v1/diagnosis{query}")))?;
 
-    let mut report = Report::of_service(&found);
+    let mut report = found.report();
     if let Some(name) = account {
         report.examined = vec![format!("account {name}")];
     }

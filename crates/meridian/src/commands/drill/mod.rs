@@ -2,8 +2,6 @@
 
 mod arguments;
 mod json;
-mod service;
-mod store;
 
 use std::path::Path;
 use std::time::Instant;
@@ -12,8 +10,10 @@ use backup::{Store, timestamp};
 use basics::{counted, human_size, shell_word};
 use diagnosis::period;
 use engine::{Clock, SystemClock};
+use host::drill::{self, Service};
 use observe::progress::Lines;
 use offline::restore::Destination;
+use recovery::drill::{Drill, Recovered};
 use server::{archive, keys};
 use state::Timestamp;
 use tokio::runtime::Runtime;
@@ -21,8 +21,6 @@ use tokio::runtime::Runtime;
 use self::arguments::Arguments;
 pub(crate) use self::arguments::DrillFlags;
 use self::json::{AccountJson, AccountOutcome, Document, Recency, RecoveredJson};
-use self::service::Service;
-use self::store::{Drill, Recovered};
 use super::contract::Job;
 use super::output::Console;
 use super::progress;
@@ -65,7 +63,7 @@ impl Arguments {
         folder.map(Destination::check).transpose().map_err(|error| error.0)?;
         let keys = keys::load(self.encryption_config.as_deref()).map_err(|it| it.to_string())?;
         let runtime = Runtime::new().map_err(|error| format!("cannot start threads: {error}"))?;
-        let drill = Drill { runtime: &runtime, keys: &keys };
+        let drill = Drill { runtime: &runtime, keys: &keys, is_catalogue: host::is_catalogue };
 
         let failed = |error: backup::Error| format!("{}: {error}", self.url);
         if let Some(service) =
@@ -104,7 +102,7 @@ impl Arguments {
         let mut accounts = Vec::new();
         let mut failed = Vec::new();
         let mut last_kept = None;
-        for account in service::accounts(&contents) {
+        for account in drill::accounts(&contents) {
             let name = account.name().as_str();
             let folder = self.data_dir.as_ref().map(|folder| folder.join(name));
             progress.say(&format!("recovering {name}"));

@@ -4,13 +4,12 @@
 //! because jq and JavaScript round numbers above 2^53.
 
 use backup::timestamp;
-use diagnosis::{DetailJson, FindingJson};
+use diagnosis::{Attempt, DetailJson, FindingJson};
 use serde::Serialize;
 use state::Timestamp;
 use wire::doctor::{Backup, Detail, Journal, Summary, WentBack};
 
 use super::view::{MemberRow, View};
-use crate::commands::examination::Attempt;
 
 /// The status of a store.
 #[derive(Serialize)]
