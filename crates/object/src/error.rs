@@ -1,7 +1,7 @@
 //! Classifies failed requests by what is known about their effect.
 
-use std::time::Duration;
 use std::io;
+use std::time::Duration;
 
 use journal::JournalError;
 use journal::remote::Failure;
