@@ -29,22 +29,22 @@ pub struct Report {
     pub holes: BTreeSet<String>,
 }
 
-/// The damage that was found.
+/// The objects that were found to be unusable.
 #[derive(Default)]
-struct Findings(Vec<Finding>);
+struct Damage(Vec<Unusable>);
 
-struct Finding {
-    /// The object that the damage makes unusable.
+/// An object that cannot be used, because it or one that follows it is damaged or missing.
+struct Unusable {
     name: Name,
     error: Error,
 }
 
-impl Findings {
+impl Damage {
     /// Records damage, and passes on the errors that end the verification.
     fn check<T>(&mut self, name: Name, result: Result<T, Error>) -> Result<Option<T>, Error> {
         match result {
             Err(error @ (Error::Damaged(_) | Error::Missing(_))) => {
-                self.0.push(Finding { name, error })
+                self.0.push(Unusable { name, error })
             }
             result => return result.map(Some),
         }
@@ -64,7 +64,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     Owner::of(store).await?;
 
     let mut unread: BTreeSet<Name> = catalog.names().collect();
-    let mut findings = Findings::default();
+    let mut damage = Damage::default();
     let total = catalog.bytes();
     let mut done = 0;
     let mut on_read = |name, bytes| {
@@ -72,7 +72,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
         progress(done, total);
     };
     for timeline in catalog.timelines() {
-        replay_timeline(store, timeline, &mut findings, &mut on_read).await?;
+        replay_timeline(store, timeline, &mut damage, &mut on_read).await?;
     }
 
     // What no replay has touched, such as overlapping segments, is still checked on its own.
@@ -80,17 +80,17 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
     let mut rest = stream::iter(unread).zip(store.read_all(wanted));
     while let Some((name, payload)) = rest.next().await {
-        done += findings.check(name, payload)?.map_or(0, |payload| payload.len() as u64);
+        done += damage.check(name, payload)?.map_or(0, |payload| payload.len() as u64);
         progress(done, total);
     }
 
     // Objects that have expired or were merged meanwhile are not damage.
     let later = store.catalog().await?;
     let remaining: BTreeSet<Name> = later.names().collect();
-    findings.0.retain(|finding| remaining.contains(&finding.name));
+    damage.0.retain(|object| remaining.contains(&object.name));
 
     let mut damaged: BTreeSet<String> =
-        findings.0.iter().map(|finding| finding.error.to_string()).collect();
+        damage.0.iter().map(|object| object.error.to_string()).collect();
     // A segment at which a replay has stopped is found a second time, without the last good
     // revision.
     let all = damaged.clone();
@@ -107,7 +107,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
 async fn replay_timeline(
     store: &Store,
     timeline: &Timeline,
-    findings: &mut Findings,
+    damage: &mut Damage,
     on_read: OnRead<'_>,
 ) -> Result<(), Error> {
     let checkpoints = timeline.checkpoints();
@@ -120,10 +120,10 @@ async fn replay_timeline(
         let expected = replayed.take();
         let loaded =
             Replay::load(store, checkpoint, Goal::Last, ValueFolder::temporary(), on_read).await;
-        let Some(mut replay) = findings.check(name, loaded)? else { continue };
+        let Some(mut replay) = damage.check(name, loaded)? else { continue };
         if expected.is_some_and(|digest| digest != replay.state.digest()) {
             let error = Error::damaged(name, "the entries before it lead to another state");
-            findings.0.push(Finding { name, error });
+            damage.0.push(Unusable { name, error });
         }
 
         let next =
@@ -135,7 +135,7 @@ async fn replay_timeline(
             continue;
         }
         let advanced = replay.advance(store, timeline, last, on_read).await;
-        replayed = findings.check(name, advanced)?.and(next).map(|_| replay.state.digest());
+        replayed = damage.check(name, advanced)?.and(next).map(|_| replay.state.digest());
     }
     Ok(())
 }

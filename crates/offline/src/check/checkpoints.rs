@@ -9,7 +9,7 @@ use storage::checkpoint::{self, Loaded};
 use storage::values::ValueFolder;
 use storage::{OpenError, REPLACE};
 
-use super::{Checkpoint, Finding, Progress, Report, Severity};
+use super::{Anomaly, Checkpoint, Progress, Report, Severity};
 use crate::restore::StoreError;
 
 /// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
@@ -74,7 +74,7 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
 
     if let Some(named) = checkpoint::slot_of(path).filter(|named| *named != slot) {
         let what = format!("the name says slot {named}, but the content is of slot {slot}");
-        let found = Finding::new(Severity::Damage, path, what);
+        let found = Anomaly::new(Severity::Damage, path, what);
         report.findings.push(
             found
                 .means("the file was renamed or replaced")
@@ -84,14 +84,14 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
 
     if bytes != end {
         let what = format!("{} bytes after its end at byte {end}", bytes.saturating_sub(end));
-        let found = Finding::new(Severity::Harmless, path, what);
+        let found = Anomaly::new(Severity::Harmless, path, what);
         report.findings.push(found.means("nothing: the checkpoint itself is intact"));
     }
 }
 
-fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Finding {
+fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Anomaly {
     if let Some(base) = base {
-        return Finding::new(Severity::Harmless, path, what)
+        return Anomaly::new(Severity::Harmless, path, what)
             .means(format!("nothing: a newer checkpoint, of slot {}, is intact", base.slot()))
             .advice("remove it, and check the disk");
     }
@@ -104,11 +104,11 @@ fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Findi
         "keep the directory and check the disk. A server with --archive replaces the file when it \
          starts. Otherwise {REPLACE}"
     );
-    Finding::new(Severity::Damage, path, what).means(means).advice(advice)
+    Anomaly::new(Severity::Damage, path, what).means(means).advice(advice)
 }
 
-fn mended(path: &Path, what: &str) -> Finding {
-    Finding::new(Severity::Harmless, path, what)
+fn mended(path: &Path, what: &str) -> Anomaly {
+    Anomaly::new(Severity::Harmless, path, what)
         .means("nothing: its parity has the right bytes")
         .advice("check the disk; the server repairs the file when it starts")
 }
@@ -118,13 +118,13 @@ fn mended(path: &Path, what: &str) -> Finding {
 pub(super) fn excuse_replayed(report: &mut Report) {
     let Some(reached) = report.reached else { return };
     let intact: Vec<&Path> = report.checkpoints.iter().map(|intact| &*intact.file).collect();
-    for finding in &mut report.findings {
-        let is_replayed = checkpoint::slot_of(&finding.file)
+    for anomaly in &mut report.findings {
+        let is_replayed = checkpoint::slot_of(&anomaly.file)
             .is_some_and(|slot| reached.from < slot && slot <= reached.slot);
-        if is_replayed && !intact.contains(&&*finding.file) {
-            finding.severity = Severity::Harmless;
-            finding.means = "nothing: the journal still has the entries that lead to it".to_owned();
-            finding.advice = "check the disk; the server replaces it when it starts".to_owned();
+        if is_replayed && !intact.contains(&&*anomaly.file) {
+            anomaly.severity = Severity::Harmless;
+            anomaly.means = "nothing: the journal still has the entries that lead to it".to_owned();
+            anomaly.advice = "check the disk; the server replaces it when it starts".to_owned();
         }
     }
 }

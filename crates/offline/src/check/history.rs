@@ -14,7 +14,7 @@ use storage::checkpoint::Written;
 use storage::values::ValueFolder;
 use storage::{OpenError, entries};
 
-use super::{Finding, Progress, Reached, Report, Severity, log, values};
+use super::{Anomaly, Progress, Reached, Report, Severity, log, values};
 use crate::restore::StoreError;
 
 /// Bytes of entries read at a time.
@@ -79,7 +79,7 @@ pub(super) async fn verify(
             report.findings.push(altered(survey, replay.next, Severity::Damage, &what));
         }
         Err(OpenError::Checkpoint(fault)) => {
-            report.findings.push(Finding::new(Severity::Damage, dir, fault.to_string()));
+            report.findings.push(Anomaly::new(Severity::Damage, dir, fault.to_string()));
         }
         Err(error) => report.findings.push(undecoded(survey, replay.next, &error.to_string())),
     }
@@ -89,7 +89,7 @@ pub(super) async fn verify(
          ages";
         let place = survey.place(slot);
         let file = place.as_ref().map_or(dir, |place| place.file.as_path());
-        Finding::new(Severity::Damage, file, what)
+        Anomaly::new(Severity::Damage, file, what)
             .means(means)
             .advice("keep the directory, report this, and restore from a backup")
     }));
@@ -100,7 +100,7 @@ pub(super) async fn verify(
 fn entries_from(dir: &Path, survey: &Survey, begin: Slot, report: &mut Report) -> Option<Readable> {
     let Range { start: first, end: tail } = survey.slots()?;
     let gap = |what: String, means: String| {
-        Finding::new(Severity::Damage, dir, what)
+        Anomaly::new(Severity::Damage, dir, what)
             .means(means)
             .advice("restore the missing files from a backup; the server needs them to start")
     };
@@ -167,16 +167,16 @@ async fn decode(
     Ok(())
 }
 
-fn altered(survey: &Survey, slot: Slot, severity: Severity, what: &str) -> Finding {
+fn altered(survey: &Survey, slot: Slot, severity: Severity, what: &str) -> Anomaly {
     let RecordPlace { file, offset } = survey.place(slot).unwrap_or_default();
-    Finding::new(severity, &file, format!("at byte {offset}: {what}"))
+    Anomaly::new(severity, &file, format!("at byte {offset}: {what}"))
         .means("its checksum is correct, so a program has altered the file")
         .advice("keep the directory as it is, and check who can write to it")
 }
 
-fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Finding {
+fn undecoded(survey: &Survey, slot: Slot, what: &str) -> Anomaly {
     let RecordPlace { file, offset } = survey.place(slot).unwrap_or_default();
-    Finding::new(Severity::Damage, &file, format!("at byte {offset}: {what}"))
+    Anomaly::new(Severity::Damage, &file, format!("at byte {offset}: {what}"))
         .means("its checksum is correct, so a newer version or a bug wrote it")
         .advice("use the version that wrote it; if that is this one, report it")
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use journal::Slot;
 use journal::file::{Survey, Surveyed};
 
-use super::{Finding, Report, Segment, Severity};
+use super::{Anomaly, Report, Segment, Severity};
 
 const RESTORE: &str = "keep the directory, check the disk, and restore from a backup";
 
@@ -14,7 +14,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
     report.log = survey.log;
     report.sealed.clone_from(&survey.sealed);
     for damage in &survey.misnamed {
-        let found = Finding::new(Severity::Damage, &damage.file, damage.to_string());
+        let found = Anomaly::new(Severity::Damage, &damage.file, damage.to_string());
         report.findings.push(
             found
                 .means("a server does not start: it may be a journal file that was renamed")
@@ -38,7 +38,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
     if let Some(cut) = &survey.torn {
         let what =
             format!("at byte {}: {} bytes after the last complete entry", cut.offset, cut.bytes);
-        let found = Finding::new(Severity::Note, &cut.file, what);
+        let found = Anomaly::new(Severity::Note, &cut.file, what);
         report.findings.push(
             found
                 .means(format!(
@@ -51,7 +51,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
     }
 
     if survey.files.is_empty() && covered > Slot(0) {
-        let found = Finding::new(Severity::Damage, dir, "there is no journal file");
+        let found = Anomaly::new(Severity::Damage, dir, "there is no journal file");
         report.findings.push(
             found.means(format!("whatever was written after slot {covered} is lost")).advice(
                 "bring the files back; or `meridian restore` the checkpoint into a new directory",
@@ -64,13 +64,13 @@ pub(super) fn tail(survey: &Survey) -> Slot {
     survey.slots().map_or(Slot(1), |slots| slots.end)
 }
 
-/// The finding for a damaged segment. Its severity depends on whether a checkpoint covers it.
-fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Finding> {
+/// The anomaly for a damaged segment. Its severity depends on whether a checkpoint covers it.
+fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Anomaly> {
     let damage = file.damage.as_ref()?;
-    let finding = |severity| Finding::new(severity, &file.file, damage.to_string());
+    let anomaly = |severity| Anomaly::new(severity, &file.file, damage.to_string());
     let Some(following) = following else {
         return Some(
-            finding(Severity::Damage)
+            anomaly(Severity::Damage)
                 .means(format!(
                     "acknowledged data may be lost: slot {} and whatever comes after it",
                     file.next
@@ -82,7 +82,7 @@ fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Fi
     let last = Slot(following.0 - 1);
     if last <= covered {
         return Some(
-            finding(Severity::Harmless)
+            anomaly(Severity::Harmless)
                 .means(format!(
                     "slots {} to {last} cannot be read, and a checkpoint holds all up to slot \
                      {covered}",
@@ -95,12 +95,12 @@ fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Fi
         );
     }
     let means = format!("acknowledged data is lost: slots {} to {last}", file.next);
-    Some(finding(Severity::Damage).means(means).advice(RESTORE))
+    Some(anomaly(Severity::Damage).means(means).advice(RESTORE))
 }
 
-fn trailing_data(file: &Surveyed) -> Option<Finding> {
+fn trailing_data(file: &Surveyed) -> Option<Anomaly> {
     let last = file.trailing_data?;
     let what = format!("at byte {last}: this should be zero, the entries end at byte {}", file.end);
-    let found = Finding::new(Severity::Harmless, &file.file, what);
+    let found = Anomaly::new(Severity::Harmless, &file.file, what);
     Some(found.means("nothing: these bytes hold no entry").advice("check the disk"))
 }

@@ -5,17 +5,17 @@
 //! on where a start would stop, and also reads what a start would skip, because damage to bytes
 //! that nobody needs still tells of a failing disk.
 
+mod anomaly;
 mod checkpoints;
-mod finding;
 mod history;
 mod log;
 mod values;
 
 use std::path::{Path, PathBuf};
 
+pub use anomaly::{Anomaly, Severity};
 use boxed::boxed;
 use encryption::Encryption;
-pub use finding::{Finding, Severity};
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision};
@@ -96,14 +96,14 @@ pub struct Report {
     /// The result of the replay; `None` if it failed or had no starting point.
     pub reached: Option<Reached>,
     /// Damage and notes.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Anomaly>,
 }
 
 impl Report {
     /// True if any file is damaged, even one that recovery does not need.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
-        self.findings.iter().any(|finding| finding.severity != Severity::Note)
+        self.findings.iter().any(|anomaly| anomaly.severity != Severity::Note)
     }
 }
 
@@ -132,12 +132,12 @@ pub async fn check(
     history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
 
     checkpoints::excuse_replayed(&mut report);
-    finding::unexpected_files(dir, &mut report)?;
+    anomaly::unexpected_files(dir, &mut report)?;
     report.findings.extend(check_ids(dir, &record));
     Ok(report)
 }
 
-fn check_ids(dir: &Path, record: &Record) -> Option<Finding> {
+fn check_ids(dir: &Path, record: &Record) -> Option<Anomaly> {
     let (severity, what) = match (&record.role, record.damaged) {
         (Some(_), _) => return None,
         (None, Some(Part::Ids)) => (
@@ -146,10 +146,10 @@ fn check_ids(dir: &Path, record: &Record) -> Option<Finding> {
         ),
         (None, _) => (Severity::Note, "missing: the next start derives it from the flags"),
     };
-    let finding = Finding::new(severity, &dir.join(IDENTITY), what)
+    let anomaly = Anomaly::new(severity, &dir.join(IDENTITY), what)
         .means("the file holds the member and cluster ids, and no user data")
         .advice("take the ids from the log of an earlier start, or from a backup");
-    Some(finding)
+    Some(anomaly)
 }
 
 /// Locks `dir`, and fails unless it is a complete data directory of Meridian.

@@ -7,7 +7,7 @@ use state::{DamagedValue, State, StoredValues, Undecided};
 use storage::damage::spare;
 use storage::values::{self, DamageReport, ValueFolder};
 
-use super::{Finding, Progress, Report, Severity};
+use super::{Anomaly, Progress, Report, Severity};
 
 /// Reads the values and reports the keys of damaged ones. Those that the replay has compacted away
 /// do not count.
@@ -30,17 +30,17 @@ pub(super) fn verify(folder: &Path, state: &State, report: &mut Report, progress
 
     if damaged > DamageReport::MAX_NAMED {
         let what = format!("{} more values are damaged", damaged - DamageReport::MAX_NAMED);
-        let found = Finding::new(Severity::Damage, folder, what);
+        let found = Anomaly::new(Severity::Damage, folder, what);
         report.findings.push(found.advice("`meridian salvage DATA-DIR` lists them all"));
     }
 }
 
-fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Finding {
+fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Anomaly {
     let version = match stored.replaced_at(&value.key, value.at) {
         Some(_) => "an old version",
         None => "its current value",
     };
-    Finding::new(Severity::Damage, file, &value.cause)
+    Anomaly::new(Severity::Damage, file, &value.cause)
         .means(format!(
             "the server refuses a request that reads key \"{}\" at revision {}, {version}, and \
              serves all others",
@@ -53,15 +53,15 @@ fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Finding 
         )
 }
 
-/// The finding for a replay that has stopped at a damaged value.
-pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encryption) -> Finding {
+/// The anomaly for a replay that has stopped at a damaged value.
+pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encryption) -> Anomaly {
     let what = undecided.to_string();
     if spare::read(folder, encryption).any(|spare| spare.at == undecided.value.at) {
-        return Finding::new(Severity::Harmless, folder, what)
+        return Anomaly::new(Severity::Harmless, folder, what)
             .means("the entries from that slot on were not replayed; the value has a spare copy")
             .advice("start the server, which writes the copy back, and check again");
     }
-    Finding::new(Severity::Damage, folder, what)
+    Anomaly::new(Severity::Damage, folder, what)
         .means("the server starts with the state before that slot, for serializable reads only")
         .advice("start the server with its --archive; without one, run `meridian salvage DATA-DIR`")
 }
@@ -74,17 +74,17 @@ pub(super) fn note_frail(folder: &Path, state: &State, values: &ValueFolder, rep
     let broken = values.failed_reads().broken();
     for file in stored.files().filter(|id| values.failed_reads().is_frail(*id)) {
         let path = values::path_of(folder, file);
-        let finding = match broken.get(&file) {
+        let anomaly = match broken.get(&file) {
             // Whether these values are still needed is known only after the replay.
             Some(fault) if stored.in_file(file).any(|kv| kv.read_value().is_err()) => {
-                Finding::new(Severity::Note, &path, fault).means(
+                Anomaly::new(Severity::Note, &path, fault).means(
                     "its keys have a copy beside it; values that are lost are named separately",
                 )
             }
-            _ => Finding::new(Severity::Harmless, &path, "its header or key table is damaged")
+            _ => Anomaly::new(Severity::Harmless, &path, "its header or key table is damaged")
                 .means("nothing: there is another copy of both")
                 .advice("check the disk; the server writes the file again when it starts"),
         };
-        report.findings.push(finding);
+        report.findings.push(anomaly);
     }
 }

@@ -11,9 +11,9 @@ fn found<'a>(
     report: &'a Report,
     severity: Severity,
     words: &[&str],
-) -> &'a offline::check::Finding {
+) -> &'a offline::check::Anomaly {
     let mut of = report.findings.iter().filter(|found| found.severity == severity);
-    let fits = |found: &&offline::check::Finding| {
+    let fits = |found: &&offline::check::Anomaly| {
         let said = found.to_string();
         words.iter().all(|word| said.contains(word))
     };

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use offline::check::{Finding, Reached, Report, Severity};
+use offline::check::{Anomaly, Reached, Report, Severity};
 use serde::Serialize;
 
 /// What the check has found.
@@ -109,7 +109,7 @@ struct FindingJson<'a> {
 }
 
 impl<'a> FindingJson<'a> {
-    fn of(finding: &'a Finding) -> Self {
+    fn of(finding: &'a Anomaly) -> Self {
         let severity = match finding.severity {
             Severity::Note => "note",
             Severity::Harmless => "harmless",

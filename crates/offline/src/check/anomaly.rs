@@ -1,4 +1,4 @@
-//! Findings of a check, and the search for unexpected files.
+//! What a check finds in a file, and the search for unexpected files.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::Report;
 use crate::data_dir::names;
 use crate::restore::StoreError;
 
-/// The severity of a finding.
+/// The severity of an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// Normal after a crash, or unrelated to the data.
@@ -22,9 +22,9 @@ pub enum Severity {
     Damage,
 }
 
-/// One problem or note for the operator, with its consequence and remedy.
+/// Something in a file that is damaged or unexpected, with its consequence and remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct Anomaly {
     /// The severity.
     pub severity: Severity,
     /// The file.
@@ -37,7 +37,7 @@ pub struct Finding {
     pub advice: String,
 }
 
-impl Finding {
+impl Anomaly {
     pub(super) fn new(severity: Severity, file: &Path, what: impl Into<String>) -> Self {
         Self {
             severity,
@@ -59,7 +59,7 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let severity = match self.severity {
             Severity::Note => "note",
@@ -96,7 +96,7 @@ pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), St
     let mut found = ReadOnlyDisk.list(dir).map_err(failed)?;
     found.sort_unstable();
     for name in found {
-        let note = |what: &str| Finding::new(Severity::Note, &dir.join(&name), what);
+        let note = |what: &str| Anomaly::new(Severity::Note, &dir.join(&name), what);
         if names::TEMPORARY.contains(&name.as_str()) {
             let note = note("a file that was being prepared");
             report.findings.push(note.means("nothing: the next start removes or replaces it"));
@@ -107,11 +107,11 @@ pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), St
 
     let listing = checkpoint::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
     for file in listing.unfinished {
-        let note = Finding::new(Severity::Note, &file, "a checkpoint that was being written");
+        let note = Anomaly::new(Severity::Note, &file, "a checkpoint that was being written");
         report.findings.push(note.means("nothing: the next start removes it"));
     }
     for file in listing.foreign {
-        let note = Finding::new(Severity::Note, &file, "not a checkpoint by its name");
+        let note = Anomaly::new(Severity::Note, &file, "not a checkpoint by its name");
         report.findings.push(note.means("nothing: it is left alone"));
     }
     Ok(())
