@@ -14,7 +14,7 @@ use bytes::Bytes;
 use engine::timeline::RollbackError;
 use engine::{Clock, Engine, SystemClock};
 use futures::stream;
-use grpc::{Code, Messages, Status, frame};
+use grpc::{Code, Limit, Messages, Status, frame};
 use recovery::partial::{Partial, Previewed, Scope};
 use recovery::targets::Member;
 use recovery::{Content, Present, Revisions, Source};
@@ -94,7 +94,8 @@ pub(super) async fn begin(
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
     if task.scope.is_none() {
-        server.engine.check_rollback().map_err(status_of)?;
+        // This check refuses only for the cluster's level.
+        server.engine.check_rollback().map_err(|error| status_of(error).at_limit(Limit::Level))?;
     }
 
     // The read is linearizable, because a member that lags would wait for too old a revision.
