@@ -40,7 +40,7 @@ impl Diagnosis {
         let answered = self.hosts.iter().filter(|host| host.loaded.is_some());
         let names: BTreeSet<_> =
             answered.map(|host| &host.name).chain([&self.examined_by]).collect();
-        let mut findings: Vec<_> = self.findings.iter().map(Finding::plain).collect();
+        let mut findings: Vec<_> = self.findings.iter().map(|it| it.common.clone()).collect();
         for finding in &mut findings {
             finding.problem = without_error_numbers(&finding.problem);
         }
@@ -53,17 +53,9 @@ impl Diagnosis {
 /// A problem, which several hosts or accounts may share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// How urgent it is.
-    #[serde(with = "SeverityName")]
-    pub severity: Severity,
-    /// The stable name of its kind.
-    pub check: String,
-    /// What it is about, for people.
-    pub subject: String,
-    /// The state and its cause.
-    pub problem: String,
-    /// What to do.
-    pub remedy: String,
+    /// What a member's finding has too. The subject names the first few hosts and accounts.
+    #[serde(flatten, with = "diagnosis::finding_as_json")]
+    pub common: wire::doctor::Finding,
     /// All hosts that have it.
     pub hosts: Vec<String>,
     /// All accounts that have it.
@@ -72,6 +64,13 @@ pub struct Finding {
     /// of that account.
     #[serde(default)]
     pub caused_by_tenant: bool,
+}
+
+impl From<wire::doctor::Finding> for Finding {
+    /// A finding of no host or account in particular.
+    fn from(common: wire::doctor::Finding) -> Self {
+        Self { common, hosts: Vec::new(), accounts: Vec::new(), caused_by_tenant: false }
+    }
 }
 
 /// Where a host keeps the stores. Holds no credentials.
@@ -180,26 +179,4 @@ enum VerdictName {
     Healthy,
     Warning,
     Critical,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Severity", rename_all = "lowercase")]
-enum SeverityName {
-    Notice,
-    Warning,
-    Critical,
-}
-
-impl Finding {
-    /// The finding in the form that a member's has.
-    #[must_use]
-    pub fn plain(&self) -> wire::doctor::Finding {
-        wire::doctor::Finding {
-            severity: self.severity.into(),
-            check: self.check.clone(),
-            subject: self.subject.clone(),
-            problem: self.problem.clone(),
-            remedy: self.remedy.clone(),
-        }
-    }
 }

@@ -9,13 +9,16 @@ use std::path::Path;
 use config::Url;
 use futures::future::join_all;
 use remote::Client;
+use wire::doctor::Finding;
 
+use crate::check::Check;
 use crate::clock::now_ms;
 use crate::endpoints::{Attempt, Scope};
 use crate::findings::Findings;
 use crate::gather::certificate;
 use crate::report::Report;
 use crate::rules::{check_certificate, endpoints};
+use crate::subject::Subject;
 
 /// What the endpoints have answered, and what follows from it.
 pub struct Examination {
@@ -50,7 +53,7 @@ impl Examination {
         if let Some((path, key)) = &scope.remote.tls.identity {
             let file = certificate("--cert", path, Some(key));
             let now = now_ms() / 1000;
-            check_certificate(&file, "this command", now, &mut own);
+            check_certificate(&file, now, own.about(&endpoints::own_certificate()));
             if !own.all.is_empty() {
                 forget_client_certificate(path, &mut attempts);
             }
@@ -68,11 +71,13 @@ impl Examination {
 /// Drops what members say about the client certificate at `path`. They report the expiry of every
 /// client's, but only this command can name its file.
 fn forget_client_certificate(path: &Path, attempts: &mut [Attempt]) {
-    let Some(subject) = subject_of(path) else { return };
-    let own = format!("client {subject} at ");
+    let Some(own) = subject_of(path) else { return };
+    let is_own = |finding: &Finding| {
+        finding.check == Check::ClientCertificate.name()
+            && matches!(Subject::of(finding), Subject::Client { name, .. } if name == own)
+    };
     for diagnosis in attempts.iter_mut().filter_map(|attempt| attempt.result.as_mut().ok()) {
-        let findings = &mut diagnosis.findings;
-        findings.retain(|it| it.check != "client-certificate" || !it.subject.starts_with(&own));
+        diagnosis.findings.retain(|finding| !is_own(finding));
     }
 }
 

@@ -1,8 +1,10 @@
 //! Collects the findings of rules.
 
+use basics::without_error_numbers;
 use wire::doctor::{Finding, Severity};
 
 use crate::check::Check;
+use crate::subject::Subject;
 
 /// A list of findings under construction. Each is about the subject that was set last.
 #[derive(Debug, Default)]
@@ -14,8 +16,8 @@ pub struct Findings {
 
 impl Findings {
     /// Sets the subject of the following findings.
-    pub fn about(&mut self, subject: impl Into<String>) -> &mut Self {
-        self.subject = subject.into();
+    pub fn about(&mut self, subject: &Subject) -> &mut Self {
+        self.subject = subject.to_string();
         self
     }
 
@@ -31,7 +33,7 @@ impl Findings {
             severity: severity.into(),
             check: check.as_ref().to_owned(),
             subject: self.subject.clone(),
-            problem: without_error_numbers(problem.into()),
+            problem: without_error_numbers(&problem.into()),
             remedy: remedy.into(),
         });
     }
@@ -51,14 +53,4 @@ impl Findings {
         let is_wanted = |finding: &Finding| checks.iter().any(|it| it.name() == finding.check);
         self.all.iter().any(|it| it.severity() == Severity::Critical && is_wanted(it))
     }
-}
-
-/// Rust ends the text of a system's error with its number, which tells an operator nothing more.
-pub(super) fn without_error_numbers(mut text: String) -> String {
-    while let Some(start) = text.find(" (os error ")
-        && let Some(length) = text[start..].find(')')
-    {
-        text.replace_range(start..=start + length, "");
-    }
-    text
 }

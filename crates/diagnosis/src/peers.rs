@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use backup::Archiver;
+use basics::without_error_numbers;
 use engine::Status;
 use engine::replication::{Place, Role, Standing};
 use futures::future::{BoxFuture, join_all};
 use state::{MemberId, Revision, Slot};
 
 use crate::clock::now_ms;
-use crate::findings::without_error_numbers;
 
 /// The way to the other members.
 pub trait Peers: Send + Sync {
@@ -175,7 +175,7 @@ async fn ask(peers: &dyn Peers, member: MemberId, urls: &[String]) -> Answer {
         Answer::Position(position) if position.member != member => {
             Answer::Unreachable("another member listens there".to_owned())
         }
-        Answer::Unreachable(why) => Answer::Unreachable(without_error_numbers(why)),
+        Answer::Unreachable(why) => Answer::Unreachable(without_error_numbers(&why)),
         answer => answer,
     }
 }

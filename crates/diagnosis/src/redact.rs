@@ -3,6 +3,7 @@
 use wire::doctor::{Diagnosis, Finding};
 
 use crate::check::Check;
+use crate::subject::Subject;
 
 /// The findings that speak only of the store and its clients. Any other may quote an error of the
 /// host's disk, database, archive or network.
@@ -79,8 +80,10 @@ fn without_storage(mut found: Diagnosis) -> Diagnosis {
     found
 }
 
-fn general(Finding { severity, check, subject, .. }: Finding) -> Finding {
-    let is_public = subject == "cluster" || subject == "database" || subject.starts_with("member ");
+fn general(finding: Finding) -> Finding {
+    let is_public =
+        matches!(Subject::of(&finding), Subject::Cluster | Subject::Database | Subject::Member(_));
+    let Finding { severity, check, subject, .. } = finding;
     Finding {
         severity,
         subject: if is_public { subject } else { String::new() },

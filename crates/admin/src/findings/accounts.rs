@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use account::{Account, Contents, Document, Host, Phase, placement};
-use diagnosis::{Expiry, period};
+use diagnosis::{Expiry, Subject, period};
 use host::{RefusalReason, Refused};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
@@ -11,7 +11,7 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 use super::capacity;
 use super::check::Check;
 use super::merge::{About, Found, Owner};
-use super::observation::Loaded;
+use super::observation::{Loaded, Reported};
 use super::tenants::is_caused_by_tenant;
 
 /// A burst is over sooner, and delays are how a host is meant to deal with it.
@@ -251,13 +251,13 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
         out.about(Owner::Tenant(name), "").add(Warning, Check::AccountThrottled, problem, remedy);
     }
 
-    for finding in &member.findings {
-        let is_whole = finding.subject == "cluster" || finding.subject.starts_with("member ");
+    for Reported { subject, finding } in &member.findings {
+        let is_whole = matches!(subject, Subject::Cluster | Subject::Member(_));
         let part = if is_whole { "" } else { &finding.subject };
         let is_tenants = is_caused_by_tenant(finding, member);
         let owner = if is_tenants { Owner::Tenant(name) } else { Owner::Account(name) };
         out.about(owner, part).add(
-            finding.severity,
+            finding.severity(),
             &finding.check,
             &finding.problem,
             capacity::remedy(finding, member),

@@ -3,13 +3,13 @@
 use account::{Account, Contents, Phase, capacity};
 use basics::human_size;
 use diagnosis::Check as OfMember;
+use wire::doctor::Finding;
 use wire::doctor::Severity::{Critical, Warning};
 
 use super::check::Check;
 use super::hosts::{Answers, some_of};
 use super::merge::{Found, Owner};
 use super::observation::Loaded;
-use crate::report::Finding;
 
 const MORE_ROOM: &str = "Add a host, or raise --memory-limit.";
 

@@ -95,14 +95,14 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
         findings.retain(|finding| concerns(finding, name, hosts));
     } else {
         for finding in findings.iter_mut().filter(|finding| finding.caused_by_tenant) {
-            finding.severity = Notice;
+            finding.common.set_severity(Notice);
         }
     }
 
     let own = facts.observation(&facts.host);
     let catalogue = own.and_then(|own| own.catalogue.as_ref());
     Diagnosis {
-        verdict: verdict(findings.iter().map(|finding| finding.severity).max()),
+        verdict: verdict(findings.iter().map(|finding| finding.common.severity()).max()),
         examined_by: facts.host.clone(),
         is_ready: own.is_some_and(|own| own.is_ready),
         findings: merge(findings),
@@ -165,9 +165,10 @@ const fn verdict(worst: Option<Severity>) -> Verdict {
 /// True if a finding, before it is merged, belongs to the diagnosis of an account on `hosts`.
 fn concerns(finding: &Finding, account: &str, hosts: &[String]) -> bool {
     let is_on_its_host = finding.hosts.iter().any(|host| hosts.contains(host));
+    let is_the_database = finding.common.subject == DATABASE;
     finding.accounts.iter().any(|name| name == account)
-        || finding.check == Check::OldCatalogue.as_ref()
-        || (finding.severity == Critical && (is_on_its_host || finding.subject == DATABASE))
+        || finding.common.check == Check::OldCatalogue.as_ref()
+        || (finding.common.severity() == Critical && (is_on_its_host || is_the_database))
 }
 
 /// Gives each account the verdict of the findings that concern it.
@@ -185,13 +186,13 @@ fn rate(rows: &mut [AccountRow], findings: &[Finding]) {
     for row in rows {
         let own = own.get(row.name.as_str()).map_or(&[][..], Vec::as_slice);
         for finding in own {
-            let highest = row.checks.entry(finding.check.clone()).or_insert(Notice);
-            *highest = finding.severity.max(*highest);
+            let highest = row.checks.entry(finding.common.check.clone()).or_insert(Notice);
+            *highest = finding.common.severity().max(*highest);
         }
 
         let candidates = own.iter().chain(&others);
         let concerning = candidates.filter(|finding| concerns(finding, &row.name, &row.hosts));
-        row.verdict = verdict(concerning.map(|finding| finding.severity).max());
+        row.verdict = verdict(concerning.map(|finding| finding.common.severity()).max());
     }
 }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use account::{Ailment, Contents, Host, Presence};
-use diagnosis::Check as MemberCheck;
+use diagnosis::{Check as MemberCheck, Subject};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::check::Check;
 use super::merge::{About, Found, Owner};
-use super::observation::{CatalogueMember, Loaded, Observation};
-use crate::report::{Backend, Finding};
+use super::observation::{CatalogueMember, Loaded, Observation, Reported};
+use crate::report::Backend;
 
 /// By host: its observation, or why it has given none. A host that was not asked has no entry.
 pub(super) type Answers = BTreeMap<String, Result<Observation, String>>;
@@ -191,36 +191,42 @@ fn check_catalogue(host: &str, member: Option<&CatalogueMember>, out: &mut Found
         );
     };
 
-    for finding in &member.findings {
+    for reported in &member.findings {
+        let finding = &reported.finding;
         let check = MemberCheck::named(&finding.check);
-        let Some((owner, part)) = place(host, finding, check) else { continue };
+        let Some((owner, part)) = place(host, reported, check) else { continue };
         let remedy = check.and_then(remedy).unwrap_or(&finding.remedy);
-        out.about(owner, part).add(finding.severity, &finding.check, &finding.problem, remedy);
+        out.about(owner, part).add(finding.severity(), &finding.check, &finding.problem, remedy);
     }
 }
 
 /// Translates the subject of a member's finding. `None` for one that another rule covers.
 fn place<'a>(
     host: &'a str,
-    finding: &'a Finding,
+    reported: &'a Reported,
     check: Option<MemberCheck>,
 ) -> Option<(Owner<'a>, &'a str)> {
     use MemberCheck as Of;
 
-    let member = format!("member {host}");
-    let subject = finding.subject.as_str();
-    match check {
+    match (check, &reported.subject) {
         // The hosts add and retire the catalogue's members, and have their own word for each state.
-        Some(Of::Unreachable | Of::Unstarted | Of::Learner | Of::Versions) => None,
-        Some(Of::ArchiveForked) => Some((Owner::Service, "archive")),
-        _ if subject == "cluster" => Some((Owner::Service, CATALOGUE)),
-        _ if subject == DATABASE => Some((Owner::Service, DATABASE)),
+        (Some(Of::Unreachable | Of::Unstarted | Of::Learner | Of::Versions), _) => None,
+        (Some(Of::ArchiveForked), _) => Some((Owner::Service, "archive")),
+        (_, Subject::Cluster) => Some((Owner::Service, CATALOGUE)),
+        (_, Subject::Database) => Some((Owner::Service, DATABASE)),
+        (_, Subject::Member(name)) if name == host => Some((Owner::Host(host), own_part(check))),
         // Each host speaks for itself.
-        _ if subject.starts_with("member ") && subject != member => None,
-        _ if subject != member => {
-            let file = subject.strip_suffix(&member).and_then(|rest| rest.strip_suffix(" of "));
-            Some((Owner::Host(host), file.unwrap_or(subject)))
-        }
+        (_, Subject::Member(_)) => None,
+        (_, Subject::File { flag, member }) if member == host => Some((Owner::Host(host), flag)),
+        _ => Some((Owner::Host(host), &reported.finding.subject)),
+    }
+}
+
+/// The part of a host that its member means with a finding about itself. Empty for the whole host.
+const fn own_part(check: Option<MemberCheck>) -> &'static str {
+    use MemberCheck as Of;
+
+    match check {
         Some(
             Of::Leader
             | Of::Read
@@ -232,8 +238,8 @@ fn place<'a>(
             | Of::ArchiveLag
             | Of::ArchiveProof
             | Of::Rotation,
-        ) => Some((Owner::Host(host), CATALOGUE)),
-        _ => Some((Owner::Host(host), "")),
+        ) => CATALOGUE,
+        _ => "",
     }
 }
 

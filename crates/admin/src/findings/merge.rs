@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use wire::doctor::Severity;
+use wire::doctor::{self, Severity};
 
 use crate::report::Finding;
 
@@ -50,16 +50,14 @@ impl About<'_> {
         problem: impl Into<String>,
         remedy: impl Into<String>,
     ) {
-        let mut finding = Finding {
-            severity,
+        let mut finding = Finding::from(doctor::Finding {
+            severity: severity.into(),
             check: check.as_ref().to_owned(),
             subject: self.part.to_owned(),
             problem: problem.into(),
             remedy: remedy.into(),
-            hosts: Vec::new(),
-            accounts: Vec::new(),
-            caused_by_tenant: matches!(self.owner, Owner::Tenant(_)),
-        };
+        });
+        finding.caused_by_tenant = matches!(self.owner, Owner::Tenant(_));
         match self.owner {
             Owner::Service => {}
             Owner::Host(name) => finding.hosts.push(name.to_owned()),
@@ -73,7 +71,8 @@ impl About<'_> {
 pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kinds: BTreeMap<_, Vec<Finding>> = BTreeMap::new();
     for finding in findings {
-        let kind = (Reverse(finding.severity), finding.caused_by_tenant, finding.check.clone());
+        let common = &finding.common;
+        let kind = (Reverse(common.severity()), finding.caused_by_tenant, common.check.clone());
         kinds.entry(kind).or_default().push(finding);
     }
 
@@ -83,7 +82,7 @@ pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
             names.sort();
             names.dedup();
         }
-        finding.subject = subject(finding);
+        finding.common.subject = subject(finding);
     }
     merged
 }
@@ -92,13 +91,14 @@ pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
 fn merge_kind(findings: Vec<Finding>) -> Vec<Finding> {
     let mut alike: BTreeMap<_, Finding> = BTreeMap::new();
     for finding in findings {
+        let doctor::Finding { check, subject: part, problem, remedy, .. } = &finding.common;
         // All have the one database, and each host reports what is the whole service's. Their
         // words differ only in a duration or a figure, so those of the first stand for all.
-        let is_common = finding.check == diagnosis::Check::Database.name()
+        let is_shared = check == diagnosis::Check::Database.name()
             || (finding.hosts.is_empty() && finding.accounts.is_empty());
-        let words = (!is_common).then(|| (finding.problem.clone(), finding.remedy.clone()));
+        let words = (!is_shared).then(|| (problem.clone(), remedy.clone()));
         alike
-            .entry((finding.subject.clone(), words))
+            .entry((part.clone(), words))
             .and_modify(|first| absorb(first, &finding))
             .or_insert(finding);
     }
@@ -126,12 +126,14 @@ fn absorb(finding: &mut Finding, other: &Finding) {
 fn by_example(findings: &[Finding]) -> Finding {
     let first = &findings[0];
     let example = Finding { accounts: vec![first.accounts[0].clone()], ..first.clone() };
-    let mut all = Finding {
+    let common = doctor::Finding {
         subject: String::new(),
-        problem: format!("For example, {}: {}", subject(&example), first.problem),
-        remedy: format!("{} `meridian doctor --account NAME` shows each.", first.remedy),
-        ..first.clone()
+        problem: format!("For example, {}: {}", subject(&example), first.common.problem),
+        remedy: format!("{} `meridian doctor --account NAME` shows each.", first.common.remedy),
+        ..first.common.clone()
     };
+
+    let mut all = Finding { common, ..first.clone() };
     for finding in &findings[1..] {
         absorb(&mut all, finding);
     }
@@ -139,7 +141,8 @@ fn by_example(findings: &[Finding]) -> Finding {
 }
 
 /// Such as "--cert-file on host h1", or "hosts h1, h2 and 300 accounts".
-fn subject(Finding { subject: part, hosts, accounts, .. }: &Finding) -> String {
+fn subject(Finding { common, hosts, accounts, .. }: &Finding) -> String {
+    let part = &common.subject;
     let owners = match (hosts.is_empty(), accounts.is_empty()) {
         (true, true) => return part.clone(),
         (false, true) => named("host", hosts),

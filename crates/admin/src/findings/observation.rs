@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::AccountId;
-use diagnosis::Asker;
+use diagnosis::{Asker, Subject};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
 use storage::values::Pressure;
 use tokio::time::Instant;
-use wire::doctor::Diagnosis;
+use wire::doctor::{self, Diagnosis};
 
 use crate::agenda::{Interruption, Task};
 use crate::api::Api;
@@ -71,7 +71,7 @@ pub(crate) struct CatalogueMember {
     #[serde(default)]
     pub(crate) encryption: Vec<Detail>,
     /// In the member's own words.
-    pub(crate) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Reported>,
 }
 
 /// The host's member of an account.
@@ -103,7 +103,35 @@ pub(crate) struct Loaded {
     #[serde(default)]
     pub(crate) has_too_many_keys: bool,
     /// In the member's own words.
-    pub(crate) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Reported>,
+}
+
+/// A member's finding, whose subject was read when it arrived from the member or from another host.
+///
+/// It is sent as a [`Finding`], because other releases require the empty `hosts` and `accounts`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "Finding", into = "Finding")]
+pub(crate) struct Reported {
+    pub(super) subject: Subject,
+    pub(super) finding: doctor::Finding,
+}
+
+impl From<doctor::Finding> for Reported {
+    fn from(finding: doctor::Finding) -> Self {
+        Self { subject: Subject::of(&finding), finding }
+    }
+}
+
+impl From<Finding> for Reported {
+    fn from(received: Finding) -> Self {
+        received.common.into()
+    }
+}
+
+impl From<Reported> for Finding {
+    fn from(reported: Reported) -> Self {
+        reported.finding.into()
+    }
 }
 
 /// Looks at this host. Only the catalogue's member and the search for missing stores make requests
@@ -162,7 +190,7 @@ pub(crate) async fn off_the_runtime<T: Send + 'static>(
 }
 
 fn catalogue_member(api: &Api, found: Diagnosis) -> CatalogueMember {
-    let findings = findings(found.findings);
+    let findings = found.findings.into_iter().map(Reported::from).collect();
     let summary = found.summary.unwrap_or_default();
     let journal = summary.journal.unwrap_or_default();
     let backend = Backend {
@@ -249,21 +277,7 @@ fn loaded(resident: &Resident) -> Loaded {
         is_leader: status.leader == status.member,
         lag_seconds: lag_seconds(services),
         has_too_many_keys: matches!(status.values.pressure, Pressure::TooManyKeys),
-        findings: findings(found.findings),
+        findings: found.findings.into_iter().map(Reported::from).collect(),
         ..without_store(ResidentState::Serving)
     }
-}
-
-fn findings(found: Vec<wire::doctor::Finding>) -> Vec<Finding> {
-    let convert = |finding: wire::doctor::Finding| Finding {
-        severity: finding.severity(),
-        check: finding.check,
-        subject: finding.subject,
-        problem: finding.problem,
-        remedy: finding.remedy,
-        hosts: Vec::new(),
-        accounts: Vec::new(),
-        caused_by_tenant: false,
-    };
-    found.into_iter().map(convert).collect()
 }

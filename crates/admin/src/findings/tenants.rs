@@ -5,10 +5,10 @@
 //! it changes neither the service's verdict nor the series on which the operator is paged.
 
 use diagnosis::Check as OfMember;
+use wire::doctor::Finding;
 
 use super::capacity::is_at_its_limit;
 use super::observation::Loaded;
-use crate::report::Finding;
 
 /// True if the account's own data or clients cause this finding of its `member`. A check that is
 /// not listed is the operator's, so that a new one cannot go unheard.

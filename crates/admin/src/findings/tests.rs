@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
-use diagnosis::Verdict;
+use diagnosis::{Subject, Verdict};
+use wire::doctor::Finding;
 use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
-use super::observation::{CatalogueMember, Loaded, Observation};
+use super::observation::{CatalogueMember, Loaded, Observation, Reported};
 use crate::agenda::Interruption;
 use crate::model::ResidentState;
-use crate::report::{Finding, Use};
+use crate::report::Use;
 
 const DAY: i64 = 86_400;
 
@@ -78,23 +79,21 @@ fn load<'a>(facts: &'a mut Facts, account: &str, host: &str) -> &'a mut Loaded {
     members.last_mut().unwrap()
 }
 
-fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> Finding {
-    Finding {
-        severity,
+fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> Reported {
+    Reported::from(Finding {
+        severity: severity.into(),
         check: check.to_owned(),
         subject: subject.to_owned(),
         problem: problem.to_owned(),
         remedy: "Fix it.".to_owned(),
-        hosts: Vec::new(),
-        accounts: Vec::new(),
-        caused_by_tenant: false,
-    }
+    })
 }
 
 fn headings(facts: &Facts, only: Option<&str>) -> Vec<String> {
     let findings = conclude(facts, only).findings;
-    assert!(findings.iter().all(|finding| !finding.remedy.is_empty()));
-    findings.iter().map(|it| format!("{:?} {} {}", it.severity, it.check, it.subject)).collect()
+    assert!(findings.iter().all(|finding| !finding.common.remedy.is_empty()));
+    let heading = |it: &Finding| format!("{:?} {} {}", it.severity(), it.check, it.subject);
+    findings.iter().map(|finding| heading(&finding.common)).collect()
 }
 
 fn found(change: impl FnOnce(&mut Facts)) -> Vec<String> {
@@ -151,7 +150,7 @@ fn a_drain_that_has_not_ended_names_the_accounts_that_are_left() {
     let mut facts = service();
     host(&mut facts, "h2").is_drained = true;
     load(&mut facts, "shop", "h2");
-    assert!(conclude(&facts, None).findings[0].problem.ends_with("still runs shop."));
+    assert!(conclude(&facts, None).findings[0].common.problem.ends_with("still runs shop."));
 }
 
 #[test]
@@ -162,7 +161,8 @@ fn hosts_that_differ_are_named() {
     catalogue(&mut facts, "h1").backend.archive = Some("s3://a".to_owned());
 
     let findings = conclude(&facts, None).findings;
-    let lists: Vec<_> = findings.iter().map(|it| it.problem.split_once(": ").unwrap().1).collect();
+    let lists: Vec<_> =
+        findings.iter().map(|it| it.common.problem.split_once(": ").unwrap().1).collect();
     let expected = [
         "none on h2, h3; s3://a on h1.",
         "a key on h2; no key on h1, h3.",
@@ -226,9 +226,9 @@ fn many_accounts_with_different_figures_share_a_finding_and_each_has_its_own() {
     fill(&mut facts, "d");
     assert_eq!(headings(&facts, None), ["Notice quota 4 accounts (a, b, c, …)"]);
     let all = &conclude(&facts, None).findings[0];
-    assert_eq!(all.problem, "For example, account a: a is full.");
+    assert_eq!(all.common.problem, "For example, account a: a is full.");
     assert_eq!(all.accounts, ["a", "b", "c", "d"]);
-    assert_eq!(conclude(&facts, Some("d")).findings[0].problem, "d is full.");
+    assert_eq!(conclude(&facts, Some("d")).findings[0].common.problem, "d is full.");
 }
 
 #[test]
@@ -274,6 +274,21 @@ fn what_the_catalogues_members_find_is_said_of_hosts() {
         "Warning vacuum database",
     ];
     assert_eq!(found, expected);
+}
+
+#[test]
+fn a_members_finding_is_sent_as_other_releases_send_it() {
+    let sent = concat!(
+        r#"{"severity":"warning","check":"lag","subject":"member h2","problem":"Slow.","#,
+        r#""remedy":"Fix it.","hosts":[],"accounts":[],"caused_by_tenant":false}"#
+    );
+    let own = of_member(Warning, "lag", "member h2", "Slow.");
+    assert_eq!(serde_json::to_string(&own).unwrap(), sent);
+
+    let received: Reported = serde_json::from_str(sent).unwrap();
+    assert_eq!(received.subject, Subject::Member("h2".to_owned()));
+    assert_eq!(received.finding, own.finding);
+    assert!(serde_json::from_str::<Reported>(&sent.replace("warning", "dire")).is_err());
 }
 
 #[test]

@@ -24,7 +24,7 @@ use crate::api::{Api, Backing};
 use crate::call::Reply;
 use crate::error::ApiError;
 use crate::findings::{Facts, HOST_STATES, Observation, conclude, observe, off_the_runtime};
-use crate::report::{Diagnosis, Finding};
+use crate::report::Diagnosis;
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 const READY_HELP: &str = "1 if /readyz succeeds.";
@@ -74,7 +74,7 @@ fn text(api: &Api, own: &Observation, started: Started) -> String {
     let diagnosis = conclude(&Facts::new(name, Arc::clone(&contents), answers), None);
 
     let mut out = Exposition::default();
-    let findings: Vec<_> = diagnosis.findings.iter().map(Finding::plain).collect();
+    let findings: Vec<_> = diagnosis.findings.iter().map(|it| it.common.clone()).collect();
     diagnosis::expose(&findings, &mut out);
     host(api, own, &mut out);
     // Until the catalogue is loaded, its zeros would be untrue.

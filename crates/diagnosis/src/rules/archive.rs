@@ -8,6 +8,7 @@ use super::format::period;
 use crate::check::Check;
 use crate::facts::{Runtime, Settings};
 use crate::findings::Findings;
+use crate::subject::Subject;
 
 const MAX_LAG: Duration = Duration::from_secs(60);
 /// Once an operation has failed, the lag is not just a large upload.
@@ -21,11 +22,11 @@ pub(super) fn check_settings(settings: &Settings, out: &mut Findings) {
     }
 }
 
-pub(super) fn check(runtime: &Runtime, member: &str, out: &mut Findings) {
+pub(super) fn check(runtime: &Runtime, member: &Subject, out: &mut Findings) {
     let Some(archive) = runtime.archive() else { return };
     let status = &runtime.status;
     match status.cluster.members().get(&status.leader) {
-        Some(leader) => out.about(format!("member {}", leader.name)),
+        Some(leader) => out.about(&Subject::Member(leader.name.clone())),
         None => out.about(member),
     };
 

@@ -10,8 +10,9 @@ use super::files::Expiry;
 use crate::check::Check;
 use crate::facts::Runtime;
 use crate::findings::Findings;
+use crate::subject::Subject;
 
-pub(super) fn check(runtime: &Runtime, member: &str, now: i64, out: &mut Findings) {
+pub(super) fn check(runtime: &Runtime, member: &Subject, now: i64, out: &mut Findings) {
     if runtime.slow_watchers > 0 {
         let problem = format!("Watchers that are behind: {}.", runtime.slow_watchers);
         let remedy = "Those that began in the past catch up. If it lasts, make their clients read \
@@ -30,7 +31,8 @@ fn check_certificate(certificate: &Presented, now: i64, out: &mut Findings) {
     let validity = Validity { not_before: *not_before, not_after: *not_after };
     let Some(expiry) = Expiry::of(validity, now) else { return };
 
-    out.about(format!("client {} at {address}", subject.replace(char::is_control, " ")));
+    let name = subject.replace(char::is_control, " ");
+    out.about(&Subject::Client { name, address: address.clone() });
     out.add(
         Warning,
         Check::ClientCertificate,

@@ -10,6 +10,7 @@ use wire::grpc::Code;
 use crate::endpoints::{Attempt, Product};
 use crate::findings::Findings;
 use crate::report::{NOT_EXAMINED, Report};
+use crate::subject::Subject;
 
 /// etcd warns from the same difference.
 const MAX_SKEW_MS: i64 = 1000;
@@ -18,8 +19,11 @@ const CRITICAL_SKEW_MS: i64 = 300_000;
 
 /// Members use this check too, for one that does not answer them.
 const UNREACHABLE: &str = "unreachable";
+
 /// The subject of the findings about this command's own certificate.
-const OWN_CERTIFICATE: &str = "--cert of this command";
+pub(crate) fn own_certificate() -> Subject {
+    Subject::Other("--cert of this command".to_owned())
+}
 
 fn diagnoses(attempts: &[Attempt]) -> impl Iterator<Item = &Diagnosis> {
     attempts.iter().filter_map(Attempt::diagnosis)
@@ -49,7 +53,9 @@ pub(crate) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
     collect_diagnoses(attempts, &mut out);
     for attempt in attempts {
         match &attempt.result {
-            Ok(found) => check_clock(attempt, found, out.about(format!("member {}", found.name))),
+            Ok(found) => {
+                check_clock(attempt, found, out.about(&Subject::Member(found.name.clone())))
+            }
             Err(failure) => {
                 let member = known_members(attempts).find(|member| was_called(member, attempt));
                 explain(attempt, failure, member, &mut out);
@@ -57,7 +63,7 @@ pub(crate) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
         }
     }
     check_unexamined(attempts, &mut out);
-    check_agreement(attempts, out.about("cluster"));
+    check_agreement(attempts, out.about(&Subject::Cluster));
 
     let examined: Vec<_> =
         diagnoses(attempts).map(|found| format!("member {}", found.name)).collect();
@@ -72,9 +78,9 @@ pub(crate) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
 fn collect_diagnoses(attempts: &[Attempt], out: &mut Findings) {
     let mut about_others = Vec::new();
     for found in diagnoses(attempts) {
-        let itself = format!("member {}", found.name);
+        let itself = Subject::Member(found.name.clone());
         for finding in found.findings.iter().cloned() {
-            if finding.subject == itself {
+            if Subject::of(&finding) == itself {
                 out.all.push(finding);
             } else {
                 about_others.push(finding);
@@ -89,11 +95,11 @@ fn check_unexamined(attempts: &[Attempt], out: &mut Findings) {
         if name.is_empty() {
             // Older releases do not report this themselves.
             let remedy = format!("Start it, or run `etcdctl member remove {id:x}`.");
-            out.about(format!("member {id:x}"));
+            out.about(&Subject::Member(format!("{id:x}")));
             out.add(Warning, "unstarted", "It was added but has never started.", remedy);
         } else if unreachable.is_empty() {
             let remedy = "Run `meridian doctor --cluster`, or add it to --endpoints.";
-            out.about(format!("member {name}"));
+            out.about(&Subject::Member(name.clone()));
             out.add(Notice, NOT_EXAMINED, "It was not examined.", remedy);
         }
     }
@@ -139,13 +145,16 @@ fn check_clock(attempt: &Attempt, found: &Diagnosis, out: &mut Findings) {
 /// Reports an endpoint that gave no diagnosis. `member` is the one that the others know there.
 fn explain(attempt: &Attempt, failure: &Failure, member: Option<&Member>, out: &mut Findings) {
     let endpoint = &attempt.endpoint;
-    let subject = member.map_or_else(|| endpoint.clone(), |it| format!("member {}", it.name));
+    let subject = match member {
+        Some(member) => Subject::Member(member.name.clone()),
+        None => Subject::Other(endpoint.clone()),
+    };
     if let Some(pages) = &attempt.pages {
         // The metrics of a member that others know would mostly repeat their findings.
         let known: BTreeSet<_> = out.all.iter().map(|finding| finding.check.clone()).collect();
         let is_new = |finding: &&Finding| member.is_none() || !known.contains(&finding.check);
         let findings = pages.findings.iter().filter(is_new);
-        out.all.extend(findings.map(|it| Finding { subject: subject.clone(), ..it.clone() }));
+        out.all.extend(findings.map(|it| Finding { subject: subject.to_string(), ..it.clone() }));
     }
 
     out.about(&subject);
@@ -170,7 +179,7 @@ fn explain(attempt: &Attempt, failure: &Failure, member: Option<&Member>, out: &
         Failure::ServerCertificate(_) => "certificate",
         Failure::ClientCertificate(Refusal::Expired) => {
             // The check of the file has found the same, unless a clock is wrong.
-            out.about(OWN_CERTIFICATE);
+            out.about(&own_certificate());
             "certificate"
         }
         _ => UNREACHABLE,
@@ -182,7 +191,7 @@ fn explain(attempt: &Attempt, failure: &Failure, member: Option<&Member>, out: &
 
     // The other members miss it too. That is one problem, and their remedy knows the cluster.
     let is_same =
-        |finding: &mut Finding| finding.check == UNREACHABLE && finding.subject == subject;
+        |finding: &mut Finding| finding.check == UNREACHABLE && Subject::of(finding) == subject;
     let missed: Vec<Finding> = out.all.extract_if(.., is_same).collect();
     if let (Some(missed), Failure::NotListening | Failure::NotConnected(_)) =
         (missed.first(), failure)
@@ -239,9 +248,9 @@ mod tests {
         Member { id, name: name.into(), client_urls, ..Member::default() }
     }
 
-    fn warning(check: &str, subject: &str, problem: &str) -> Vec<Finding> {
+    fn warning(check: &str, member: &str, problem: &str) -> Vec<Finding> {
         let mut out = Findings::default();
-        out.about(subject).add(Warning, check, problem, "Their remedy.");
+        out.about(&Subject::Member(member.into())).add(Warning, check, problem, "Their remedy.");
         out.all
     }
 
@@ -267,7 +276,7 @@ mod tests {
     fn a_member_that_both_the_command_and_the_others_miss_is_one_problem() {
         let alive = Diagnosis {
             members: vec![member(0, "m1"), member(1, "m2")],
-            findings: warning(UNREACHABLE, "member m2", "It does not answer."),
+            findings: warning(UNREACHABLE, "m2", "It does not answer."),
             ..Diagnosis::default()
         };
         let dead = attempt("http://m2:2379", Err(Failure::NotListening));
@@ -280,10 +289,10 @@ mod tests {
     #[test]
     fn a_members_own_words_are_preferred_to_hearsay() {
         let says = |name: &str, problem| {
-            let findings = warning("archive-lag", "member m2", problem);
+            let findings = warning("archive-lag", "m2", problem);
             answered(10_000, Diagnosis { name: name.into(), findings, ..Diagnosis::default() })
         };
         let found = findings(&[says("m1", "It lags."), says("m2", "It lags: access denied.")]);
-        assert_eq!(found, warning("archive-lag", "member m2", "It lags: access denied."));
+        assert_eq!(found, warning("archive-lag", "m2", "It lags: access denied."));
     }
 }

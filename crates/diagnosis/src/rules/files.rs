@@ -9,6 +9,7 @@ use super::format::{period, quoted};
 use crate::check::Check;
 use crate::facts::{Certificate, Facts, Files, Share};
 use crate::findings::Findings;
+use crate::subject::Subject;
 
 const DAY: i64 = 86_400;
 /// The space that the journal needs besides the next checkpoint.
@@ -16,7 +17,7 @@ const MIN_FREE_BYTES: u64 = 128 << 20;
 /// With this much space to spare, a low percentage is no concern.
 const AMPLE_BYTES: u64 = 10 << 30;
 
-pub(super) fn check(facts: &Facts, member: &str, out: &mut Findings) {
+pub(super) fn check(facts: &Facts, member: &Subject, out: &mut Findings) {
     let Some(files) = &facts.files else { return };
     check_disk(facts, files, out.about(member));
 
@@ -29,7 +30,8 @@ pub(super) fn check(facts: &Facts, member: &str, out: &mut Findings) {
         check_descriptors(files.descriptors, runtime.connections, out);
     }
     for certificate in &files.certificates {
-        check_certificate(certificate, member, facts.now, out);
+        let file = Subject::File { flag: certificate.flag.to_owned(), member: facts.name.clone() };
+        check_certificate(certificate, facts.now, out.about(&file));
     }
 }
 
@@ -108,10 +110,9 @@ impl Expiry {
     }
 }
 
-/// Reports a certificate file of `owner` that cannot be used, or not for much longer.
-pub fn check_certificate(file: &Certificate, owner: &str, now: i64, out: &mut Findings) {
+/// Reports a certificate file that cannot be used, or not for much longer.
+pub fn check_certificate(file: &Certificate, now: i64, out: &mut Findings) {
     let path = quoted(&file.path);
-    out.about(format!("{} of {owner}", file.flag));
     let validity = match &file.validity {
         Ok(validity) => *validity,
         Err(why) => {

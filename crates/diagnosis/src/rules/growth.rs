@@ -7,6 +7,7 @@ use wire::doctor::Severity::{self, Notice, Warning};
 use super::format::{period, quoted};
 use crate::check::Check;
 use crate::findings::Findings;
+use crate::subject::Subject;
 
 /// Shorter growth is only a notice: Kubernetes' events, for example, level off after an hour.
 const SUSTAINED_SECONDS: u64 = 2 * 3600;
@@ -93,7 +94,7 @@ const LEAKS: [Leak; 2] = [
 
 pub(super) fn check(usage: &Report, out: &mut Findings) {
     for client in &usage.clients {
-        out.about(format!("client {}", client.id));
+        out.about(&Subject::Other(format!("client {}", client.id)));
         for leak in &LEAKS {
             let held = (leak.count)(&client.load);
             if let Some(growth) = Growth::find(&client.history, leak.count, &HANDLES) {
@@ -119,10 +120,10 @@ fn check_prefixes(prefixes: &[PrefixUsage], out: &mut Findings) {
         }
         reported.push((&usage.prefix, severity));
         let prefix = quoted(&usage.prefix);
-        out.about(if usage.prefix.is_empty() {
-            "cluster".into()
+        out.about(&if usage.prefix.is_empty() {
+            Subject::Cluster
         } else {
-            format!("prefix {prefix}")
+            Subject::Other(format!("prefix {prefix}"))
         });
         let remedy = format!(
             "If that is unexpected, see what is written: `etcdctl get --prefix --keys-only \

@@ -9,6 +9,7 @@ use super::format::period;
 use crate::check::Check;
 use crate::facts::{Backend, Database, Facts, Runtime};
 use crate::findings::Findings;
+use crate::subject::Subject;
 use crate::verdict::Verdict;
 
 pub(crate) const SLOW_READ: Duration = Duration::from_secs(2);
@@ -32,7 +33,7 @@ const CAUSES_OF_OUTAGE: [Check; 7] = [
 /// What makes requests wait although the journal answers.
 const CAUSES_OF_WAITING: [Check; 2] = [Check::Leader, Check::OnlyObservers];
 
-pub(super) fn check_storage(facts: &Facts, member: &str, out: &mut Findings) {
+pub(super) fn check_storage(facts: &Facts, member: &Subject, out: &mut Findings) {
     let backend = facts.settings.backend;
     if facts.settings.unsafe_no_fsync && backend == Backend::File {
         let problem = "Writes are not synced, so a power failure loses acknowledged data.";
@@ -92,7 +93,7 @@ fn check_in_use(
     }
 
     match (&runtime.outage, database) {
-        (_, Some(Database::Inspected { is_empty: true, .. })) => out.about("database").add(
+        (_, Some(Database::Inspected { is_empty: true, .. })) => out.about(&Subject::Database).add(
             Critical,
             Check::EmptyDatabase,
             "The database answers, but the journal is gone from it: its tables were dropped, or \

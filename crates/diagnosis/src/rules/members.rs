@@ -12,6 +12,7 @@ use super::format::{latency, quoted};
 use crate::check::Check;
 use crate::facts::{Runtime, Settings};
 use crate::findings::Findings;
+use crate::subject::Subject;
 
 const MAX_LAG_ENTRIES: u64 = 1000;
 /// Several times the longest distance on Earth, and longer than a change of leader takes.
@@ -21,13 +22,13 @@ pub(super) fn check(settings: &Settings, runtime: &Runtime, out: &mut Findings) 
     for (id, member) in runtime.status.cluster.members() {
         if member.name.is_empty() {
             let remedy = format!("Start it, or run `etcdctl member remove {:x}`.", id.0);
-            out.about(format!("member {:x}", id.0));
+            out.about(&Subject::Member(format!("{:x}", id.0)));
             out.add(Warning, Check::Unstarted, "It was added but has never started.", remedy);
         } else {
             check_started(*id, member, settings, runtime, out);
         }
     }
-    check_upgrade(runtime, out.about("cluster"));
+    check_upgrade(runtime, out.about(&Subject::Cluster));
 }
 
 fn check_started(
@@ -40,7 +41,7 @@ fn check_started(
     let Runtime { status, survey, .. } = runtime;
     let listed = member.peer_urls.join(",");
     let hex = format!("{:x}", id.0);
-    out.about(format!("member {}", member.name));
+    out.about(&Subject::Member(member.name.clone()));
 
     match survey.unreachable(id) {
         Some(why) if id == status.member => {

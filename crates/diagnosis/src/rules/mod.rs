@@ -25,11 +25,12 @@ use wire::doctor::Finding;
 pub(super) use self::journal::{SLOW_READ, has_problem};
 use super::facts::{Facts, Runtime};
 use super::findings::Findings;
+use super::subject::Subject;
 
 /// Returns the findings, the most urgent first.
 pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     let mut out = Findings::default();
-    let member = format!("member {}", facts.name);
+    let member = Subject::Member(facts.name.clone());
     journal::check_storage(facts, &member, &mut out);
     files::check(facts, &member, &mut out);
     archive::check_settings(&facts.settings, out.about(&member));
@@ -44,11 +45,11 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     out.all
 }
 
-fn check_running(facts: &Facts, runtime: &Runtime, member: &str, out: &mut Findings) {
+fn check_running(facts: &Facts, runtime: &Runtime, member: &Subject, out: &mut Findings) {
     store::check_member(runtime, out.about(member));
     damage::check(&runtime.status.damage, facts.settings.backend, out.about(member));
     damage::check_awaited(runtime.status.values.awaited, out.about(member));
-    store::check(&facts.settings, runtime, out.about("cluster"));
+    store::check(&facts.settings, runtime, out.about(&Subject::Cluster));
     members::check(&facts.settings, runtime, out);
     clients::check(runtime, member, facts.now, out);
     growth::check(&runtime.usage, out);

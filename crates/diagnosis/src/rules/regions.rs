@@ -11,6 +11,7 @@ use crate::check::Check;
 use crate::distance::FAR;
 use crate::facts::Runtime;
 use crate::findings::Findings;
+use crate::subject::Subject;
 
 /// A follower that is connected to the leader, and what it has measured.
 struct Follower<'a> {
@@ -25,8 +26,8 @@ pub(super) fn check(runtime: &Runtime, out: &mut Findings) {
     let Some(leader) = runtime.standing(runtime.status.leader) else { return };
     let followers = followers(runtime, leader.member);
 
-    check_leader(runtime, leader, &followers, out.about("cluster"));
-    check_names(leader, &followers, out.about("cluster"));
+    check_leader(runtime, leader, &followers, out.about(&Subject::Cluster));
+    check_names(leader, &followers, out.about(&Subject::Cluster));
 }
 
 fn followers(runtime: &Runtime, leader: MemberId) -> Vec<Follower<'_>> {

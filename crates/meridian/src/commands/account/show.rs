@@ -64,7 +64,7 @@ impl Task for Show {
 fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
     let path = format!("/v1/diagnosis?account={name}&repeated=true");
     let Diagnosis { mut findings, .. } = admin.call(Request::get(path))?;
-    findings.retain(|it| it.severity != Severity::Notice && !it.accounts.is_empty());
+    findings.retain(|it| it.common.severity() != Severity::Notice && !it.accounts.is_empty());
     Ok(findings)
 }
 
@@ -75,8 +75,8 @@ fn text(account: &AccountView, findings: &[Finding], flags: &str) -> String {
     sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
 
     if !findings.is_empty() {
-        let findings = Vec::from_iter(findings.iter().map(Finding::plain));
-        write_findings(&Vec::from_iter(&findings), Wrap::OnTerminal, &mut sheet);
+        let findings = Vec::from_iter(findings.iter().map(|finding| &finding.common));
+        write_findings(&findings, Wrap::OnTerminal, &mut sheet);
     }
 
     for section in [usage(account), identity(account, flags), document::summary(&account.document)]

@@ -7,7 +7,7 @@ use account::Name;
 use admin::report::{Diagnosis, Finding as ServiceFinding};
 use admin::{AdminClient, Request};
 use config::Config;
-use diagnosis::{Check, Examination, FindingJson, Findings, Report, Verdict};
+use diagnosis::{Check, Examination, FindingJson, Findings, Report, Subject, Verdict};
 use remote::block_on;
 use serde::Serialize;
 use wire::doctor::Severity::Critical;
@@ -99,7 +99,8 @@ async fn examine_local(config: &Result<Config, String>) -> Report {
         // wrong remedy. Only a start that gets past all its checks compares the two.
         findings.all.retain(|finding| finding.check != Check::LostEntries.name());
         let problem = format!("A member cannot start with these settings: {why}");
-        findings.about("settings").add(Critical, "settings", problem, "");
+        findings.about(&Subject::Other("settings".to_owned()));
+        findings.add(Critical, "settings", problem, "");
     }
     Report::new(vec!["the local settings".to_owned()], findings.all)
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use diagnosis::{Attempt, Examination, Findings, Pages};
+use diagnosis::{Attempt, Examination, Findings, Pages, Subject};
 use remote::{Failure, Page};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Backup, Detail, Diagnosis, Journal, Member, Progress, Standing, Summary};
@@ -117,9 +117,19 @@ fn healthy() -> Diagnosis {
 
 fn troubled() -> Diagnosis {
     let mut found = Findings::default();
-    found.about("member m1").add(Notice, "backup", "No continuous backup is configured.", "");
-    found.about("member m2").add(Warning, "unreachable", "It does not answer.", "Start it.");
-    found.about("cluster").add(
+    found.about(&Subject::Member("m1".into())).add(
+        Notice,
+        "backup",
+        "No continuous backup is configured.",
+        "",
+    );
+    found.about(&Subject::Member("m2".into())).add(
+        Warning,
+        "unreachable",
+        "It does not answer.",
+        "Start it.",
+    );
+    found.about(&Subject::Cluster).add(
         Critical,
         "quota",
         "The NOSPACE alarm is raised: the quota or a disk is full, and writes fail.",

@@ -1,7 +1,7 @@
 //! Rules for Azure Cosmos DB.
 
 use cosmos_journal::{Indexing, Inspection, Throughput};
-use diagnosis::{Check, Findings};
+use diagnosis::{Check, Findings, Subject};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
 /// The findings that it gives no subject are about the member.
@@ -11,7 +11,7 @@ pub(super) fn check(found: &Inspection, out: &mut Findings) {
         let remedy = "Set COSMOS_DISABLE_IMDS=1 in the member's environment.";
         out.add(Notice, Check::MetadataAddress, problem, remedy);
     }
-    out.about("database");
+    out.about(&Subject::Database);
     let guarantee = format!("The account has {}.", found.guarantee);
     if found.may_lose_writes {
         let remedy =

@@ -1,6 +1,6 @@
 //! Rules for PostgreSQL.
 
-use diagnosis::{Check, Findings, period};
+use diagnosis::{Check, Findings, Subject, period};
 use postgres_journal::{Catalog, FailureKind, Inspection, Level, Transaction};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
@@ -18,7 +18,7 @@ const FORGOTTEN_SECONDS: i64 = 600;
 /// The findings that it gives no subject are about the member.
 pub(super) fn check(found: &Inspection, out: &mut Findings) {
     check_access(found, out);
-    out.about("database");
+    out.about(&Subject::Database);
     check_durability(found, out);
     if let Some(catalog) = &found.catalog {
         check_standbys(catalog, found.requires_standby, out);
