@@ -3,24 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, Contents};
+use account::Contents;
 use config::Config;
-use diagnosis::Cached;
 use host::Host;
+use host::life::{CATALOGUE_TIMEOUT, Life};
 use observe::process::Started;
 use server::hosted::Site;
 use tokio::io::DuplexStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 
-use crate::agenda::Agenda;
 use crate::error::ApiError;
-use crate::jobs::Jobs;
-use crate::obstacles::Obstacles;
 
-/// How long a request waits for a host that is starting, and for the catalogue's journal.
-const CATALOGUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a request that can do with what the host knew before.
+/// How long a request waits for the catalogue if it can do with what the host knew before.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The state behind the API of one host.
@@ -29,14 +24,8 @@ pub(crate) struct Api {
     pub(crate) site: Arc<Site>,
     /// The template of the host's members.
     pub(crate) config: Config,
-    /// The rollbacks, branches and restores that this host is doing.
-    pub(crate) jobs: Jobs,
-    /// What holds up its erasures.
-    pub(crate) obstacles: Obstacles,
-    /// The records of the accounts whose stores the last search has not found.
-    pub(crate) missing: Cached<Vec<Arc<Account>>>,
-    /// What its accounts need, and what was left unfinished in them.
-    pub(crate) agenda: Agenda,
+    /// What this host does to its accounts.
+    pub(crate) life: Arc<Life>,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.
@@ -87,7 +76,7 @@ impl Api {
 
     /// The catalogue with every change that was made before this call, through any host.
     pub(crate) async fn fresh(&self) -> Result<Arc<Contents>, ApiError> {
-        self.fresh_within(CATALOGUE_TIMEOUT).await
+        Ok(self.life.fresh().await?)
     }
 
     /// Like [`Self::fresh`], but falls back on what this host saw last. An operator looks at the
@@ -95,29 +84,13 @@ impl Api {
     pub(crate) async fn known(&self) -> Result<Known, ApiError> {
         let has_read_it = self.host.catalogue().contents().hosts.contains_key(self.host.name());
         let limit = if has_read_it { LOOK_TIMEOUT } else { CATALOGUE_TIMEOUT };
-        match self.fresh_within(limit).await {
+        match self.life.fresh_within(limit).await {
             Ok(contents) => Ok(Known { contents, warning: None }),
             Err(error) if has_read_it => Ok(Known {
                 contents: self.host.catalogue().contents(),
                 warning: Some(format!("this may be out of date: {error}")),
             }),
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn fresh_within(&self, limit: Duration) -> Result<Arc<Contents>, ApiError> {
-        let name = self.host.name();
-        if timeout(limit, self.host.ready()).await.is_err() {
-            return Err(ApiError::unavailable(format!(
-                "the host {name} is still starting: try again, or see in its log what it waits for"
-            )));
-        }
-        match timeout(limit, self.host.catalogue().fresh()).await {
-            Ok(contents) => Ok(contents?),
-            Err(_) => Err(ApiError::unavailable(format!(
-                "the host {name} could not read the catalogue within {limit:?}: check that it \
-                 reaches its --journal"
-            ))),
+            Err(error) => Err(error.into()),
         }
     }
 }

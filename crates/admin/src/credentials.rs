@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use account::authority::{self, AuthorityError};
 use account::{Account, Change, Contents, KeyPair};
+use host::life::records::{check_not_deleted, find, find_expected, new_authority};
 use security::ClientCertificate;
 
-use crate::accounts::{check_not_deleted, find, find_expected, new_authority};
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::model::{Credentials, CredentialsRequest, Issued, Revocation};

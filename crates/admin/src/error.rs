@@ -1,6 +1,7 @@
 //! The errors of the API.
 
 use host::CatalogueError;
+use host::life::LifeError;
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
@@ -91,9 +92,21 @@ impl ApiError {
 
 impl From<CatalogueError> for ApiError {
     fn from(error: CatalogueError) -> Self {
+        LifeError::from(error).into()
+    }
+}
+
+impl From<LifeError> for ApiError {
+    fn from(error: LifeError) -> Self {
         match error {
-            CatalogueError::Unreadable(_) => Self::conflict(error.to_string()),
-            _ => Self::unavailable(error.to_string()),
+            LifeError::Invalid(message) => Self::invalid(message),
+            LifeError::NotFound(message) => Self::not_found(message),
+            LifeError::Conflict(message) => Self::conflict(message),
+            LifeError::Unavailable(message) => Self::unavailable(message),
+            LifeError::Internal(message) => Self::internal(message),
+            LifeError::NameClaimed { name, message } => {
+                Self { account: Some(name.to_string()), ..Self::conflict(message) }
+            }
         }
     }
 }

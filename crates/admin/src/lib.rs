@@ -7,29 +7,21 @@
 //! The commands use [`AdminClient`] and [`Request`], the answers in [`model`] and [`report`], and
 //! [`document`].
 
-mod accounts;
-mod agenda;
 mod api;
 mod apply;
 mod call;
 mod client;
 mod connection;
-mod countdown;
 mod credentials;
 mod deletion;
 pub mod document;
-mod erasure;
 mod error;
 mod findings;
 mod guard;
-mod guests;
 pub mod history;
 mod hosts;
-mod jobs;
 mod metrics;
-mod missing;
 pub mod model;
-mod obstacles;
 mod openapi;
 mod others;
 mod regions;
@@ -38,7 +30,6 @@ mod request;
 mod residents;
 mod routes;
 mod serve;
-mod upkeep;
 mod views;
 
 pub use client::{AdminClient, ClientError};

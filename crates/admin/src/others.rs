@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use account::Presence;
+use account::{Name, Presence};
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
+use host::life::Hosts;
+use host::life::jobs::Progress;
 use serde::de::DeserializeOwned;
 use wire::grpc::ByteStream;
 
@@ -86,5 +88,17 @@ impl Api {
         };
 
         request.exchange(stream, "localhost").await.map_err(|error| error.to_string())
+    }
+}
+
+impl Hosts for Api {
+    fn progress<'a>(
+        &'a self,
+        account: &'a Name,
+    ) -> BoxFuture<'a, BTreeMap<String, Option<Progress>>> {
+        Box::pin(async move {
+            let answers = self.ask_all(&format!("/v1/accounts/{account}/progress")).await;
+            answers.into_iter().map(|(host, answer)| (host, answer.ok())).collect()
+        })
     }
 }

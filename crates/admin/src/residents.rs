@@ -5,13 +5,13 @@ use std::time::Duration;
 use account::AccountId;
 use diagnosis::Asker;
 use host::Resident;
+use host::life::missing::{self, Missing};
 use services::Services;
 use state::AlarmType;
 
 use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
-use crate::missing::{self, Missing};
 use crate::model::{
     BackupReport, HostReport, ResidentReport, ResidentState, StoreReport, Throttling,
 };
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// `GET /v1/residents`
 pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
     let api = &call.api;
-    let search = || missing::find(api, Asker::Command, PATIENCE);
+    let search = || missing::find(&api.life, Asker::Command, PATIENCE);
     let Some(name) = call.query("account") else {
         return Ok(Reply::json(&report(api, search().await, |_| true)));
     };
@@ -57,7 +57,7 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
         residents.push(describe_resident(resident, name(resident.id)));
     }
 
-    let mut erasures = api.obstacles.all();
+    let mut erasures = api.life.obstacles.all();
     erasures.retain(|id, _| is_wanted(*id));
     let journal_distance_seconds = api.host.journal_distance().as_ref().map(Duration::as_secs_f64);
     HostReport { host: api.host.name().to_owned(), residents, erasures, journal_distance_seconds }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use boxed::boxed;
 use config::{Config, HostSettings, Listen, ListenAddress, Tls};
-use diagnosis::Cached;
 use futures::future::join_all;
 use host::Running;
+use host::life::{Life, erasure, upkeep};
 use observe::process::Started;
 use security::Credentials;
 use server::member::MemberError;
@@ -19,15 +19,10 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use wire::grpc::ByteStream;
 
-use crate::agenda::Agenda;
 use crate::api::{Api, Backing};
 use crate::call::Caller;
 use crate::connection::{Connection, Offer, ROOM_BYTES};
-use crate::erasure;
 use crate::guard::Transport;
-use crate::jobs::Jobs;
-use crate::obstacles::Obstacles;
-use crate::upkeep;
 
 /// The open connections of one listener, and those from all hosts. Further ones wait.
 const MAX_CONNECTIONS: usize = 256;
@@ -92,17 +87,15 @@ impl Admin {
             host: running.host().clone(),
             site: Arc::clone(running.site()),
             config: running.settings().member.clone(),
-            jobs: Jobs::default(),
-            obstacles: Obstacles::default(),
-            missing: Cached::default(),
-            agenda: Agenda::default(),
+            life: Arc::new(Life::new(running)),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });
         self.api.send_replace(Some(Arc::clone(&api)));
 
         let hosts = serve_hosts(self, &api, own_connections);
-        let (never, ..) = tokio::join!(hosts, erasure::run(&api), upkeep::run(&api));
+        let (never, ..) =
+            tokio::join!(hosts, erasure::run(&api.life), upkeep::run(&api.life, &*api));
         never
     }
 

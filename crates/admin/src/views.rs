@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use account::{Account, AccountId, Contents, Phase, placement};
 use aws_lc_rs::digest::{SHA256, digest};
+use host::life::records::{find, time_text};
 
-use crate::accounts::{find, time_text};
 use crate::api::{Api, Known};
 use crate::call::{Call, Reply};
 use crate::error::ApiError;

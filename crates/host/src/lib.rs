@@ -10,7 +10,8 @@
 //! `checks` that this one cannot serve. `detour` publishes how far it is from the journal, `usage`
 //! what it carries, and `link` is what hosts say to each other. None of these touches a socket, a
 //! file or TLS, so that the simulation can run them. [`Running`] adds those for a real process, and
-//! `door` has its TLS.
+//! `door` has its TLS. [`life`] restores, branches, rolls back and erases the accounts of such a
+//! process, and looks after those that are not loaded.
 
 mod admission;
 mod catalogue;
@@ -23,6 +24,7 @@ pub mod drill;
 mod health;
 mod host;
 mod incoming;
+pub mod life;
 mod link;
 mod loads;
 mod measurement;

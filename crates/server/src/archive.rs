@@ -16,7 +16,8 @@ use futures::future::BoxFuture;
 use journal::{FolderObjects, JournalError, Object, Objects, Pieces};
 use object_journal::{Address, BucketObjects};
 
-pub(crate) const BACKUP: &str = "backup";
+/// The name under which a store's backups are kept in its part of an archive.
+pub const BACKUP: &str = "backup";
 /// A service has a subfolder for each account, so a log line names only so many.
 const NEIGHBOURS_SHOWN: usize = 5;
 

@@ -4,13 +4,15 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use account::{Account, AccountId, Change, Clients, Contents, Document, Name, trust};
+use host::life::guests;
+use host::life::records::{
+    check_count, check_not_deleted, check_vacancy, find_expected, new_account,
+};
 
 use super::neighbours::Neighbours;
-use crate::accounts::{check_count, check_not_deleted, check_vacancy, find_expected, new_account};
 use crate::api::Api;
 use crate::document::{self, Located, NoNames};
 use crate::error::ApiError;
-use crate::guests;
 use crate::model::{Action, PlannedAccount};
 
 /// What happens to an account that exists already.
@@ -82,7 +84,7 @@ impl Planner {
         for step in steps.iter().filter(|step| step.changes_guests()) {
             let name = step.new.name();
             guests::check_target(contents, &step.new.document, |it| self.made.contains_key(it))
-                .map_err(|error| about(name, error))?;
+                .map_err(|error| about(name, error.into()))?;
             self.invited.insert(name.clone(), step.new.document.clients.of.clone());
         }
 
@@ -90,7 +92,7 @@ impl Planner {
         let created: HashSet<&Name> = created.map(|step| step.new.name()).collect();
         let accounts = contents.accounts().map(|account| &**account);
         let unaware = accounts.filter(|account| !self.invites(account));
-        guests::check_unclaimed(unaware, |name| created.contains(name))
+        Ok(guests::check_unclaimed(unaware, |name| created.contains(name))?)
     }
 
     /// True if `account` has a `clients.of` that an earlier batch of this request has written.
@@ -124,7 +126,7 @@ impl Planner {
         check_vacancy(contents, &document.name)?;
         let new = match self.made.get(&document.name) {
             Some(made) => made.clone(),
-            None => new_account(&self.api, document.clone())?,
+            None => new_account(&self.api.life, document.clone())?,
         };
         self.made.insert(document.name.clone(), new.clone());
         Ok(Step { old: None, new })

@@ -14,7 +14,6 @@ mod written;
 
 pub use self::changes::{FieldChange, changes, summary};
 pub use self::fields::DocumentError;
-pub(crate) use self::read::MAX_ACCOUNTS;
 pub use self::read::{Files, Located, read, read_all};
 pub(crate) use self::units::seconds;
 pub use self::written::{NoNames, Written, WrittenRetention};

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use account::{Clients, Document, Name, Retention, Throughput};
 use config::node::{self, Node};
+use host::life::records::MAX_ACCOUNTS;
 use serde_json::Value;
 
 use super::certificates;
@@ -24,9 +25,6 @@ const FIELDS: [&str; 9] = [
     "protected",
 ];
 
-/// The most of a service. Every host keeps every record in memory, and a list has them all in one
-/// answer. Deleted accounts count until they are erased.
-pub(crate) const MAX_ACCOUNTS: usize = 10_000;
 /// No request could carry more. Many documents can name one file, so their size is no limit.
 const MAX_PEM_MIB: usize = 16;
 

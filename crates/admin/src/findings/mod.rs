@@ -23,12 +23,12 @@ use std::time::Duration;
 use account::Presence;
 use diagnosis::Asker;
 use futures::future::join_all;
+use host::life::records::find;
 
 pub(crate) use self::conclusion::{Facts, conclude};
 pub(crate) use self::hosts::STATES as HOST_STATES;
 pub(crate) use self::observation::{Loaded, Observation, observe, off_the_runtime};
 use crate::Request;
-use crate::accounts::find;
 use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;

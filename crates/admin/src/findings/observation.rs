@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use account::AccountId;
 use diagnosis::Asker;
+use host::life::agenda::{Interruption, Task};
+use host::life::missing::{self, Missing};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
 use storage::values::Pressure;
 use tokio::time::Instant;
 use wire::doctor::Diagnosis;
 
-use crate::agenda::{Interruption, Task};
 use crate::api::Api;
 use crate::error::ApiError;
-use crate::missing::{self, Missing};
 use crate::model::{MemoryUse, ResidentState};
 use crate::report::{Backend, Detail, Finding, Use};
 use crate::residents::lag_seconds;
@@ -114,7 +114,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         Some(catalogue_member(api, door.services().diagnose(asker).await))
     };
     let (catalogue, mut missing) =
-        tokio::join!(examine, missing::find(api, asker, asker.patience()));
+        tokio::join!(examine, missing::find(&api.life, asker, asker.patience()));
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
     let is_ready = is_current && api.host.is_serving();
 
@@ -129,25 +129,32 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let contents = api.host.catalogue().contents();
     let name = |id| Some(contents.account_by_id(id)?.name());
     let due = |task, least| {
-        api.agenda.due(task, least).into_iter().filter_map(name).map(ToString::to_string).collect()
+        api.life
+            .agenda
+            .due(task, least)
+            .into_iter()
+            .filter_map(name)
+            .map(ToString::to_string)
+            .collect()
     };
     let test_interval = api.config.archive.as_ref().and_then(|archive| archive.proof_interval);
 
     // The archive's note of a rollback reads the same while that is under way.
-    let mut interruptions = api.agenda.interruptions();
-    interruptions.retain(|id, _| name(*id).is_some_and(|it| !api.jobs.lock().contains_key(it)));
+    let mut interruptions = api.life.agenda.interruptions();
+    interruptions
+        .retain(|id, _| name(*id).is_some_and(|it| !api.life.jobs.lock().contains_key(it)));
     Ok(Observation {
         is_ready,
         catalogue,
         accounts,
-        erasures: api.obstacles.all(),
+        erasures: api.life.obstacles.all(),
         refusals: api.host.counters().refusals.recent(Instant::now()),
         bypassed: api.host.bypassed(),
         stranded: due(Task::Checkpoint, Duration::ZERO),
         without_backup: due(Task::Backup, Duration::ZERO),
         unencrypted: due(Task::Encryption, Duration::ZERO),
         untested: due(Task::RestoreTest, test_interval.unwrap_or_default()),
-        upkeep_failures: api.agenda.failures(),
+        upkeep_failures: api.life.agenda.failures(),
         interruptions,
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })

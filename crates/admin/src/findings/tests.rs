@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
 use diagnosis::Verdict;
+use host::life::agenda::Interruption;
 use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
 use super::observation::{CatalogueMember, Loaded, Observation};
-use crate::agenda::Interruption;
 use crate::model::ResidentState;
 use crate::report::{Finding, Use};
 

@@ -2,12 +2,12 @@
 
 use account::{Account, Contents, Phase};
 use diagnosis::Check as MemberCheck;
+use host::life::agenda::Interruption;
 use wire::doctor::Severity::{Critical, Warning};
 
 use super::check::Check;
 use super::merge::{Found, Owner};
 use super::observation::Observation;
-use crate::agenda::Interruption;
 
 const IN_TURN: &str = "Its host loads such accounts one at a time, and does that by itself. If \
                        this lasts, fix what the other findings name.";

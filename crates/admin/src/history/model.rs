@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use state::Timestamp;
 use wire::timeline as pb;
 
-pub use crate::jobs::{Job, Progress, Step};
+pub use host::life::jobs::{Job, Progress, Step};
 
 /// How long a caller waits for one of these requests. The work grows with the account's data.
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use account::{Contents, Phase};
 use diagnosis::Asker;
+use host::life::agenda::Task;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use observe::exposition::Exposition;
 use observe::exposition::Type::{Counter, Gauge};
 use observe::process::{self, Started};
 
-use crate::agenda::Task;
 use crate::api::{Api, Backing};
 use crate::call::Reply;
 use crate::error::ApiError;
@@ -123,7 +123,11 @@ fn host(api: &Api, own: &Observation, out: &mut Exposition) {
     let name = "meridian_host_upkeep_accounts";
     out.head(name, Gauge, "The accounts that wait to be loaded for a task, or are loaded for it.");
     for task in Task::ALL {
-        out.value(name, &[("task", task.as_str())], api.agenda.due(task, Duration::ZERO).len());
+        out.value(
+            name,
+            &[("task", task.as_str())],
+            api.life.agenda.due(task, Duration::ZERO).len(),
+        );
     }
 
     let counters = api.host.counters();

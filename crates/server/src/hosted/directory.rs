@@ -112,14 +112,17 @@ fn service(config: &Config, name: &str) -> Service {
 
 /// True if the folder of the store that `config` describes was written by another. A hosted store's
 /// cluster id follows from its token, and so from its service and its id.
-pub(super) fn is_foreign(config: &Config) -> bool {
+pub fn is_foreign(config: &Config) -> bool {
     let record = DataDir::at(&config.data_dir).record().unwrap_or_default();
     record.ids().is_some_and(|ids| ids.cluster_id != config.identity.cluster_id)
 }
 
 /// Removes a store's folder, if it exists. It is renamed first, so that a crash leaves no part of
 /// it where a member would start.
-pub(super) fn remove(folder: &Path) -> Result<(), StartError> {
+///
+/// # Errors
+/// If the disk refuses.
+pub fn remove(folder: &Path) -> Result<(), StartError> {
     let removed = folder.with_extension(REMOVED);
     let unless_missing = |result: io::Result<()>| match result {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {

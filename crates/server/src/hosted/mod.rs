@@ -4,22 +4,21 @@
 //! the threads of the commit loops. A [`Tenant`] describes one store, and [`Site::start`] makes a
 //! member of it. Such a member has no listeners; the host gives it connections through its
 //! [`Door`].
+//!
+//! What is done to a store without its member, such as a restore, is in `host::life`.
 
 mod audit;
-mod backups;
+mod backends;
 mod directory;
-mod erase;
-mod history;
 mod keys;
-mod missing;
-mod restore;
 mod site;
 mod tenant;
 mod threads;
 
-pub use self::history::{HistoryError, Progress, StoppedStore};
+pub use self::backends::cannot_erase;
+pub use self::directory::{is_foreign, remove as remove_store_folder};
 pub use self::keys::Keys;
-pub use self::restore::{Origin, Recovered, Restoration, RestoreOptions, UseOfJournal};
 pub use self::site::Site;
 pub use self::tenant::{Founding, StoreName, Tenant};
 pub use crate::serve::Door;
+pub use crate::start::journal::Opened;

@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use backup::{Binding, Clearance};
+use backup::{Binding, Clearance, TimelineId};
 use boxed::boxed;
 use config::{AuthToken, Config, InitialClusterState, JournalPlace};
 use encryption::{Encryption, unblock};
@@ -168,6 +168,12 @@ impl Site {
         MemberError::Outdated(format!("{why}. {remedy}"))
     }
 
+    /// The command that gives up a timeline of a store's archive, in quotes.
+    #[must_use]
+    pub fn command_to_abandon(&self, store: StoreName, timeline: TimelineId) -> String {
+        remedy::abandon(&remedy::backups(&self.store_config(store)), &[timeline])
+    }
+
     /// True if the store's folder may have the only copy of entries that the database has lost:
     /// its member has saved its state for that reason, or could not start for it.
     #[must_use]
@@ -329,7 +335,8 @@ impl Site {
     }
 
     /// The catalogue's archive, once its member has started with one.
-    pub(super) fn catalogue_archive(&self) -> Option<Binding> {
+    #[must_use]
+    pub fn catalogue_archive(&self) -> Option<Binding> {
         self.0.catalogue_archive.lock().clone()
     }
 
@@ -368,7 +375,11 @@ impl Site {
 
     /// Opens or creates a store's journal without a member, and without its encryption. A file
     /// journal blocks the thread, and is refused while its member runs.
-    pub(super) async fn open_journal(&self, store: StoreName) -> Result<Opened, MemberError> {
+    ///
+    /// # Errors
+    /// If the backend does not answer, or the journal is unusable.
+    #[boxed]
+    pub async fn open_journal(&self, store: StoreName) -> Result<Opened, MemberError> {
         let config = self.store_config(store);
         let metrics = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
         let context = Context {
@@ -381,7 +392,10 @@ impl Site {
     }
 
     /// Removes a store's folder, whatever it holds. Its member must have stopped.
-    pub(super) async fn remove_folder(&self, store: StoreName) -> Result<(), MemberError> {
+    ///
+    /// # Errors
+    /// If the folder cannot be removed.
+    pub async fn remove_folder(&self, store: StoreName) -> Result<(), MemberError> {
         let folder = self.0.directory.folder(store);
         let removed = spawn_blocking(move || directory::remove(&folder)).await;
         Ok(removed
@@ -398,17 +412,20 @@ impl Site {
     }
 
     /// The host's `--service`.
-    pub(super) fn service(&self) -> &str {
+    #[must_use]
+    pub fn service(&self) -> &str {
         &self.0.service
     }
 
     /// The data directory of a store's member.
-    pub(super) fn folder(&self, store: StoreName) -> PathBuf {
+    #[must_use]
+    pub fn folder(&self, store: StoreName) -> PathBuf {
         self.0.directory.folder(store)
     }
 
     /// The keys of the host's `--encryption-config`.
-    pub(super) fn service_keys(&self) -> &Encryption {
+    #[must_use]
+    pub fn service_keys(&self) -> &Encryption {
         &self.0.keys
     }
 

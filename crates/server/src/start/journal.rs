@@ -27,14 +27,15 @@ const MIN_SEGMENT_BYTES: u64 = 16 << 10;
 
 /// An open journal and, if it is shared, its additional interfaces.
 #[derive(Clone)]
-pub(crate) struct Opened {
-    pub(crate) journal: Arc<dyn Journal>,
+pub struct Opened {
+    /// The entries.
+    pub journal: Arc<dyn Journal>,
     /// Backend metrics and status.
     pub(crate) shared: Option<Arc<dyn SharedJournal>>,
     /// Storage for shared checkpoints.
-    pub(crate) objects: Option<Arc<dyn Objects>>,
+    pub objects: Option<Arc<dyn Objects>>,
     /// Tells when the journal may have gone back in time.
-    pub(crate) database: Option<Arc<dyn Database>>,
+    pub database: Option<Arc<dyn Database>>,
     /// The random id of a file journal.
     pub(crate) log: Option<StoreId>,
 }

@@ -13,10 +13,13 @@ mod turn;
 
 use std::convert::Infallible;
 
-use crate::api::Api;
+use boxed::boxed;
+
+use crate::life::context::{Hosts, Life};
 
 /// Runs on every host, until it is dropped.
-pub(crate) async fn run(api: &Api) -> Infallible {
-    api.host.ready().await;
-    tokio::join!(survey::run(api), turn::run(api)).0
+#[boxed]
+pub async fn run(life: &Life, hosts: &dyn Hosts) -> Infallible {
+    life.host.ready().await;
+    tokio::join!(survey::run(life, hosts), turn::run(life)).0
 }

@@ -8,8 +8,10 @@ use backup::{Catalog, Store};
 use server::hosted::StoreName;
 use state::Timestamp;
 
-use crate::agenda::Interruption;
-use crate::api::Api;
+use crate::life::agenda::Interruption;
+use crate::life::context::Life;
+use crate::life::store::stopped::StoppedStore;
+use crate::tenant::keys_of;
 
 /// One listing of an account's archive.
 pub(super) struct Backups {
@@ -20,10 +22,12 @@ pub(super) struct Backups {
 
 impl Backups {
     /// `None` if the archive cannot be listed.
-    pub(super) async fn list(api: &Api, account: Arc<Account>) -> Option<Self> {
-        let keys = host::keys_of(&account);
-        let store =
-            api.site.stopped(StoreName::Account(account.id.0), &keys).ok()?.archive().ok()?;
+    pub(super) async fn list(life: &Life, account: Arc<Account>) -> Option<Self> {
+        let keys = keys_of(&account);
+        let store = StoppedStore::new(&life.site, StoreName::Account(account.id.0), &keys)
+            .ok()?
+            .archive()
+            .ok()?;
         let catalog = store.catalog().await.ok()?;
         Some(Self { account, store, catalog })
     }

@@ -6,21 +6,21 @@
 
 use account::{Account, Contents, Document, Name, Phase};
 
-use crate::error::ApiError;
+use crate::life::error::LifeError;
 
 /// Refuses a `clients.of` that names no account. `is_coming` tells the names that the same request
 /// creates.
-pub(crate) fn check_target(
+pub fn check_target(
     contents: &Contents,
     document: &Document,
     is_coming: impl Fn(&Name) -> bool,
-) -> Result<(), ApiError> {
+) -> Result<(), LifeError> {
     let Some(target) = &document.clients.of else { return Ok(()) };
     let exists = contents.account(target.as_str()).is_some_and(|it| it.phase != Phase::Erasing);
     if exists || is_coming(target) {
         return Ok(());
     }
-    Err(ApiError::conflict(format!(
+    Err(LifeError::conflict(format!(
         "the account {} would admit the clients of {target}, and there is no such account: \
          correct clients.of, or create {target} first",
         document.name
@@ -29,10 +29,10 @@ pub(crate) fn check_target(
 
 /// Refuses to create an account whose clients one of `accounts` would admit. `is_new` tells the
 /// names that are to be created.
-pub(crate) fn check_unclaimed<'a>(
+pub fn check_unclaimed<'a>(
     accounts: impl Iterator<Item = &'a Account>,
     is_new: impl Fn(&Name) -> bool,
-) -> Result<(), ApiError> {
+) -> Result<(), LifeError> {
     for account in accounts.filter(|account| account.phase != Phase::Erasing) {
         let Some(name) = account.document.clients.of.as_ref().filter(|name| is_new(name)) else {
             continue;
@@ -46,7 +46,7 @@ pub(crate) fn check_unclaimed<'a>(
             "the account {other} still has 'clients.of: {name}', so the clients of a new account \
              {name} would get into it: choose another name, or {remedy}"
         );
-        return Err(ApiError { account: Some(name.to_string()), ..ApiError::conflict(message) });
+        return Err(LifeError::NameClaimed { name: name.clone(), message });
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ const SLOW_STEP: Duration = Duration::from_secs(15);
 
 /// The erasures that this host has begun and not finished.
 #[derive(Default)]
-pub(crate) struct Obstacles(Mutex<BTreeMap<AccountId, Erasure>>);
+pub struct Obstacles(Mutex<BTreeMap<AccountId, Erasure>>);
 
 struct Erasure {
     waits_for: &'static str,
@@ -42,7 +42,7 @@ impl Obstacles {
     }
 
     /// The cause for each erasure that has failed or is slow.
-    pub(crate) fn all(&self) -> BTreeMap<AccountId, String> {
+    pub fn all(&self) -> BTreeMap<AccountId, String> {
         let cause = |erasure: &Erasure| {
             let is_slow = erasure.since.elapsed() >= SLOW_STEP;
             let wait = is_slow.then(|| format!("it waits for {}", erasure.waits_for));

@@ -4,14 +4,15 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Phase};
-use host::{CatalogueError, Unavailable};
 use server::hosted::StoreName;
 use services::Services;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::backups::Backups;
-use crate::agenda::{Ending, Task, Turn};
-use crate::api::Api;
+use crate::catalogue::CatalogueError;
+use crate::life::agenda::{Ending, Task, Turn};
+use crate::life::context::Life;
+use crate::residents::Unavailable;
 
 /// The shortest and the longest pause between two looks at a member's progress.
 const SHORTEST_POLL: Duration = Duration::from_millis(200);
@@ -19,34 +20,34 @@ const LONGEST_POLL: Duration = Duration::from_secs(10);
 /// A member replaces a backup that has failed two tests, so the third can still succeed.
 const MAX_FAILED_TESTS: u64 = 3;
 
-pub(super) async fn run(api: &Api) -> Infallible {
-    let mut changes = api.host.catalogue().subscribe();
+pub(super) async fn run(life: &Life) -> Infallible {
+    let mut changes = life.host.catalogue().subscribe();
     loop {
         let contents = changes.borrow_and_update().clone();
         let is_active = |id| contents.account_by_id(id).is_some_and(|it| it.phase == Phase::Active);
-        match api.agenda.begin(Instant::now(), is_active) {
+        match life.agenda.begin(Instant::now(), is_active) {
             Ok(turn) => {
-                let ending = take(api, &turn).await;
+                let ending = take(life, &turn).await;
                 if let (Ending::Failed(error), Some(account)) =
                     (&ending, contents.account_by_id(turn.account))
                 {
                     let account = account.name().as_str();
                     tracing::warn!(account, error, "cannot look after an account; will retry");
                 }
-                api.agenda.end(&turn, ending, Instant::now());
+                life.agenda.end(&turn, ending, Instant::now());
             }
             Err(next) => tokio::select! {
                 Ok(()) = changes.changed() => {}
-                () = api.agenda.wants_turn.notified() => {}
+                () = life.agenda.wants_turn.notified() => {}
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
             },
         }
     }
 }
 
-async fn take(api: &Api, turn: &Turn) -> Ending {
-    let was_loaded = api.host.state_of(turn.account).is_some();
-    let visit = match timeout(turn.limit, api.host.open(turn.account)).await {
+async fn take(life: &Life, turn: &Turn) -> Ending {
+    let was_loaded = life.host.state_of(turn.account).is_some();
+    let visit = match timeout(turn.limit, life.host.open(turn.account)).await {
         Ok(Ok(visit)) => visit,
         Err(_) | Ok(Err(Unavailable::Inactive | Unavailable::Stopping)) => {
             return Ending::OutOfTime;
@@ -55,10 +56,11 @@ async fn take(api: &Api, turn: &Turn) -> Ending {
     };
 
     let services = visit.door().services();
-    let ending = timeout(turn.limit, await_tasks(api, turn, services)).await.unwrap_or_else(|_| {
-        let error = services.archiver().and_then(|archiver| archiver.last_error());
-        error.map_or(Ending::OutOfTime, Ending::Failed)
-    });
+    let ending =
+        timeout(turn.limit, await_tasks(life, turn, services)).await.unwrap_or_else(|_| {
+            let error = services.archiver().and_then(|archiver| archiver.last_error());
+            error.map_or(Ending::OutOfTime, Ending::Failed)
+        });
 
     // Otherwise it would stay for --unload-after, and hundreds could be in memory at once.
     if !was_loaded {
@@ -67,13 +69,13 @@ async fn take(api: &Api, turn: &Turn) -> Ending {
     ending
 }
 
-async fn await_tasks(api: &Api, turn: &Turn, services: &Services) -> Ending {
+async fn await_tasks(life: &Life, turn: &Turn, services: &Services) -> Ending {
     let engine = &services.engine;
     if turn.tasks.contains(&Task::Backup) {
         // This entry also shows that the account has gone on beside an abandoned timeline.
         drop(engine.commit_nothing().await);
     }
-    let goal = Goal { api, id: turn.account, services, slot: engine.status().applied.0 };
+    let goal = Goal { life, id: turn.account, services, slot: engine.status().applied.0 };
     let failed_tests = || services.archiver().map_or(0, |it| it.stats().proof_failures);
     let failed_before = failed_tests();
 
@@ -89,7 +91,7 @@ async fn await_tasks(api: &Api, turn: &Turn, services: &Services) -> Ending {
             }
             sleep((began.elapsed() / 4).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
         }
-        api.agenda.set(turn.account, *task, false);
+        life.agenda.set(turn.account, *task, false);
     }
     Ending::Done
 }
@@ -97,7 +99,7 @@ async fn await_tasks(api: &Api, turn: &Turn, services: &Services) -> Ending {
 /// What a turn waits for. It reads the backend and the archive rather than the member, because
 /// the leader that does the work may be on another host.
 struct Goal<'a> {
-    api: &'a Api,
+    life: &'a Life,
     id: AccountId,
     services: &'a Services,
     /// The slot that the backup must have.
@@ -106,10 +108,10 @@ struct Goal<'a> {
 
 impl Goal<'_> {
     async fn is_reached(&self, task: Task) -> bool {
-        let Self { api, id, .. } = *self;
+        let Self { life, id, .. } = *self;
         match task {
             Task::Checkpoint => {
-                matches!(api.site.is_whole_in_backend(StoreName::Account(id.0)).await, Ok(true))
+                matches!(life.site.is_whole_in_backend(StoreName::Account(id.0)).await, Ok(true))
             }
             Task::Backup => self.backups().await.is_some_and(|backups| {
                 backups.catalog.last_entries().iter().any(|end| end.link.slot.0 >= self.slot)
@@ -117,10 +119,10 @@ impl Goal<'_> {
             Task::Encryption => {
                 let status = &self.services.metrics.encryption;
                 let is_rewritten = status.is_encrypting() && status.rotating().is_none();
-                is_rewritten && mark_as_rewritten(api, id).await.is_ok()
+                is_rewritten && mark_as_rewritten(life, id).await.is_ok()
             }
             Task::RestoreTest => {
-                let interval = api.config.archive.as_ref().and_then(|it| it.proof_interval);
+                let interval = life.config.archive.as_ref().and_then(|it| it.proof_interval);
                 let Some(interval) = interval else { return true };
                 self.backups().await.is_some_and(|it| !it.until_test(interval).is_zero())
             }
@@ -128,17 +130,17 @@ impl Goal<'_> {
     }
 
     async fn backups(&self) -> Option<Backups> {
-        let account = self.api.host.catalogue().contents().account_by_id(self.id).cloned()?;
-        Backups::list(self.api, account).await
+        let account = self.life.host.catalogue().contents().account_by_id(self.id).cloned()?;
+        Backups::list(self.life, account).await
     }
 }
 
 /// Nothing else could tell, without loading the account, that its clear text is gone.
-async fn mark_as_rewritten(api: &Api, id: AccountId) -> Result<(), CatalogueError> {
+async fn mark_as_rewritten(life: &Life, id: AccountId) -> Result<(), CatalogueError> {
     let plan = |contents: &Contents| {
         let account = contents.account_by_id(id).filter(|it| it.phase == Phase::Active);
         let marked = account.map(|it| Account { is_rewritten: true, ..Account::clone(it) });
         Ok((Vec::from_iter(marked.map(Change::account)), ()))
     };
-    api.host.catalogue().change(plan).await
+    life.host.catalogue().change(plan).await
 }

@@ -19,11 +19,10 @@ use offline::timeline::{OpenStore, SharedStore};
 use recovery::repair::member_state;
 use recovery::targets::Cluster;
 use recovery::{Content, Difference, Plan, Present, Revisions, Source, WRONG_CLOCK};
+use server::hosted::{is_foreign, remove_store_folder};
 use state::{Checkpoint, Revision, State, Timestamp};
 
-use super::directory;
-use super::history::{HistoryError, Progress, REPLACED, StoppedStore};
-use crate::start::remedy;
+use super::stopped::{HistoryError, Progress, REPLACED, StoppedStore};
 
 /// Whether a restore looks at what the journal still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,25 +47,25 @@ pub enum Origin {
 
 /// What an operator asks of a restore.
 #[derive(Clone, Copy, Debug)]
-pub struct RestoreOptions {
+pub(crate) struct RestoreOptions {
     /// Any but the default chooses that state of the archive.
-    pub selection: Selection,
+    pub(crate) selection: Selection,
     /// Whether the journal counts.
-    pub journal: UseOfJournal,
+    pub(crate) journal: UseOfJournal,
     /// The store has failed, or a restore of it was interrupted.
-    pub is_known_to_fail: bool,
+    pub(crate) is_known_to_fail: bool,
 }
 
 /// A restore whose state has been chosen. Nothing is changed until [`Restoration::carry_out`].
-pub struct Restoration<'a> {
+pub(crate) struct Restoration<'a> {
     store: &'a StoppedStore,
     work: Work,
     /// Where the state is from.
-    pub origin: Origin,
+    pub(crate) origin: Origin,
     /// The revision of that state.
-    pub kept: Revision,
+    pub(crate) kept: Revision,
     /// Why that may not be the state that was asked for, and what clients will notice.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 enum Work {
@@ -133,7 +132,7 @@ impl StoppedStore {
     ///
     /// # Errors
     /// If a place cannot be read, or none has a state.
-    pub async fn plan_restore(
+    pub(crate) async fn plan_restore(
         &self,
         options: RestoreOptions,
         progress: Progress<'_>,
@@ -238,7 +237,7 @@ impl StoppedStore {
 
         let timeline = archived.timeline;
         let otherwise = if journal.extent().is_some() {
-            let abandon = remedy::abandon(&remedy::backups(&self.config), &[timeline]);
+            let abandon = self.site.command_to_abandon(self.name, timeline);
             format!("To keep what the journal has, run {abandon}")
         } else {
             "To go back before the drill, add --at with a moment before it".to_owned()
@@ -286,7 +285,7 @@ impl StoppedStore {
         let folder = &self.config.data_dir;
         let data_dir = DataDir::at(folder);
         let is_whole = data_dir.has_segments() && !data_dir.is_restoring();
-        if !is_whole || directory::is_foreign(&self.config) {
+        if !is_whole || is_foreign(&self.config) {
             return Found::Nothing;
         }
         let replayed = match Directory::open(folder, &self.keys, &mut |_, _| {}) {
@@ -305,7 +304,7 @@ impl StoppedStore {
     /// All that this host's member of a shared journal had applied, if its folder has that.
     fn saved_state(&self) -> Option<State> {
         let folder = DataDir::at(&self.config.data_dir).checkpoints();
-        let is_own = folder.exists() && !directory::is_foreign(&self.config);
+        let is_own = folder.exists() && !is_foreign(&self.config);
         if !self.config.journal.is_shared() || !is_own {
             return None;
         }
@@ -332,11 +331,11 @@ impl StoppedStore {
         let folder = &self.config.data_dir;
         // What an interrupted restore has left must not take the place of the real journal.
         if !folder.exists() || DataDir::at(folder).is_restoring() {
-            return directory::remove(folder).map_err(HistoryError::failed);
+            return remove_store_folder(folder).map_err(HistoryError::failed);
         }
 
         let aside = folder.with_extension(REPLACED);
-        directory::remove(&aside).map_err(HistoryError::failed)?;
+        remove_store_folder(&aside).map_err(HistoryError::failed)?;
         fs::rename(folder, &aside).map_err(|error| {
             HistoryError::Failed(format!("cannot move {} aside: {error}", folder.display()))
         })
@@ -347,7 +346,7 @@ impl Restoration<'_> {
     /// What the restore does to the state in the journal; `None` if it leaves the store as it is.
     /// Blocks.
     #[must_use]
-    pub fn difference(&self) -> Option<Difference> {
+    pub(crate) fn difference(&self) -> Option<Difference> {
         match &self.work {
             Work::None(_) => None,
             Work::Fill(plan) | Work::Replace(plan, _) => Some(plan.difference()),
@@ -359,7 +358,7 @@ impl Restoration<'_> {
     /// # Errors
     /// If the journal or the disk fails. The store may be unusable until a restore has succeeded.
     #[boxed(local)]
-    pub async fn carry_out(self, progress: Progress<'_>) -> Result<Recovered, HistoryError> {
+    pub(crate) async fn carry_out(self, progress: Progress<'_>) -> Result<Recovered, HistoryError> {
         let Self { store, work, kept, mut warnings, .. } = self;
         let installed = match work {
             Work::None(heritage) => {
@@ -388,9 +387,9 @@ impl Restoration<'_> {
 
 /// A finished restore.
 #[derive(Clone, Debug)]
-pub struct Recovered {
+pub(crate) struct Recovered {
     /// The revision at which the store goes on.
-    pub revision: Revision,
+    pub(crate) revision: Revision,
     /// Those of the [`Restoration`], and any that has come since.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Erases deleted accounts when their retention has passed, as [`Countdown`] measures it.
+//! Erases deleted accounts when their retention has passed, as `countdown` measures it.
 //!
 //! The phase `Erasing` is written before any data is removed, and the record goes last. So an
 //! account that can still be brought back is whole, and whichever host is responsible after a crash
@@ -8,12 +8,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Phase, placement};
+use boxed::boxed;
 use server::hosted::StoreName;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::api::Api;
-use crate::countdown::{Countdown, Step, is_due};
-use crate::error::ApiError;
+use crate::life::context::Life;
+use crate::life::countdown::{Countdown, Step, is_due};
+use crate::life::error::LifeError;
+use crate::life::store;
 
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(10);
@@ -21,29 +23,30 @@ const RETRY: Duration = Duration::from_secs(10);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs on every host, until it is dropped. Without deleted accounts it has no timer.
-pub(crate) async fn run(api: &Api) -> Infallible {
-    api.host.ready().await;
-    let mut changes = api.host.catalogue().subscribe();
+#[boxed]
+pub async fn run(life: &Life) -> Infallible {
+    life.host.ready().await;
+    let mut changes = life.host.catalogue().subscribe();
     let mut countdown = Countdown::default();
     loop {
         let contents = changes.borrow_and_update().clone();
         countdown.follow(&contents, Instant::now());
-        api.obstacles.retain(|id| {
+        life.obstacles.retain(|id| {
             let due = contents.account_by_id(id).filter(|it| is_due(it));
-            due.is_some_and(|account| is_responsible(&contents, account, api.host.name()))
+            due.is_some_and(|account| is_responsible(&contents, account, life.host.name()))
         });
 
         let mut next = None;
         for account in contents.accounts() {
             let step = countdown.step(account.id);
             let has_work = step.is_some() || is_due(account);
-            if !has_work || !is_responsible(&contents, account, api.host.name()) {
+            if !has_work || !is_responsible(&contents, account, life.host.name()) {
                 continue;
             }
             let again = match step {
                 Some(step) if Instant::now() < step.end => Some(step.end),
-                Some(step) => record(api, account, step).await,
-                None => attempt(api, account).await,
+                Some(step) => record(life, account, step).await,
+                None => attempt(life, account).await,
             };
             next = next.into_iter().chain(again).min();
         }
@@ -57,15 +60,15 @@ pub(crate) async fn run(api: &Api) -> Infallible {
 }
 
 /// Adds a step that is over to the account's record. Returns when to try again, if that is needed.
-async fn record(api: &Api, account: &Account, step: &Step) -> Option<Instant> {
+async fn record(life: &Life, account: &Account, step: &Step) -> Option<Instant> {
     let plan = |contents: &Contents| {
         let unchanged = contents.account_by_id(account.id).filter(|it| it.phase == step.before);
         let change = unchanged.map(|stored| {
             Change::account(Account { phase: step.after.clone(), ..Account::clone(stored) })
         });
-        Ok::<_, ApiError>((Vec::from_iter(change), ()))
+        Ok::<_, LifeError>((Vec::from_iter(change), ()))
     };
-    let error = api.host.catalogue().change(plan).await.err()?;
+    let error = life.host.catalogue().change(plan).await.err()?;
     tracing::debug!(account = %account.name(), %error, "cannot count a deleted account's time");
     Some(Instant::now() + RETRY)
 }
@@ -76,34 +79,34 @@ fn is_responsible(contents: &Contents, account: &Account, host: &str) -> bool {
 }
 
 /// Returns the time of another attempt, if one is needed.
-async fn attempt(api: &Api, account: &Account) -> Option<Instant> {
-    let error = erase(api, account.id).await.err()?;
+async fn attempt(life: &Life, account: &Account) -> Option<Instant> {
+    let error = erase(life, account.id).await.err()?;
     tracing::warn!(account = %account.name(), %error, "cannot erase an account; will retry");
-    api.obstacles.fail(account.id, error.message);
+    life.obstacles.fail(account.id, error.to_string());
     Some(Instant::now() + RETRY)
 }
 
-async fn erase(api: &Api, id: AccountId) -> Result<(), ApiError> {
-    let catalogue = api.host.catalogue();
+async fn erase(life: &Life, id: AccountId) -> Result<(), LifeError> {
+    let catalogue = life.host.catalogue();
     // This host's view may be old, and the account brought back since.
     let begin = |contents: &Contents| {
         let due = contents.account_by_id(id).filter(|it| is_due(it));
         let change = due.filter(|it| it.phase != Phase::Erasing).map(|account| {
             Change::account(Account { phase: Phase::Erasing, ..Account::clone(account) })
         });
-        Ok::<_, ApiError>((Vec::from_iter(change), due.map(|it| it.name().clone())))
+        Ok::<_, LifeError>((Vec::from_iter(change), due.map(|it| it.name().clone())))
     };
-    api.obstacles.wait_for(id, "a write to the catalogue");
+    life.obstacles.wait_for(id, "a write to the catalogue");
     let Some(name) = catalogue.change(begin).await? else { return Ok(()) };
 
     // A member that still ran would write its last entries to the archive afterwards.
-    api.obstacles.wait_for(id, "all hosts to stop the account");
-    let stopped = timeout(STOP_TIMEOUT, api.host.unloaded(id)).await;
-    stopped.map_err(|_| ApiError::unavailable("a host has not stopped it yet"))?;
+    life.obstacles.wait_for(id, "all hosts to stop the account");
+    let stopped = timeout(STOP_TIMEOUT, life.host.unloaded(id)).await;
+    stopped.map_err(|_| LifeError::unavailable("a host has not stopped it yet"))?;
 
-    api.obstacles.wait_for(id, "the removal of its journal and its archive");
-    let erased = api.site.erase(StoreName::Account(id.0)).await;
-    erased.map_err(|why| ApiError::unavailable(why.to_string()))?;
+    life.obstacles.wait_for(id, "the removal of its journal and its archive");
+    let erased = store::erase::erase(&life.site, StoreName::Account(id.0)).await;
+    erased.map_err(|why| LifeError::unavailable(why.to_string()))?;
 
     // Another host may have been faster, and the name may be that of a new account by now.
     let finish = |contents: &Contents| {
@@ -111,9 +114,9 @@ async fn erase(api: &Api, id: AccountId) -> Result<(), ApiError> {
         if contents.account_by_id(id).is_some() {
             changes = vec![Change::RemoveAccount(name.clone()), Change::Erased(id)];
         }
-        Ok::<_, ApiError>((changes, ()))
+        Ok::<_, LifeError>((changes, ()))
     };
-    api.obstacles.wait_for(id, "a write to the catalogue");
+    life.obstacles.wait_for(id, "a write to the catalogue");
     catalogue.change(finish).await?;
     tracing::info!(account = %name, %id, "erased an account");
     Ok(())

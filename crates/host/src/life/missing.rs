@@ -9,41 +9,45 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::{Account, AccountId, Contents, Phase, placement};
+use boxed::boxed;
 use diagnosis::Asker;
 use server::hosted::StoreName;
 use tokio::time::timeout;
 
-use crate::api::Api;
+use crate::life::context::Life;
+use crate::life::store;
 
 /// The time after which a search is given up.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An account without a store.
-pub(crate) struct Missing {
-    pub(crate) id: AccountId,
+pub struct Missing {
+    /// The account.
+    pub id: AccountId,
     /// Where the store should be, and what to check.
-    pub(crate) why: String,
+    pub why: String,
 }
 
 /// The accounts without a store that are placed first on this host and have no member here. If the
 /// search takes longer than `patience`, the answer is that of the one before.
-pub(crate) async fn find(api: &Arc<Api>, asker: Asker, patience: Duration) -> Vec<Missing> {
+#[boxed]
+pub async fn find(life: &Arc<Life>, asker: Asker, patience: Duration) -> Vec<Missing> {
     // An empty answer from before the catalogue is loaded must not be kept.
-    if !api.host.catalogue().contents().accounts().any(|account| needs_store(account)) {
+    if !life.host.catalogue().contents().accounts().any(|account| needs_store(account)) {
         return Vec::new();
     }
-    let fetch = || search_in_time(Arc::clone(api));
-    let found = api.missing.get(|_| asker.max_age(1, 30), patience, fetch).await.value;
+    let fetch = || search_in_time(Arc::clone(life));
+    let found = life.missing.get(|_| asker.max_age(1, 30), patience, fetch).await.value;
     let found = found.unwrap_or_default();
 
-    let contents = api.host.catalogue().contents();
-    let loaded: BTreeSet<AccountId> = api.host.residents().iter().map(|it| it.id).collect();
+    let contents = life.host.catalogue().contents();
+    let loaded: BTreeSet<AccountId> = life.host.residents().iter().map(|it| it.id).collect();
     let mut missing = Vec::new();
     for account in found.iter().filter(|account| is_unwritten(account, &contents)) {
         let hosts = placement::hosts(&contents, account);
-        let is_ours = hosts.first().is_some_and(|first| first.name == api.host.name());
+        let is_ours = hosts.first().is_some_and(|first| first.name == life.host.name());
         if is_ours && !loaded.contains(&account.id) {
-            let why = api.site.describe_missing(StoreName::Account(account.id.0));
+            let why = store::missing::describe(&life.site, StoreName::Account(account.id.0));
             missing.push(Missing { id: account.id, why });
         }
     }
@@ -51,7 +55,7 @@ pub(crate) async fn find(api: &Arc<Api>, asker: Asker, patience: Duration) -> Ve
 }
 
 /// True if the account cannot serve without a store that exists already.
-pub(crate) fn needs_store(account: &Account) -> bool {
+pub fn needs_store(account: &Account) -> bool {
     account.is_founded && account.phase == Phase::Active
 }
 
@@ -61,8 +65,8 @@ fn is_unwritten(account: &Arc<Account>, contents: &Contents) -> bool {
 }
 
 /// A search that fails finds nothing. The catalogue's member reports a database that is away.
-async fn search_in_time(api: Arc<Api>) -> Vec<Arc<Account>> {
-    let found = timeout(SEARCH_TIMEOUT, search(&api)).await;
+async fn search_in_time(life: Arc<Life>) -> Vec<Arc<Account>> {
+    let found = timeout(SEARCH_TIMEOUT, search(&life)).await;
     found.unwrap_or_else(|elapsed| Err(elapsed.to_string())).unwrap_or_else(|error| {
         tracing::debug!(error, "cannot look for missing stores");
         Vec::new()
@@ -70,14 +74,14 @@ async fn search_in_time(api: Arc<Api>) -> Vec<Arc<Account>> {
 }
 
 /// Looks at the accounts of all hosts, so that the answer still holds when one moves here.
-async fn search(api: &Api) -> Result<Vec<Arc<Account>>, String> {
-    let catalogue = api.host.catalogue();
+async fn search(life: &Life) -> Result<Vec<Arc<Account>>, String> {
+    let catalogue = life.host.catalogue();
     let contents = catalogue.contents();
     let store_of = |account: &Arc<Account>| StoreName::Account(account.id.0);
     let mut accounts: Vec<_> = contents.accounts().filter(|it| needs_store(it)).cloned().collect();
 
     let stores = accounts.iter().map(store_of).collect();
-    let missing = BTreeSet::from_iter(api.site.missing(stores).await?);
+    let missing = BTreeSet::from_iter(store::missing::among(&life.site, stores).await?);
     accounts.retain(|account| missing.contains(&store_of(account)));
 
     // Another host may have begun a restore or an erasure of which this one has not heard yet.

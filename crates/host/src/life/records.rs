@@ -1,4 +1,4 @@
-//! What the handlers of accounts have in common: finding one, and making the record of a new one.
+//! Finds an account's record in the catalogue, and makes that of a new one.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -7,40 +7,43 @@ use account::{
     Account, AccountId, AccountKey, Contents, Document, KeyPair, Name, Phase, authority,
 };
 
-use crate::api::Api;
-use crate::document::MAX_ACCOUNTS;
-use crate::error::ApiError;
+use crate::life::context::Life;
+use crate::life::error::LifeError;
+
+/// The most of a service. Every host keeps every record in memory, and a list has them all in one
+/// answer. Deleted accounts count until they are erased.
+pub const MAX_ACCOUNTS: usize = 10_000;
 
 /// Unix seconds.
-pub(crate) fn now() -> u64 {
+pub fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
 
 /// Unix seconds in RFC 3339.
-pub(crate) fn time_text(seconds: u64) -> String {
+pub fn time_text(seconds: u64) -> String {
     tls::format_time(seconds.try_into().unwrap_or(i64::MAX))
 }
 
 /// The account of this name, in any phase.
-pub(crate) fn find<'a>(contents: &'a Contents, name: &str) -> Result<&'a Arc<Account>, ApiError> {
-    let name = name.parse::<Name>().map_err(|why| ApiError::invalid(why.to_string()))?;
+pub fn find<'a>(contents: &'a Contents, name: &str) -> Result<&'a Arc<Account>, LifeError> {
+    let name = name.parse::<Name>().map_err(|why| LifeError::invalid(why.to_string()))?;
     check_readable(contents, &name)?;
     contents.account(name.as_str()).ok_or_else(|| {
-        ApiError::not_found(format!(
+        LifeError::not_found(format!(
             "there is no account {name}: 'meridian account list' shows the names"
         ))
     })
 }
 
 /// Like [`find`], but with an `id` any other account of this name counts as missing.
-pub(crate) fn find_expected<'a>(
+pub fn find_expected<'a>(
     contents: &'a Contents,
     name: &str,
     id: Option<AccountId>,
-) -> Result<&'a Arc<Account>, ApiError> {
+) -> Result<&'a Arc<Account>, LifeError> {
     let account = find(contents, name)?;
     match id {
-        Some(id) if id != account.id => Err(ApiError::not_found(format!(
+        Some(id) if id != account.id => Err(LifeError::not_found(format!(
             "there is no account {name} with the id {id}: the name belongs to another account, \
              whose id is {}",
             account.id
@@ -50,17 +53,17 @@ pub(crate) fn find_expected<'a>(
 }
 
 /// Refuses an account that is deleted or being erased.
-pub(crate) fn check_not_deleted(account: &Account) -> Result<(), ApiError> {
+pub fn check_not_deleted(account: &Account) -> Result<(), LifeError> {
     let name = account.name();
     match account.phase {
         Phase::Active | Phase::Filling => Ok(()),
-        Phase::Deleted { erase_at, .. } => Err(ApiError::conflict(format!(
+        Phase::Deleted { erase_at, .. } => Err(LifeError::conflict(format!(
             "the account {name} is deleted, and keeps its name until {}: bring it back with \
              'meridian account undelete {name}', or give up its data with \
              'meridian account delete {name} --erase'",
             time_text(erase_at)
         ))),
-        Phase::Erasing => Err(ApiError::conflict(format!(
+        Phase::Erasing => Err(LifeError::conflict(format!(
             "the account {name} is being erased, and cannot be brought back: its name is free \
              once 'meridian account list' no longer shows it"
         ))),
@@ -68,11 +71,11 @@ pub(crate) fn check_not_deleted(account: &Account) -> Result<(), ApiError> {
 }
 
 /// Checks that an account of this name can be added.
-pub(crate) fn check_vacancy(contents: &Contents, name: &Name) -> Result<(), ApiError> {
+pub fn check_vacancy(contents: &Contents, name: &Name) -> Result<(), LifeError> {
     check_readable(contents, name)?;
     if let Some(account) = contents.account(name.as_str()) {
         check_not_deleted(account)?;
-        return Err(ApiError::conflict(format!(
+        return Err(LifeError::conflict(format!(
             "the account {name} exists already: choose another name, or change it with \
              'meridian account apply'"
         )));
@@ -81,9 +84,9 @@ pub(crate) fn check_vacancy(contents: &Contents, name: &Name) -> Result<(), ApiE
 }
 
 /// Checks that the service may have `count` accounts.
-pub(crate) fn check_count(count: usize) -> Result<(), ApiError> {
+pub fn check_count(count: usize) -> Result<(), LifeError> {
     if count > MAX_ACCOUNTS {
-        return Err(ApiError::conflict(format!(
+        return Err(LifeError::conflict(format!(
             "the service would have {count} accounts, and can have {MAX_ACCOUNTS}: erase some, or \
              start a second service"
         )));
@@ -92,10 +95,10 @@ pub(crate) fn check_count(count: usize) -> Result<(), ApiError> {
 }
 
 /// To write over a record that cannot be read would destroy the account's encryption key.
-fn check_readable(contents: &Contents, name: &Name) -> Result<(), ApiError> {
+fn check_readable(contents: &Contents, name: &Name) -> Result<(), LifeError> {
     match contents.unreadable.get(&format!("{}{name}", Contents::ACCOUNTS)) {
         None => Ok(()),
-        Some(why) => Err(ApiError::conflict(format!(
+        Some(why) => Err(LifeError::conflict(format!(
             "this host cannot read the record of the account {name} ({why}): if a later release \
              has written it, ask a host of that release"
         ))),
@@ -104,15 +107,16 @@ fn check_readable(contents: &Contents, name: &Name) -> Result<(), ApiError> {
 
 /// The record of an active account, with a new id, its own CA and, if the catalogue can protect
 /// one, its own encryption key.
-pub(crate) fn new_account(api: &Api, document: Document) -> Result<Account, ApiError> {
+pub fn new_account(life: &Life, document: Document) -> Result<Account, LifeError> {
     let mut account = Account::new(document, now());
     account.authorities = vec![new_authority(&account)?];
-    account.key = api.host.is_encrypted().then(|| AccountKey::random(false));
+    account.key = life.host.is_encrypted().then(|| AccountKey::random(false));
     Ok(account)
 }
 
-pub(crate) fn new_authority(account: &Account) -> Result<KeyPair, ApiError> {
-    authority::of_account(account.id).map_err(|why| ApiError::internal(why.to_string()))
+/// Makes a CA for the clients of the account.
+pub fn new_authority(account: &Account) -> Result<KeyPair, LifeError> {
+    authority::of_account(account.id).map_err(|why| LifeError::internal(why.to_string()))
 }
 
 #[cfg(test)]
@@ -133,7 +137,9 @@ mod tests {
         assert_eq!(check_vacancy(&contents, &name), Ok(()));
 
         add(&mut contents, "last");
-        assert!(check_vacancy(&contents, &name).unwrap_err().message.contains("can have 10000"));
+        assert!(
+            check_vacancy(&contents, &name).unwrap_err().to_string().contains("can have 10000")
+        );
     }
 
     #[test]
@@ -141,6 +147,6 @@ mod tests {
         let mut contents = Contents::default();
         contents.set("accounts/shop", Some(b"{}"));
         let error = check_vacancy(&contents, &"shop".parse().unwrap()).unwrap_err();
-        assert!(error.message.contains("cannot read the record"), "{error}");
+        assert!(error.to_string().contains("cannot read the record"), "{error}");
     }
 }

@@ -13,11 +13,7 @@ use engine::SystemClock;
 use offline::restore::{Destination, EmptyJournal, StoreError};
 use recovery::targets::{Directory, Journal};
 use recovery::{Installed, Plan, install};
-
-use super::directory;
-use super::keys::Keys;
-use super::site::Site;
-use super::tenant::StoreName;
+use server::hosted::{Keys, Site, StoreName, remove_store_folder};
 
 /// The ending of the folder for temporary files, beside the store's own.
 pub(super) const WORK: &str = "work";
@@ -25,11 +21,11 @@ pub(super) const WORK: &str = "work";
 pub(super) const REPLACED: &str = "replaced";
 
 /// Receives the bytes of a step that are done, and their total.
-pub type Progress<'a> = &'a mut dyn FnMut(u64, u64);
+pub(crate) type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
 /// The reason why an archive cannot be read or a store cannot be filled.
 #[derive(Debug, thiserror::Error)]
-pub enum HistoryError {
+pub(crate) enum HistoryError {
     /// The host has no `--archive`.
     #[error(
         "the service has no archive, which is where earlier states are kept: start every \
@@ -73,37 +69,35 @@ impl From<backup::Error> for HistoryError {
 
 /// A store of a host, as it is reached without its member. Its archive can be read at any time. To
 /// write to the store, no host may run a member of it.
-pub struct StoppedStore {
+pub(crate) struct StoppedStore {
     pub(super) site: Site,
     pub(super) name: StoreName,
     pub(super) config: Config,
     pub(super) keys: Encryption,
 }
 
-impl Site {
+impl StoppedStore {
     /// The way to a store with these keys. Makes no request.
     ///
     /// # Errors
     /// If the key is damaged.
-    pub fn stopped(&self, name: StoreName, keys: &Keys) -> Result<StoppedStore, HistoryError> {
-        let keys = keys.encryption(self.service_keys());
-        Ok(StoppedStore {
-            site: self.clone(),
+    pub(crate) fn new(site: &Site, name: StoreName, keys: &Keys) -> Result<Self, HistoryError> {
+        let keys = keys.encryption(site.service_keys());
+        Ok(Self {
+            site: site.clone(),
             name,
-            config: self.store_config(name),
-            keys: keys.map_err(|why| HistoryError::Refused(why.message))?,
+            config: site.store_config(name),
+            keys: keys.map_err(|why| HistoryError::Refused(why.to_string()))?,
         })
     }
-}
 
-impl StoppedStore {
     /// The store's archive.
     ///
     /// # Errors
     /// If the host has none.
-    pub fn archive(&self) -> Result<Store, HistoryError> {
+    pub(crate) fn archive(&self) -> Result<Store, HistoryError> {
         let settings = self.config.archive.as_ref().ok_or(HistoryError::NoArchive)?;
-        let backups = self.site.clients(self.name).backups(&settings.url, &self.config)?;
+        let backups = self.site.backups(self.name, &settings.url, &self.config)?;
         let store = Store::new(backups, self.keys.for_other_store()).sparing_memory();
         Ok(match self.site.catalogue_archive() {
             Some(catalogue) => store.of_service(&catalogue.store),
@@ -116,7 +110,7 @@ impl StoppedStore {
     /// # Errors
     /// If the archive does not have that state, cannot be read, or is another store's.
     #[boxed(local)]
-    pub async fn rebuild(
+    pub(crate) async fn rebuild(
         &self,
         selection: Selection,
         progress: Progress<'_>,
@@ -138,7 +132,7 @@ impl StoppedStore {
     /// # Errors
     /// If the journal or the disk fails. No member can start on what is left then.
     #[boxed(local)]
-    pub async fn fill_as_branch(
+    pub(crate) async fn fill_as_branch(
         &self,
         plan: Plan,
         progress: Progress<'_>,
@@ -172,7 +166,7 @@ impl StoppedStore {
     /// The path for temporary files, cleared of those of an interrupted attempt.
     pub(super) fn work_folder(&self) -> Result<PathBuf, HistoryError> {
         let folder = self.config.data_dir.with_extension(WORK);
-        directory::remove(&folder).map_err(HistoryError::failed)?;
+        remove_store_folder(&folder).map_err(HistoryError::failed)?;
         Ok(folder)
     }
 }

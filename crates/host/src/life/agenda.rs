@@ -20,7 +20,7 @@ const LONGEST_LIMIT: Duration = Duration::from_hours(12);
 
 /// What the member of an account does by itself once it runs. The most urgent comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Task {
+pub enum Task {
     /// Storing a checkpoint in the backend, which an earlier release has left in the archive.
     Checkpoint,
     /// Bringing the backup up to the end of the journal.
@@ -32,11 +32,12 @@ pub(crate) enum Task {
 }
 
 impl Task {
-    pub(crate) const ALL: [Self; 4] =
+    /// Every task, the most urgent first.
+    pub const ALL: [Self; 4] =
         [Self::Checkpoint, Self::Backup, Self::Encryption, Self::RestoreTest];
 
     /// The word for the label of a metric.
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Checkpoint => "checkpoint",
             Self::Backup => "backup",
@@ -49,11 +50,19 @@ impl Task {
 /// An operation that no host is doing any more. Only the operator knows whether to go on with it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "of", rename_all = "snake_case")]
-pub(crate) enum Interruption {
-    /// The restore or branch that the account's record names as this `filler`.
-    Filling { filler: Option<u64> },
-    /// A rollback of some keys, with the commands that end it.
-    Rollback { finish: String, undo: String },
+pub enum Interruption {
+    /// The restore or branch that the account's record names.
+    Filling {
+        /// The mark of that job in the record.
+        filler: Option<u64>,
+    },
+    /// A rollback of some keys.
+    Rollback {
+        /// The command that completes it.
+        finish: String,
+        /// The command that takes it back.
+        undo: String,
+    },
     /// A later release has named an operation.
     #[serde(other)]
     Other,
@@ -77,7 +86,7 @@ pub(crate) enum Ending {
 
 /// The table of one host.
 #[derive(Default)]
-pub(crate) struct Agenda {
+pub struct Agenda {
     items: Mutex<BTreeMap<AccountId, Item>>,
     /// The accounts of which the survey's knowledge is out of date.
     changed: Mutex<BTreeSet<AccountId>>,
@@ -206,16 +215,17 @@ impl Agenda {
     }
 
     /// The accounts for which a task has been due for `least` or longer.
-    pub(crate) fn due(&self, task: Task, least: Duration) -> Vec<AccountId> {
+    pub fn due(&self, task: Task, least: Duration) -> Vec<AccountId> {
         self.collect(|id, item| (item.tasks.get(&task)?.elapsed() >= least).then_some(id))
     }
 
     /// The cause for each account whose last turn has failed.
-    pub(crate) fn failures(&self) -> BTreeMap<AccountId, String> {
+    pub fn failures(&self) -> BTreeMap<AccountId, String> {
         self.collect(|id, it| Some((id, it.failure.clone().filter(|_| !it.tasks.is_empty())?)))
     }
 
-    pub(crate) fn interruptions(&self) -> BTreeMap<AccountId, Interruption> {
+    /// What was left unfinished, for each account that has such an operation.
+    pub fn interruptions(&self) -> BTreeMap<AccountId, Interruption> {
         self.collect(|id, item| Some((id, item.interruption.clone()?)))
     }
 

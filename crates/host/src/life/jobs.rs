@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// The jobs of one host, by the account that each writes to.
-pub(crate) type Jobs = Mutex<BTreeMap<Name, Job>>;
+pub type Jobs = Mutex<BTreeMap<Name, Job>>;
 
 /// The answer to a question for progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]

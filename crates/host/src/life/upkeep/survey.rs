@@ -11,14 +11,15 @@ use std::time::Duration;
 use account::{Account, AccountId, Contents, Phase, placement};
 use backup::{Catalog, Link, Point, Timeline};
 use config::ArchiveUrl;
-use host::ResidentState;
 use server::hosted::StoreName;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backups::Backups;
-use crate::agenda::{Interruption, Task};
-use crate::api::Api;
-use crate::jobs::Progress;
+use crate::life::agenda::{Interruption, Task};
+use crate::life::context::{Hosts, Life};
+use crate::life::jobs::Progress;
+use crate::life::store;
+use crate::residents::ResidentState;
 
 /// The shortest and the longest pause between two passes. Each that the timer begins lists the
 /// catalogue's archive, which a bucket charges for.
@@ -29,7 +30,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const THOROUGH_INTERVAL: Duration = Duration::from_hours(24);
 
 struct Survey<'a> {
-    api: &'a Api,
+    life: &'a Life,
+    hosts: &'a dyn Hosts,
     /// The accounts that may lack a checkpoint in the backend. `None` until that has answered.
     maybe_stranded: Option<BTreeSet<AccountId>>,
     /// The catalogue's archive. `None` while this host may not write there, or cannot.
@@ -53,15 +55,16 @@ struct Comparison {
     is_equal: bool,
 }
 
-pub(super) async fn run(api: &Api) -> Infallible {
+pub(super) async fn run(life: &Life, hosts: &dyn Hosts) -> Infallible {
     let mut survey = Survey {
-        api,
+        life,
+        hosts,
         maybe_stranded: None,
         catalogue: None,
         timeline: None,
         looks: BTreeMap::new(),
     };
-    let mut changes = api.host.catalogue().subscribe();
+    let mut changes = life.host.catalogue().subscribe();
     let began = Instant::now();
     let mut next_listing = began;
     loop {
@@ -76,7 +79,7 @@ pub(super) async fn run(api: &Api) -> Infallible {
         sleep(SHORTEST_PAUSE).await;
         tokio::select! {
             Ok(()) = changes.changed() => {}
-            () = api.agenda.wants_look.notified() => {}
+            () = life.agenda.wants_look.notified() => {}
             () = sleep_until(next_listing) => {}
         }
     }
@@ -85,7 +88,7 @@ pub(super) async fn run(api: &Api) -> Infallible {
 impl Survey<'_> {
     async fn list_catalogue(&mut self) {
         self.catalogue = None;
-        let Some(catalogue) = self.api.site.catalogue_backups().await else { return };
+        let Some(catalogue) = store::backups::of_catalogue(&self.life.site).await else { return };
         let Some(newest) = catalogue.timelines().next_back().map(Timeline::start) else { return };
 
         // Until the catalogue has a timeline that counts, this host may not write to the archive.
@@ -98,55 +101,55 @@ impl Survey<'_> {
     }
 
     async fn pass(&mut self, contents: &Contents) {
-        let api = self.api;
+        let life = self.life;
         let is_first_host = |account: &&Arc<Account>| {
             let hosts = placement::hosts(contents, account);
-            hosts.first().is_some_and(|first| first.name == api.host.name())
+            hosts.first().is_some_and(|first| first.name == life.host.name())
         };
         let mut ours = Vec::from_iter(contents.accounts().filter(is_first_host));
         ours.retain(|account| account.phase != Phase::Erasing);
         let ids = BTreeSet::from_iter(ours.iter().map(|account| account.id));
 
         // An account's archive may have been away when it was unloaded.
-        let mut changed = api.host.take_departed();
-        changed.extend(api.agenda.take_changed());
+        let mut changed = life.host.take_departed();
+        changed.extend(life.agenda.take_changed());
         self.looks.retain(|id, _| ids.contains(id) && !changed.contains(id));
         self.look_for_checkpoints(contents, &ids).await;
 
         // While the catalogue is written in clear text, a new key in it would be too.
-        let door = api.host.catalogue_door();
+        let door = life.host.catalogue_door();
         let encrypts = door.is_some_and(|door| door.services().metrics.encryption.is_encrypting());
 
         for account in ours {
             let has_clear_text = has_store(account) && account.may_have_clear_text();
-            api.agenda.set(account.id, Task::Encryption, encrypts && has_clear_text);
+            life.agenda.set(account.id, Task::Encryption, encrypts && has_clear_text);
             if account.phase == Phase::Filling {
                 self.looks.remove(&account.id);
-                look_at_filling(api, account).await;
+                look_at_filling(life, self.hosts, account).await;
             } else if account.is_founded {
                 self.look_at_backup(account).await;
             }
         }
 
         let is_stranded = |id| self.maybe_stranded.as_ref().is_some_and(|all| all.contains(&id));
-        api.agenda.retain(|id| ids.contains(&id) || is_stranded(id));
+        life.agenda.retain(|id| ids.contains(&id) || is_stranded(id));
     }
 
     /// Looks at every account once, and then at those that lack a checkpoint.
     async fn look_for_checkpoints(&mut self, contents: &Contents, ours: &BTreeSet<AccountId>) {
-        let api = self.api;
+        let life = self.life;
         if self.maybe_stranded.is_none() {
-            self.maybe_stranded = maybe_stranded(api, contents, ours).await;
+            self.maybe_stranded = maybe_stranded(life, contents, ours).await;
         }
         let Some(open) = &mut self.maybe_stranded else { return };
 
         for id in open.clone() {
             let is_whole = match contents.account_by_id(id).filter(|it| has_store(it)) {
-                Some(_) => api.site.is_whole_in_backend(StoreName::Account(id.0)).await,
+                Some(_) => life.site.is_whole_in_backend(StoreName::Account(id.0)).await,
                 None => Ok(true),
             };
             let Ok(is_whole) = is_whole else { continue };
-            api.agenda.set(id, Task::Checkpoint, !is_whole);
+            life.agenda.set(id, Task::Checkpoint, !is_whole);
             if is_whole {
                 open.remove(&id);
             }
@@ -154,9 +157,9 @@ impl Survey<'_> {
     }
 
     async fn look_at_backup(&mut self, account: &Arc<Account>) {
-        let api = self.api;
+        let life = self.life;
         let id = account.id;
-        let (Some(archive), Some(catalogue)) = (&api.config.archive, &self.catalogue) else {
+        let (Some(archive), Some(catalogue)) = (&life.config.archive, &self.catalogue) else {
             return;
         };
         if self.looks.get(&id).is_some_and(|look| look.next > Instant::now()) {
@@ -168,8 +171,8 @@ impl Survey<'_> {
             ArchiveUrl::Bucket(_) => THOROUGH_INTERVAL,
         };
 
-        let backups = Backups::list(api, Arc::clone(account)).await;
-        if backups.is_none() && api.site.catalogue_backups().await.is_none() {
+        let backups = Backups::list(life, Arc::clone(account)).await;
+        if backups.is_none() && store::backups::of_catalogue(&life.site).await.is_none() {
             // The whole archive is away, which says nothing about this account.
             self.catalogue = None;
             return;
@@ -182,27 +185,27 @@ impl Survey<'_> {
             pause = LONGEST_PAUSE;
         }
         if backups.is_some() {
-            api.agenda.set_interruption(id, unfinished);
+            life.agenda.set_interruption(id, unfinished);
         }
 
         let mut comparison = None;
-        if !has_member(api, id) {
+        if !has_member(life, id) {
             // A restore would take a backup from an abandoned time of the catalogue for a drill's.
             let ends = backups.iter().flat_map(|backups| backups.catalog.last_entries());
             let ends = ends.filter(|end| !catalogue.was_astray_at(end.time));
             let ends = Vec::from_iter(ends.map(|end| end.link));
-            comparison = compare(api, id, ends, earlier).await;
+            comparison = compare(life, id, ends, earlier).await;
         }
 
         // A client may have come during the comparison, and made it wrong.
-        if has_member(api, id) {
-            api.agenda.leave_backup_to_member(id);
+        if has_member(life, id) {
+            life.agenda.leave_backup_to_member(id);
             comparison = None;
         } else if let Some(comparison) = &comparison {
             let interval = archive.proof_interval.filter(|_| account.phase == Phase::Active);
             let until_test = backups.zip(interval).map(|(it, every)| it.until_test(every));
-            api.agenda.set(id, Task::Backup, !comparison.is_equal);
-            api.agenda.set(id, Task::RestoreTest, until_test == Some(Duration::ZERO));
+            life.agenda.set(id, Task::Backup, !comparison.is_equal);
+            life.agenda.set(id, Task::RestoreTest, until_test == Some(Duration::ZERO));
             pause = until_test.filter(|left| !left.is_zero()).map_or(pause, |it| it.min(pause));
         } else {
             pause = SHORTEST_PAUSE;
@@ -216,31 +219,31 @@ const fn has_store(account: &Account) -> bool {
 }
 
 /// One that has failed or waits does not count, because only a visitor makes the host try it again.
-fn has_member(api: &Api, id: AccountId) -> bool {
-    api.host
+fn has_member(life: &Life, id: AccountId) -> bool {
+    life.host
         .state_of(id)
         .is_some_and(|state| !matches!(state, ResidentState::Failed(_) | ResidentState::Waiting(_)))
 }
 
 /// The accounts whose checkpoints may be in the archive's folder. `None` if the backend is away.
 async fn maybe_stranded(
-    api: &Api,
+    life: &Life,
     contents: &Contents,
     ours: &BTreeSet<AccountId>,
 ) -> Option<BTreeSet<AccountId>> {
-    if !api.host.is_shared() || !api.site.has_had_archive_folder().await.ok()? {
+    if !life.host.is_shared() || !life.site.has_had_archive_folder().await.ok()? {
         return Some(BTreeSet::new());
     }
 
     // The host that has an account's cache may be the only one that can load it.
-    let cached = BTreeSet::from_iter(api.site.local_stores());
+    let cached = BTreeSet::from_iter(life.site.local_stores());
     let ids = contents.accounts().map(|account| account.id);
     Some(ids.filter(|id| ours.contains(id) || cached.contains(&StoreName::Account(id.0))).collect())
 }
 
 /// `None` if the account's journal cannot be read.
 async fn compare(
-    api: &Api,
+    life: &Life,
     id: AccountId,
     ends_of_backup: Vec<Link>,
     earlier: Option<Comparison>,
@@ -251,7 +254,9 @@ async fn compare(
     {
         return Some(earlier);
     }
-    let is_equal = api.site.ends_with(StoreName::Account(id.0), &ends_of_backup).await.ok()?;
+    let is_equal = store::backups::ends_with(&life.site, StoreName::Account(id.0), &ends_of_backup)
+        .await
+        .ok()?;
     Some(Comparison { at: Instant::now(), ends_of_backup, is_equal })
 }
 
@@ -259,16 +264,15 @@ async fn compare(
 ///
 /// A job is listed before it writes the record, and until it has written it for the last time. So
 /// if no host lists one, and the record is still the same afterwards, the job has failed or died.
-async fn look_at_filling(api: &Api, account: &Account) {
-    let path = format!("/v1/accounts/{}/progress", account.name());
-    let answers = api.ask_all::<Progress>(&path).await;
-    if answers.values().any(|answer| !matches!(answer, Ok(Progress { job: None, .. }))) {
+async fn look_at_filling(life: &Life, hosts: &dyn Hosts, account: &Account) {
+    let answers = hosts.progress(account.name()).await;
+    if answers.values().any(|answer| !matches!(answer, Some(Progress { job: None, .. }))) {
         return;
     }
 
-    let Ok(contents) = api.fresh().await else { return };
+    let Ok(contents) = life.fresh().await else { return };
     if contents.account_by_id(account.id).is_some_and(|present| **present == *account) {
         let interruption = Interruption::Filling { filler: account.filler };
-        api.agenda.set_interruption(account.id, Some(interruption));
+        life.agenda.set_interruption(account.id, Some(interruption));
     }
 }
