@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
 use diagnosis::{Subject, Verdict};
+use host::life::agenda::Interruption;
 use wire::doctor::Finding;
 use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
 use super::observation::{CatalogueMember, Loaded, Observation, Reported};
-use crate::agenda::Interruption;
 use crate::model::ResidentState;
 use crate::report::Use;
 
