@@ -14,7 +14,7 @@ EXIT_CODE_CHECK = re.compile(r"echo \$\?|test \$\? = \d+")
 IN_BRACES = re.compile(r"\{([^{}]*)\}")
 STRAY_COMMAND = re.compile(r"[\s>]*\$ ")
 # Other tests read the comments that are excepted here.
-STRAY_COMMENT = re.compile(r"<!--(?! (?:run|judge|recipes):)")
+STRAY_COMMENT = re.compile(r"<!--(?! (?:run|judge|recipes|generated):| end -->)")
 
 
 @dataclass

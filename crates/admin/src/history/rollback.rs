@@ -40,7 +40,8 @@ pub(crate) async fn rollback(call: Call) -> Result<Reply, ApiError> {
     }
 
     if let Some(RolledBack { revision, undo_revision, .. }) = answer.done {
-        let (account, by) = (call.name(), &call.caller);
+        let account = call.name();
+        let by = &call.caller;
         tracing::info!(account, %by, revision, undo_revision, "rolled an account back");
     }
     Ok(Reply::json(&answer))
