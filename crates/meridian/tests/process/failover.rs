@@ -74,12 +74,13 @@ async fn members_stop_after_data_loss_until_repaired() {
         assert_eq!(found.count, 5);
     }
     pair.fail_over();
-    // The members notice without any client request.
+    // The members notice without any client request. One that has seen the lost entries in the
+    // database refuses the server. One that has them from the leader alone finds them missing.
     for process in members {
         let ended = blocking(move || process.ended()).await;
         ended.said(
             DIVERGED.into(),
-            &["has lost entries", "which was acknowledged", "meridian repair"],
+            &["has lost entries", "was acknowledged", "(revision 6)", "meridian repair"],
         );
     }
     // A restart by a supervisor fails in the same way.
