@@ -151,7 +151,7 @@ write_files:
       After=network-online.target
       Wants=network-online.target
       # An archive in a folder belongs below /mnt/backup. The start waits for that mount, if there is one.
-      # It is not required, because the store goes on while its archive is away.
+      # It is not required, because the store goes on while its archive is unavailable.
       After=mnt-backup.mount
       Wants=mnt-backup.mount
       # A start that fails for good (a port in use, a bad flag, a damaged journal) is not tried forever.

@@ -174,7 +174,7 @@ def start(deployment: Deployment, address: str) -> None:
     try:
         renew_certificate(deployment, address)
     except SetupError as error:
-        # A host that has run before must come back also while the vault's region is away.
+        # A host that has run before must come back also while the vault's region is unavailable.
         if not AUTHORITY.exists():
             raise
         print(f"{error}; the admin API keeps its certificate")
