@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
 use journal::{FailureSignal, OnDemand};
-use observe::exposition::{Exposition, Type};
+use observe::exposition::Exposition;
+use observe::series;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 use wire::grpc::{Code, Status};
@@ -259,20 +260,11 @@ impl AuditLog {
     /// Adds the log's metrics.
     pub fn expose(&self, out: &mut Exposition) {
         let queue = self.shared.queue.lock();
-        for (name, kind, help, value) in [
-            ("written_total", Type::Counter, "Lines written to the audit log.", queue.written),
-            ("dropped_total", Type::Counter, "Audit records dropped.", queue.dropped),
-            ("refused_total", Type::Counter, "Requests refused by the audit log.", queue.refused),
-            ("queued_bytes", Type::Gauge, "Audit bytes not yet written.", queue.bytes as u64),
-            (
-                "blocked",
-                Type::Gauge,
-                "1 if the audit log is full or failing.",
-                queue.is_blocked().into(),
-            ),
-        ] {
-            out.single(&format!("meridian_audit_{name}"), kind, help, value);
-        }
+        out.write(series::AUDIT_WRITTEN_TOTAL, queue.written);
+        out.write(series::AUDIT_DROPPED_TOTAL, queue.dropped);
+        out.write(series::AUDIT_REFUSED_TOTAL, queue.refused);
+        out.write(series::AUDIT_QUEUED_BYTES, queue.bytes);
+        out.write(series::AUDIT_BLOCKED, u8::from(queue.is_blocked()));
     }
 }
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use wire::doctor::Detail;
 
 use super::exposition::Exposition;
-use super::exposition::Type::Gauge;
+use super::series;
 use super::timestamp::timestamp;
 
 /// The newest status of the key rotation. It is empty without `--encryption-config`.
@@ -111,15 +111,16 @@ impl EncryptionStatus {
     /// Writes the metrics of the key rotation; none without encryption.
     pub fn expose(&self, out: &mut Exposition) {
         let Some(status) = &*self.status.lock() else { return };
-        let help = "1 until the journal and all checkpoints have the first key.";
         let rotating = u8::from(status.phase != Phase::Complete);
-        out.single("meridian_encryption_rotating", Gauge, help, rotating);
-        let help = "Current failures of the KMS, the key file or the rotation.";
-        out.single("meridian_encryption_problems", Gauge, help, status.problems.len());
-        let name = "meridian_encryption_key_needed";
-        out.head(name, Gauge, "1 if stored data needs the key, 0 if it may be destroyed.");
+        out.write(series::ENCRYPTION_ROTATING, rotating);
+        out.write(series::ENCRYPTION_PROBLEMS, status.problems.len());
+        out.begin(series::ENCRYPTION_KEY_NEEDED);
         for (key, state) in status.keys() {
-            out.value(name, &[("key", key)], u8::from(matches!(state, KeyState::Needed(_))));
+            out.sample(
+                series::ENCRYPTION_KEY_NEEDED,
+                [key],
+                u8::from(matches!(state, KeyState::Needed(_))),
+            );
         }
     }
 }

@@ -7,10 +7,11 @@ use engine::replication::Role;
 use engine::{Engine, Status, WritesRefused};
 use state::ClusterVersion;
 
-use super::exposition::Type::{Counter, Gauge};
 use super::exposition::{Exposition, Labels};
 use super::journal::SharedJournal;
 use super::metrics::Metrics;
+use super::series;
+use super::series::Type::{Counter, Gauge};
 
 /// Lower bound of the reported size: etcdctl and dashboards divide by it, and etcd's is never 0.
 pub const MIN_DB_SIZE: u64 = 4096;
@@ -41,8 +42,7 @@ pub fn expose(sources: &Sources<'_>, out: &mut Exposition) {
     let status = sources.engine.status();
     refusals(&status, out);
     if sources.shows_machine {
-        let help = "Disk space that is held back for deletes and compaction.";
-        out.single("meridian_disk_reserve_bytes", Gauge, help, status.reserved_bytes);
+        out.write(series::DISK_RESERVE_BYTES, status.reserved_bytes);
     }
     store(sources.engine, out);
     watches(sources.engine, out);
@@ -59,8 +59,8 @@ pub fn expose_while_starting(etcd_version: &str, out: &mut Exposition) {
 fn versions(etcd_version: &str, out: &mut Exposition) {
     let help = "Which version is running.";
     info_metric(out, "etcd_server_version", help, &[("server_version", etcd_version)]);
-    let name = "meridian_build_info";
-    info_metric(out, name, "The version of Meridian.", &[("version", env!("CARGO_PKG_VERSION"))]);
+    out.begin(series::BUILD_INFO);
+    out.sample(series::BUILD_INFO, [env!("CARGO_PKG_VERSION")], 1);
 }
 
 fn leadership(status: &Status, out: &mut Exposition) {
@@ -177,16 +177,12 @@ fn server_status(sources: &Sources<'_>, out: &mut Exposition) {
             "Total size of the underlying database logically in use in bytes.",
             status.in_use_bytes,
         ),
-        (
-            "meridian_checkpoint_position",
-            "Slot of the newest durable checkpoint.",
-            status.checkpoint.0,
-        ),
-        ("meridian_leases", "Number of leases.", status.leases as u64),
     ];
     for (name, help, value) in gauges {
         out.single(name, Gauge, help, value);
     }
+    out.write(series::CHECKPOINT_POSITION, status.checkpoint.0);
+    out.write(series::LEASES, status.leases);
 
     // Alerts divide by it: without a limit it must not be zero.
     let quota = status.quota.map_or(-1.0, |quota| quota as f64);
@@ -203,14 +199,10 @@ fn server_status(sources: &Sources<'_>, out: &mut Exposition) {
 }
 
 fn damage(report: &storage::values::DamageReport, out: &mut Exposition) {
-    let help = "Versions of keys whose value cannot be read.";
-    out.single("meridian_values_damaged", Gauge, help, report.damaged);
-    let help = "Damaged values that were replaced by a good copy.";
-    out.single("meridian_values_healed_total", Counter, help, report.healed);
-    let help = "Bytes of values that the background check has read.";
-    out.single("meridian_values_checked_bytes_total", Counter, help, report.checked_bytes);
-    let help = "Times that the background check has read all value files.";
-    out.single("meridian_values_check_passes_total", Counter, help, report.passes);
+    out.write(series::VALUES_DAMAGED, report.damaged);
+    out.write(series::VALUES_HEALED_TOTAL, report.healed);
+    out.write(series::VALUES_CHECKED_BYTES_TOTAL, report.checked_bytes);
+    out.write(series::VALUES_CHECK_PASSES_TOTAL, report.passes);
 }
 
 /// Exposes the backlog of apply, watch, compaction and checkpoints.
@@ -218,108 +210,57 @@ fn lags(sources: &Sources<'_>, status: &Status, out: &mut Exposition) {
     let durable = status.durable.0.max(sources.metrics.store.durable());
     let seen = sources.engine.hub().seen();
     let revision = sources.engine.view().revision();
-    let gauges = [
-        (
-            "meridian_apply_lag_entries",
-            "Entries of the journal that are durable and not applied.",
-            durable - status.applied.0,
-        ),
-        (
-            "meridian_watch_lag_revisions",
-            "Published revisions not yet dispatched to watchers.",
-            revision.0.saturating_sub(seen.0).unsigned_abs(),
-        ),
-        (
-            "meridian_compaction_remaining_revisions",
-            "Revisions that compaction has yet to process.",
-            status.compaction_left,
-        ),
-        ("meridian_checkpoint_bytes", "Size of the newest checkpoint.", status.checkpoint_bytes),
-        ("meridian_values_disk_bytes", "Values in value files.", status.values.on_disk),
-        (
-            "meridian_values_awaited_bytes",
-            "Value files that are still to be fetched from the shared checkpoint.",
-            status.values.awaited,
-        ),
-        (
-            "meridian_values_memory_bytes",
-            "Recent records, whole in memory.",
-            status.values.in_memory,
-        ),
-        ("meridian_keys_memory_bytes", "All other keys, and the index.", status.values.keys),
-    ];
-    for (name, help, value) in gauges {
-        out.single(name, Gauge, help, value);
-    }
+    out.write(series::APPLY_LAG_ENTRIES, durable - status.applied.0);
+    out.write(series::WATCH_LAG_REVISIONS, revision.0.saturating_sub(seen.0).unsigned_abs());
+    out.write(series::COMPACTION_REMAINING_REVISIONS, status.compaction_left);
+    out.write(series::CHECKPOINT_BYTES, status.checkpoint_bytes);
+    out.write(series::VALUES_DISK_BYTES, status.values.on_disk);
+    out.write(series::VALUES_AWAITED_BYTES, status.values.awaited);
+    out.write(series::VALUES_MEMORY_BYTES, status.values.in_memory);
+    out.write(series::KEYS_MEMORY_BYTES, status.values.keys);
 
     let seconds = |at: state::Timestamp| at.0 as f64 / 1e3;
-    let name = "meridian_checkpoint_time_seconds";
-    let help = "When the newest checkpoint was written, in unix time; 0 if there is none.";
-    out.single(name, Gauge, help, status.checkpoint_at.map_or(0.0, seconds));
-    let name = "meridian_recovery_duration_seconds";
-    out.single(name, Gauge, "Duration of recovery at startup.", status.recovery.as_secs_f64());
+    out.write(series::CHECKPOINT_TIME_SECONDS, status.checkpoint_at.map_or(0.0, seconds));
+    out.write(series::RECOVERY_DURATION_SECONDS, status.recovery.as_secs_f64());
     let name = "etcd_debugging_server_lease_expired_total";
     out.single(name, Counter, "The total number of expired leases.", status.leases_expired);
 }
 
 fn journal(status: &Status, out: &mut Exposition) {
-    let counters = [
-        (
-            "meridian_journal_body_bytes_total",
-            "Bytes of entries appended to the journal, without framing.",
-            status.appended_bytes,
-        ),
-        ("meridian_journal_batches_total", "Batches appended to the journal.", status.batches),
-        ("meridian_commands_total", "Commands appended to the journal.", status.committed),
-    ];
-    for (name, help, value) in counters {
-        out.single(name, Counter, help, value);
-    }
+    out.write(series::JOURNAL_BODY_BYTES_TOTAL, status.appended_bytes);
+    out.write(series::JOURNAL_BATCHES_TOTAL, status.batches);
+    out.write(series::COMMANDS_TOTAL, status.committed);
 }
 
 /// Exposes the role, feature levels and backend metrics of a member of a shared journal.
 fn cluster(sources: &Sources<'_>, status: &Status, out: &mut Exposition) {
     let Some(journal) = sources.shared_journal else { return };
     let roles = [Role::Leader, Role::Follower, Role::Detached, Role::Candidate];
-    for (name, help, labels) in [
-        (
-            "meridian_member_role",
-            "1 for the current role of this member.",
-            ["leader", "follower", "detached", "candidate"],
-        ),
-        (
-            "meridian_replica_role",
-            "The older name of meridian_member_role.",
-            ["writer", "follower", "guest", "claiming"],
-        ),
+    for (series, labels) in [
+        (series::MEMBER_ROLE, ["leader", "follower", "detached", "candidate"]),
+        (series::REPLICA_ROLE, ["writer", "follower", "guest", "claiming"]),
     ] {
-        out.head(name, Gauge, help);
+        out.begin(series);
         for (role, label) in roles.into_iter().zip(labels) {
-            out.value(name, &[("role", label)], u8::from(role == status.role));
+            out.sample(series, [label], u8::from(role == status.role));
         }
     }
 
-    let help = "The current epoch; it grows by one with each leader change.";
-    out.single("meridian_epoch", Gauge, help, status.epoch.0);
-    let help = "The feature level of the cluster.";
-    out.single("meridian_level", Gauge, help, status.cluster.level().0);
-    let help = "The lowest feature level of any member; the cluster level rises to it.";
+    out.write(series::EPOCH, status.epoch.0);
+    out.write(series::LEVEL, status.cluster.level().0);
     let lowest = status.cluster.lowest().map_or(0, |(_, lowest)| lowest.level.0);
-    out.single("meridian_level_lowest_member", Gauge, help, lowest);
-    let help = "The feature level that this member announces.";
-    out.single("meridian_level_own", Gauge, help, sources.engine.cluster().level().0);
-    let help = "Number of cluster members.";
-    out.single("meridian_members", Gauge, help, status.cluster.members().len());
+    out.write(series::LEVEL_LOWEST_MEMBER, lowest);
+    out.write(series::LEVEL_OWN, sources.engine.cluster().level().0);
+    out.write(series::MEMBERS, status.cluster.members().len());
     if sources.shows_machine {
         journal.expose(out);
     }
 }
 
 fn refusals(status: &Status, out: &mut Exposition) {
-    let name = "meridian_writes_refused";
-    out.head(name, Gauge, "1 while writes that add data are refused for this reason.");
+    out.begin(series::WRITES_REFUSED);
     for reason in WritesRefused::ALL {
-        out.value(name, &[("reason", reason.name())], u8::from(reason.holds(status)));
+        out.sample(series::WRITES_REFUSED, [reason.name()], u8::from(reason.holds(status)));
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! * **Metrics.** Begin with [`metrics`], which counts calls and owns the other recorded numbers:
 //!   those of the [`store`] and of [`peers`]. [`gauges`] are read from the engine at each scrape.
-//!   [`exposition`] writes them in Prometheus' format.
+//!   [`exposition`] writes them in Prometheus' format. Every series that begins with `meridian_` is
+//!   declared in [`series`], whichever crate writes it.
 //! * **Logs.** [`logs`] formats lines as etcd does, [`rotation`] rotates their files, and
 //!   [`request`] describes a slow request.
 //! * **Traces and profiles** are in [`spans`] and [`profile`].
@@ -30,6 +31,7 @@ pub mod profile;
 pub mod progress;
 pub mod request;
 pub mod rotation;
+pub mod series;
 pub mod spans;
 pub mod store;
 pub mod supervisor;

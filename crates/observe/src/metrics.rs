@@ -11,12 +11,13 @@ use wire::grpc::{Code, MethodKind};
 
 use super::connections::Connections;
 use super::encryption::EncryptionStatus;
-use super::exposition::{Exposition, Type};
+use super::exposition::Exposition;
 use super::jobs::Jobs;
 use super::limits::Limits;
 pub use super::method::MethodName;
 use super::peers::PeerMetrics;
 use super::process::Started;
+use super::series::{self, Type};
 use super::spans::Spans;
 use super::store::StoreMetrics;
 use super::usage::Usage;
@@ -288,12 +289,8 @@ impl Metrics {
     fn expose_spans(&self, out: &mut Exposition) {
         let Some(spans) = &self.spans else { return };
         let counts = spans.counts();
-        for (name, help, count) in [
-            ("meridian_spans_exported_total", "Spans accepted by the collector.", &counts.exported),
-            ("meridian_spans_dropped_total", "Spans that were dropped.", &counts.dropped),
-        ] {
-            out.single(name, Type::Counter, help, count.load(Relaxed));
-        }
+        out.write(series::SPANS_EXPORTED_TOTAL, counts.exported.load(Relaxed));
+        out.write(series::SPANS_DROPPED_TOTAL, counts.dropped.load(Relaxed));
     }
 
     fn expose_calls(&self, out: &mut Exposition) {

@@ -8,7 +8,8 @@ use std::time::Duration;
 use basics::histogram::Histogram;
 use parking_lot::Mutex;
 
-use super::exposition::{Exposition, Type};
+use super::exposition::Exposition;
+use super::series::Type;
 
 /// Limit on tracked members. Traffic of further members is not counted while all of these are
 /// connected.

@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Resource, Rlimit, getrlimit};
 
-use super::exposition::{Exposition, Type};
+use super::exposition::Exposition;
+use super::series::Type;
 
 /// USER_HZ, which is 100 on all common Linux platforms.
 const TICKS: f64 = 100.0;

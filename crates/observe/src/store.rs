@@ -10,8 +10,9 @@ use journal::Flush;
 use state::{AuthChange, Command, Op, OpReply, Outcome, Refusal, Reply, Txn, TxnReply};
 
 use super::activity::Activity;
-use super::exposition::{Exposition, Type};
+use super::exposition::Exposition;
 use super::request;
+use super::series::{self, Type};
 
 /// The `op` label values of `etcd_server_apply_duration_seconds`.
 const OPS: [&str; 20] = [
@@ -177,27 +178,15 @@ impl StoreMetrics {
                 "Time from appending a batch until the leader knows that it is durable.",
                 &self.append,
             ),
-            (
-                "meridian_journal_append_duration_seconds",
-                "Time from appending a batch until the leader knows that it is durable.",
-                &self.append,
-            ),
-            ("meridian_batch_commands", "Commands in a batch.", &self.batch_commands),
-            ("meridian_batch_bytes", "Bytes of a batch in the journal.", &self.batch_bytes),
-            (
-                "meridian_apply_lag_seconds",
-                "From learning that a batch is durable until its state is published.",
-                &self.lag,
-            ),
-            (
-                "meridian_apply_batch_duration_seconds",
-                "Applying one batch and publishing its state.",
-                &self.apply_batch,
-            ),
         ];
         for (name, help, histogram) in histograms {
             out.lone_histogram(name, help, histogram);
         }
+        out.write_histogram(series::JOURNAL_APPEND_DURATION_SECONDS, &self.append);
+        out.write_histogram(series::BATCH_COMMANDS, &self.batch_commands);
+        out.write_histogram(series::BATCH_BYTES, &self.batch_bytes);
+        out.write_histogram(series::APPLY_LAG_SECONDS, &self.lag);
+        out.write_histogram(series::APPLY_BATCH_DURATION_SECONDS, &self.apply_batch);
         let name = "etcd_disk_wal_write_bytes_total";
         let bytes = self.written_bytes.load(Relaxed);
         out.single(name, Type::Gauge, "Total number of bytes written to the journal.", bytes);
@@ -250,17 +239,11 @@ impl StoreMetrics {
     }
 
     fn expose_maintenance(&self, out: &mut Exposition) {
+        let name = "etcd_debugging_snap_save_total_duration_seconds";
+        out.lone_histogram(name, "Writing a checkpoint.", &self.checkpoint);
+        out.write_histogram(series::CHECKPOINT_DURATION_SECONDS, &self.checkpoint);
+
         let histograms = [
-            (
-                "etcd_debugging_snap_save_total_duration_seconds",
-                "Writing a checkpoint.",
-                &self.checkpoint,
-            ),
-            (
-                "meridian_checkpoint_duration_seconds",
-                "Writing a checkpoint, without trimming the journal.",
-                &self.checkpoint,
-            ),
             (
                 "etcd_snap_fsync_duration_seconds",
                 "The last sync of a checkpoint's file.",

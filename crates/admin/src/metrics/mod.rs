@@ -17,8 +17,8 @@ use host::life::agenda::Task;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use observe::exposition::Exposition;
-use observe::exposition::Type::{Counter, Gauge};
 use observe::process::{self, Started};
+use observe::series::{self, Series};
 
 use crate::api::{Api, Backing};
 use crate::call::Reply;
@@ -27,7 +27,6 @@ use crate::findings::{Facts, HOST_STATES, Observation, conclude, observe, off_th
 use crate::report::Diagnosis;
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-const READY_HELP: &str = "1 if /readyz succeeds.";
 
 /// Answers a request for the metrics or a probe; `None` for any other.
 ///
@@ -54,7 +53,7 @@ async fn scrape(backing: &Backing, headers: HeaderMap) -> Result<Reply, ApiError
     let Some(api) = backing.present() else {
         let mut out = Exposition::default();
         diagnosis::expose_while_starting(&mut out);
-        out.single("meridian_host_ready", Gauge, READY_HELP, 0);
+        out.write(series::HOST_READY, 0);
         process::expose(&mut out, started);
         return Ok(Reply::text(CONTENT_TYPE, out.finish()));
     };
@@ -90,71 +89,49 @@ fn text(api: &Api, own: &Observation, started: Started) -> String {
 }
 
 fn host(api: &Api, own: &Observation, out: &mut Exposition) {
-    let name = "meridian_build_info";
-    out.head(name, Gauge, "The version of Meridian.");
-    out.value(name, &[("version", env!("CARGO_PKG_VERSION"))], 1);
-    let name = "meridian_host_info";
-    out.head(name, Gauge, "The name of this host.");
-    out.value(name, &[("host", api.host.name())], 1);
-    out.single("meridian_host_ready", Gauge, READY_HELP, u8::from(own.is_ready));
+    out.begin(series::BUILD_INFO);
+    out.sample(series::BUILD_INFO, [env!("CARGO_PKG_VERSION")], 1);
+    out.begin(series::HOST_INFO);
+    out.sample(series::HOST_INFO, [api.host.name()], 1);
+    out.write(series::HOST_READY, u8::from(own.is_ready));
 
-    let name = "meridian_host_region_info";
-    out.head(name, Gauge, "The region of this host, and whether it is an observer.");
+    out.begin(series::HOST_REGION_INFO);
     let observer = api.config.is_observer.to_string();
-    out.value(name, &[("region", &api.config.region), ("observer", &observer)], 1);
+    out.sample(series::HOST_REGION_INFO, [&api.config.region, &observer], 1);
     if let Some(distance) = own.journal_distance_seconds {
-        let help = "The round trip from this host to the journal.";
-        out.single("meridian_host_journal_distance_seconds", Gauge, help, distance);
+        out.write(series::HOST_JOURNAL_DISTANCE_SECONDS, distance);
     }
 
-    let help = "The accounts that this host has in memory, or has failed to load.";
     let states = own.accounts.iter().map(|member| member.state.as_str());
     let all = ["loading", "serving", "leaving", "failed"];
-    tally("meridian_host_accounts", help, &all, states, out);
+    tally(series::HOST_ACCOUNTS, &all, states, out);
 
     let memory = api.host.memory();
-    let help = "The memory that the accounts on this host have claimed.";
-    out.single("meridian_host_memory_claimed_bytes", Gauge, help, memory.claimed());
+    out.write(series::HOST_MEMORY_CLAIMED_BYTES, memory.claimed());
     if memory.has_limit() {
-        let help = "The memory that this host has for accounts.";
-        out.single("meridian_host_memory_room_bytes", Gauge, help, memory.room());
+        out.write(series::HOST_MEMORY_ROOM_BYTES, memory.room());
     }
 
-    let name = "meridian_host_upkeep_accounts";
-    out.head(name, Gauge, "The accounts that wait to be loaded for a task, or are loaded for it.");
+    out.begin(series::HOST_UPKEEP_ACCOUNTS);
     for task in Task::ALL {
-        out.value(
-            name,
-            &[("task", task.as_str())],
+        out.sample(
+            series::HOST_UPKEEP_ACCOUNTS,
+            [task.as_str()],
             api.life.agenda.due(task, Duration::ZERO).len(),
         );
     }
 
     let counters = api.host.counters();
-    for (name, help, counter) in [
-        ("meridian_host_loads_total", "Accounts that were loaded.", &counters.loads),
-        ("meridian_host_unloads_total", "Accounts that were unloaded as idle.", &counters.unloads),
-        ("meridian_host_moves_total", "Accounts that went to another host.", &counters.moves),
-        (
-            "meridian_host_failures_total",
-            "Times that an account did not start or could not go on.",
-            &counters.failures,
-        ),
-    ] {
-        out.single(name, Counter, help, counter.load(Relaxed));
-    }
-    let help = "Connections of clients that this host forwards to others.";
-    out.single(
-        "meridian_host_forwarded_connections",
-        Gauge,
-        help,
-        counters.forwarded.load(Relaxed),
-    );
+    out.write(series::HOST_LOADS_TOTAL, counters.loads.load(Relaxed));
+    out.write(series::HOST_UNLOADS_TOTAL, counters.unloads.load(Relaxed));
+    out.write(series::HOST_MOVES_TOTAL, counters.moves.load(Relaxed));
+    out.write(series::HOST_FAILURES_TOTAL, counters.failures.load(Relaxed));
+    out.write(series::HOST_FORWARDED_CONNECTIONS, counters.forwarded.load(Relaxed));
 }
 
 fn service(host: &str, contents: &Contents, diagnosis: &Diagnosis, out: &mut Exposition) {
     let states = diagnosis.hosts.iter().map(|host| host.state.as_str());
-    tally("meridian_service_hosts", "The hosts in the catalogue.", &HOST_STATES, states, out);
+    tally(series::SERVICE_HOSTS, &HOST_STATES, states, out);
 
     let phases = contents.accounts().map(|account| match account.phase {
         Phase::Filling => "filling",
@@ -163,15 +140,12 @@ fn service(host: &str, contents: &Contents, diagnosis: &Diagnosis, out: &mut Exp
         Phase::Erasing => "erasing",
     });
     let all = ["filling", "active", "deleted", "erasing"];
-    tally("meridian_service_accounts", "The accounts in the catalogue.", &all, phases, out);
+    tally(series::SERVICE_ACCOUNTS, &all, phases, out);
 
     let placed = diagnosis.hosts.iter().find(|row| row.name == host).map_or(0, |row| row.placed);
-    let help = "The active accounts that belong on this host, loaded or not.";
-    out.single("meridian_host_placed_accounts", Gauge, help, placed);
-    let help = "The revision of the catalogue that this host has seen.";
-    out.single("meridian_catalogue_revision", Gauge, help, contents.revision);
-    let help = "Records of the catalogue that this host cannot read.";
-    out.single("meridian_catalogue_unreadable_records", Gauge, help, contents.unreadable.len());
+    out.write(series::HOST_PLACED_ACCOUNTS, placed);
+    out.write(series::CATALOGUE_REVISION, contents.revision);
+    out.write(series::CATALOGUE_UNREADABLE_RECORDS, contents.unreadable.len());
 }
 
 fn catalogue(api: &Api, out: &mut Exposition) {
@@ -179,10 +153,8 @@ fn catalogue(api: &Api, out: &mut Exposition) {
     let services = door.services();
     let status = services.engine.status();
 
-    let help = "1 if this host knows a leader of the catalogue.";
-    out.single("meridian_catalogue_has_leader", Gauge, help, u8::from(status.leader.0 != 0));
-    let help = "The size of the catalogue, with its history.";
-    out.single("meridian_catalogue_size_bytes", Gauge, help, status.in_use_bytes);
+    out.write(series::CATALOGUE_HAS_LEADER, u8::from(status.leader.0 != 0));
+    out.write(series::CATALOGUE_SIZE_BYTES, status.in_use_bytes);
     services.metrics.encryption.expose(out);
     if let Some(archiver) = services.archiver() {
         diagnosis::expose_archive(&archiver, out);
@@ -196,31 +168,25 @@ fn pool(api: &Api, out: &mut Exposition) {
     let Some(pool) = api.site.pool() else { return };
     let stats = pool.stats();
 
-    let help = "This host's open connections to PostgreSQL.";
-    out.single("meridian_pool_connections", Gauge, help, stats.connections);
-    for (name, help, value) in [
-        ("meridian_pool_reconnects_total", "Connections that were given up.", stats.reconnects),
-        ("meridian_pool_commits_total", "Transactions that have created entries.", stats.commits),
-        ("meridian_pool_appends_total", "The entries that they have created.", stats.appends),
-        ("meridian_pool_barriers_total", "Read barriers that have passed.", stats.barriers),
-        ("meridian_pool_reads_total", "The reads of journals that they covered.", stats.reads),
-    ] {
-        out.single(name, Counter, help, value);
-    }
+    out.write(series::POOL_CONNECTIONS, stats.connections);
+    out.write(series::POOL_RECONNECTS_TOTAL, stats.reconnects);
+    out.write(series::POOL_COMMITS_TOTAL, stats.commits);
+    out.write(series::POOL_APPENDS_TOTAL, stats.appends);
+    out.write(series::POOL_BARRIERS_TOTAL, stats.barriers);
+    out.write(series::POOL_READS_TOTAL, stats.reads);
 }
 
 /// Writes a gauge with the label `state`: how often each of `states` occurs in `found`.
 fn tally<'a>(
-    name: &str,
-    help: &str,
+    series: Series<1>,
     states: &[&str],
     found: impl Iterator<Item = &'a str>,
     out: &mut Exposition,
 ) {
     let found: Vec<&str> = found.collect();
-    out.head(name, Gauge, help);
+    out.begin(series);
     for state in states {
         let count = found.iter().filter(|other| *other == state).count();
-        out.value(name, &[("state", state)], count);
+        out.sample(series, [state], count);
     }
 }

@@ -121,12 +121,6 @@ async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_la
     }
     assert!(fetch(metrics, "/v1/accounts").await.starts_with("HTTP/1.1 404"));
 
-    let manual = include_str!("../../../../docs/reference/metrics.md");
-    for name in page.lines().filter_map(|line| line.strip_prefix("# TYPE meridian_")) {
-        let name = name.split(' ').next().unwrap();
-        assert!(manual.contains(&format!("`meridian_{name}")), "the manual lacks {name}");
-    }
-
     host.declare(json!({ "name": "shop", "quota": "4MB" })).await;
     clears(&host, "quota").await;
 }

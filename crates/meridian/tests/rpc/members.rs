@@ -272,7 +272,7 @@ async fn http_endpoints_report_peers_and_journal() {
             &format!("etcd_network_known_peers{{Local=\"{}\",Remote=\"2\"}} 1", node.id)[..],
             "etcd_server_has_leader 1",
             "meridian_members 2",
-            "meridian_test_journal 1",
+            "test_journal 1",
         ] {
             assert!(page.lines().any(|found| found == line), "{line}: {page}");
         }

@@ -9,9 +9,10 @@ use engine::{Engine, Options, Parts, SystemClock};
 use futures::FutureExt;
 use grpc::Settings;
 use journal::{Journal, MemoryJournal, MemoryObjects};
-use observe::exposition::{Exposition, Type};
+use observe::exposition::Exposition;
 use observe::journal::SharedJournal;
 use observe::metrics::Settings as MetricsSettings;
+use observe::series::Type;
 use observe::store::StoreMetrics;
 use peers::{Dialer, PeerClient};
 use server::http::Access;
@@ -66,7 +67,7 @@ impl SharedJournal for FakeJournalStatus {
     }
 
     fn expose(&self, out: &mut Exposition) {
-        out.single("meridian_test_journal", Type::Gauge, "Is here.", 1);
+        out.single("test_journal", Type::Gauge, "Is here.", 1);
     }
 }
 

@@ -2,9 +2,10 @@
 
 use journal::remote::Outage;
 use object_journal::{BucketJournal, Operation};
-use observe::exposition::{Exposition, Type};
+use observe::exposition::Exposition;
 use observe::journal::SharedJournal;
 use observe::latencies::Latencies;
+use observe::series;
 
 use super::Status;
 
@@ -23,39 +24,18 @@ impl SharedJournal for Status<BucketJournal> {
 
     fn expose(&self, out: &mut Exposition) {
         let stats = self.0.stats();
-        for (name, help, latency) in [
-            (
-                "meridian_bucket_append_duration_seconds",
-                "Time to append an entry.",
-                &stats.client.append,
-            ),
-            (
-                "meridian_bucket_tail_duration_seconds",
-                "Time to find the end of the journal for linearizable reads.",
-                &stats.client.tail,
-            ),
-        ] {
-            out.lone_histogram(name, help, latency);
-        }
-        let name = "meridian_bucket_requests_total";
-        out.head(name, Type::Counter, "Requests to the bucket of the journal.");
+        out.write_histogram(series::BUCKET_APPEND_DURATION_SECONDS, &stats.client.append);
+        out.write_histogram(series::BUCKET_TAIL_DURATION_SECONDS, &stats.client.tail);
+        out.begin(series::BUCKET_REQUESTS_TOTAL);
         for operation in Operation::ALL {
-            out.value(name, &[("operation", operation.name())], stats.requests(operation));
+            out.sample(
+                series::BUCKET_REQUESTS_TOTAL,
+                [operation.name()],
+                stats.requests(operation),
+            );
         }
-        for (name, help, value) in [
-            ("meridian_bucket_failed_requests_total", "Requests that failed.", stats.failures()),
-            (
-                "meridian_bucket_appended_bytes_total",
-                "Bytes of entries that this member has appended.",
-                stats.client.appended_bytes(),
-            ),
-            (
-                "meridian_bucket_unknown_outcomes_total",
-                "Appends whose outcome was unknown at first.",
-                stats.client.unknown_outcomes(),
-            ),
-        ] {
-            out.single(name, Type::Counter, help, value);
-        }
+        out.write(series::BUCKET_FAILED_REQUESTS_TOTAL, stats.failures());
+        out.write(series::BUCKET_APPENDED_BYTES_TOTAL, stats.client.appended_bytes());
+        out.write(series::BUCKET_UNKNOWN_OUTCOMES_TOTAL, stats.client.unknown_outcomes());
     }
 }

@@ -2,9 +2,10 @@
 
 use cosmos_journal::{CosmosJournal, Purpose, Throughput};
 use journal::remote::Outage;
-use observe::exposition::{Exposition, Type};
+use observe::exposition::Exposition;
 use observe::journal::SharedJournal;
 use observe::latencies::Latencies;
+use observe::series;
 use wire::doctor::Detail;
 
 use super::Status;
@@ -68,74 +69,32 @@ impl SharedJournal for Status<CosmosJournal> {
 
 fn latencies(journal: &CosmosJournal, out: &mut Exposition) {
     let stats = journal.stats();
-    for (name, help, latency) in [
-        (
-            "meridian_cosmos_append_duration_seconds",
-            "From sending an append to the service's answer.",
-            &stats.append,
-        ),
-        (
-            "meridian_cosmos_tail_duration_seconds",
-            "From asking where the log ends to the answer, which linearizable reads wait for.",
-            &stats.tail,
-        ),
-    ] {
-        out.lone_histogram(name, help, latency);
-    }
+    out.write_histogram(series::COSMOS_APPEND_DURATION_SECONDS, &stats.append);
+    out.write_histogram(series::COSMOS_TAIL_DURATION_SECONDS, &stats.tail);
 }
 
 fn charges(journal: &CosmosJournal, out: &mut Exposition) {
     let stats = journal.stats();
-    let name = "meridian_cosmos_requests_total";
-    out.head(name, Type::Counter, "Requests to the service, by what they were for.");
+    out.begin(series::COSMOS_REQUESTS_TOTAL);
     for purpose in Purpose::ALL {
-        out.value(name, &[("for", purpose.name())], stats.requests(purpose));
+        out.sample(series::COSMOS_REQUESTS_TOTAL, [purpose.name()], stats.requests(purpose));
     }
-    let name = "meridian_cosmos_request_units_total";
-    out.head(name, Type::Counter, "Request units that the service charged for them.");
+    out.begin(series::COSMOS_REQUEST_UNITS_TOTAL);
     for purpose in Purpose::ALL {
-        out.value(name, &[("for", purpose.name())], stats.charge(purpose));
+        out.sample(series::COSMOS_REQUEST_UNITS_TOTAL, [purpose.name()], stats.charge(purpose));
     }
-    let counters = [
-        (
-            "meridian_cosmos_throttled_total",
-            "Answers that the container's throughput is spent (429).",
-            stats.throttles(),
-        ),
-        (
-            "meridian_cosmos_appended_bytes_total",
-            "Bytes of entries that this member has appended.",
-            stats.appended_bytes(),
-        ),
-        (
-            "meridian_cosmos_unknown_outcomes_total",
-            "Appends whose outcome was unknown at first.",
-            stats.unknown_outcomes(),
-        ),
-    ];
-    for (name, help, value) in counters {
-        out.single(name, Type::Counter, help, value);
-    }
-    out.single(
-        "meridian_cosmos_throttled_seconds_total",
-        Type::Counter,
-        "Total wait that responses 429 asked for.",
-        stats.throttled_for().as_secs_f64(),
-    );
+    out.write(series::COSMOS_THROTTLED_TOTAL, stats.throttles());
+    out.write(series::COSMOS_APPENDED_BYTES_TOTAL, stats.appended_bytes());
+    out.write(series::COSMOS_UNKNOWN_OUTCOMES_TOTAL, stats.unknown_outcomes());
+    out.write(series::COSMOS_THROTTLED_SECONDS_TOTAL, stats.throttled_for().as_secs_f64());
 }
 
 fn limits(journal: &CosmosJournal, out: &mut Exposition) {
-    out.single(
-        "meridian_cosmos_spent_request_units",
-        Type::Gauge,
-        "Request units a second that this member has spent over the last seconds.",
-        journal.stats().spent_recently(),
-    );
+    out.write(series::COSMOS_SPENT_REQUEST_UNITS, journal.stats().spent_recently());
     let throughput = journal.throughput();
     let Some(most) = throughput.max_rate() else { return };
-    let name = "meridian_cosmos_throughput_request_units";
-    out.head(name, Type::Gauge, "Request units a second that the container may spend.");
-    out.value(name, &[("kind", kind(throughput))], most);
+    out.begin(series::COSMOS_THROUGHPUT_REQUEST_UNITS);
+    out.sample(series::COSMOS_THROUGHPUT_REQUEST_UNITS, [kind(throughput)], most);
 }
 
 const fn kind(throughput: Throughput) -> &'static str {
