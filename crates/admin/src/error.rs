@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 /// A refusal or a failure. Its JSON is the body of every answer that is no success.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Error"))]
 pub struct ApiError {
     /// For programs.
     pub code: Code,
@@ -16,12 +17,14 @@ pub struct ApiError {
     pub message: String,
     /// The account whose document is refused, if the request had documents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub account: Option<String>,
 }
 
 /// The kinds of [`ApiError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum Code {
     /// The request is wrong in itself.
     Invalid,

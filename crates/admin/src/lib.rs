@@ -36,3 +36,6 @@ pub use client::{AdminClient, ClientError};
 pub use error::{ApiError, Code};
 pub use request::Request;
 pub use serve::Admin;
+
+#[cfg(test)]
+mod schemas;

@@ -1,5 +1,6 @@
-//! The bodies of requests and answers, as `openapi.yaml` describes them.
+//! The bodies of requests and answers.
 //!
+//! `openapi.yaml` is generated from these types, so their doc comments are read by the API's users.
 //! Hosts and commands of different releases read these, so a field that is added needs a default.
 //! Times are in RFC 3339.
 
@@ -14,19 +15,23 @@ use crate::document::{FieldChange, Written};
 
 /// What documents change, or would change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Plan {
     /// Nothing was changed.
     pub dry_run: bool,
     /// One for each document, in their order.
     pub accounts: Vec<PlannedAccount>,
     /// What is accepted, but has no effect in this service as it is now.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// What one document changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct PlannedAccount {
     /// The account's name.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Name"))]
     pub name: String,
     /// What happens to it.
     pub action: Action,
@@ -37,6 +42,7 @@ pub struct PlannedAccount {
 /// What a document does to its account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum Action {
     /// The account is new.
     Create,
@@ -48,55 +54,68 @@ pub enum Action {
 
 /// All accounts of the service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AccountList {
     /// In the order of their names.
     pub accounts: Vec<AccountView>,
     /// The hosts that have not said what they have loaded, each with the reason.
     pub silent_hosts: BTreeMap<String, String>,
     /// Why the list may be incomplete or out of date.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// An account with its state and use. It has no secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Account"))]
 pub struct AccountView {
     /// Its name.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Name"))]
     pub name: String,
     /// Names its journal, archive and folders.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub id: AccountId,
     /// Its state in one word.
     pub state: AccountState,
     /// What is declared.
     pub document: Written,
     /// When it was created.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub created: String,
-    /// If it is deleted, until when it can be brought back.
+    /// If it is deleted, until when it can be brought back, at least.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub erase_at: Option<String>,
     /// Where its clients connect.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub endpoints: Vec<String>,
     /// It has an encryption key.
     pub is_encrypted: bool,
     /// The certificates that were issued before the last rotation are still trusted.
     pub is_rotating: bool,
-    /// Stands for the CA that signs now, so it changes with a rotation and when all is revoked.
+    /// Stands for the CA that signs now. It changes when a rotation begins and when all
+    /// certificates are revoked, so whoever holds a certificate should then get a new one.
     #[serde(default)]
     pub signer: Option<String>,
     /// As a host has last published it, which is all that is known while it is not loaded.
     #[serde(default)]
     pub last_size: Option<LastSize>,
     /// The hosts that are meant to run it, the first choice first.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub placement: Vec<String>,
     /// The regions that it declares, and then any others in which it runs.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::model::Regions"))]
     pub regions: Vec<RegionView>,
     /// Its member on each host that has one.
     pub members: BTreeMap<String, ResidentReport>,
     /// Why this may be incomplete or out of date, and what holds up its erasure.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// The size of an account that need not be loaded.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct LastSize {
     /// What counts against the quota.
     pub size_bytes: u64,
@@ -130,6 +149,7 @@ impl AccountView {
 /// The state of an account, from its record and from what the hosts report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum AccountState {
     /// No client has connected yet, so it has no store.
     New,
@@ -181,24 +201,29 @@ impl AccountState {
 
 /// An account in one region.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct RegionView {
     /// The `--region` of its hosts.
     pub name: String,
     /// Its state in one word.
     pub state: RegionState,
     /// The hosts there that are meant to run the account, or still do.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub hosts: Vec<String>,
     /// The member that leads is there.
     pub has_leader: bool,
     /// The round trip from the nearest of those hosts to the journal.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]
     pub journal_distance_seconds: Option<f64>,
     /// How much later than the leader the slowest member there has a write.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Lag"))]
     pub lag_seconds: Option<f64>,
 }
 
 /// What the copies of an account in one region are doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum RegionState {
     /// A copy serves.
     Serving,
@@ -235,23 +260,28 @@ impl RegionState {
 
 /// What one host has loaded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct HostReport {
     /// The host's name.
     pub host: String,
     /// Its members of accounts. An account whose store is missing counts as one that has failed.
     pub residents: Vec<ResidentReport>,
-    /// What holds up each of its erasures that has failed or is slow.
+    /// By account id, what holds up each of its erasures that has failed or is slow.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub erasures: BTreeMap<AccountId, String>,
     /// Its round trip to the journal.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]
     pub journal_distance_seconds: Option<f64>,
 }
 
 /// The member of one account on one host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Resident"))]
 pub struct ResidentReport {
     /// The account's id.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub id: AccountId,
     /// The account's name; empty if its record has gone.
     pub name: String,
@@ -259,7 +289,7 @@ pub struct ResidentReport {
     pub state: ResidentState,
     /// Why it has failed.
     pub failure: Option<String>,
-    /// Why it is not admitted yet. Its state is then `Loading`, which every release can read.
+    /// Why it is not admitted yet. Its state is then `loading`, which every release can read.
     #[serde(default)]
     pub obstacle: Option<String>,
     /// Known only while it serves.
@@ -275,6 +305,7 @@ pub struct ResidentReport {
 
 /// The memory of one account on one host.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct MemoryUse {
     /// That of its keys, leases, users and roles.
     pub data_bytes: u64,
@@ -305,6 +336,7 @@ impl From<&MemoryBudget> for MemoryUse {
 /// The stages of a member on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum ResidentState {
     /// It is starting.
     Loading,
@@ -331,11 +363,13 @@ impl ResidentState {
 
 /// A store as one member has it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct StoreReport {
     /// This member leads.
     pub is_leader: bool,
     /// How much later than the leader it has a write; `None` if it is the only member.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::schemas::Lag"))]
     pub lag_seconds: Option<f64>,
     /// The newest revision.
     pub revision: i64,
@@ -344,6 +378,7 @@ pub struct StoreReport {
     /// The size that counts against the quota.
     pub size_bytes: u64,
     /// `NOSPACE` and `CORRUPT`, as etcd calls them.
+    #[cfg_attr(test, schemars(with = "Vec<crate::schemas::Alarm>"))]
     pub alarms: Vec<String>,
     /// Known only to the leader, and only if the service has an archive.
     pub backup: Option<BackupReport>,
@@ -351,6 +386,7 @@ pub struct StoreReport {
 
 /// How far the continuous backup is.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct BackupReport {
     /// The newest revision that can be restored.
     pub revision: i64,
@@ -362,6 +398,7 @@ pub struct BackupReport {
 
 /// How an account's requests were held back.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Throttling {
     /// The number of waits that have ended.
     pub delayed: u64,
@@ -375,19 +412,23 @@ pub struct Throttling {
 
 /// All hosts that the catalogue knows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HostList {
     /// In the order of their names.
     pub hosts: Vec<HostView>,
     /// Why the list may be out of date.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// A host with its load.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct HostView {
     /// Its name.
     pub name: String,
     /// Whether it runs.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Presence"))]
     pub presence: Presence,
     /// It is to have no accounts.
     pub is_drained: bool,
@@ -398,10 +439,12 @@ pub struct HostView {
     pub is_observer: bool,
     /// Its round trip to the journal; `None` if it has not answered, or is the only host.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]
     pub journal_distance_seconds: Option<f64>,
     /// The version of its program.
     pub version: String,
     /// Where clients reach it.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub client_urls: Vec<String>,
     /// Where other hosts reach it.
     pub peer_url: String,
@@ -418,10 +461,13 @@ pub struct HostView {
 /// Asks for a client certificate.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct CredentialsRequest {
     /// The certificate's common name; by default `root`.
+    #[cfg_attr(test, schemars(extend("default" = "root")))]
     pub user: Option<String>,
     /// A duration with a unit; by default a year.
+    #[cfg_attr(test, schemars(extend("default" = "365d")))]
     pub valid_for: Option<String>,
     /// Sign with a new CA, and go on trusting the old one until it is revoked.
     pub rotate: bool,
@@ -429,14 +475,17 @@ pub struct CredentialsRequest {
 
 /// What a client needs to connect to an account.
 #[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Credentials {
     /// The certificate's common name.
     pub user: String,
     /// When the certificate expires.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub expires: String,
     /// Where to connect.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub endpoints: Vec<String>,
-    /// The CA of the hosts, in PEM; `None` if they have the operator's own certificates.
+    /// The CA of the hosts, in PEM; `None` if they have the operator's `--cert-file`.
     pub ca: Option<String>,
     /// The client's certificate, in PEM.
     pub certificate: String,
@@ -453,6 +502,7 @@ impl fmt::Debug for Credentials {
 /// Asks that issued certificates be no longer trusted.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Revocation {
     /// Which of them.
     pub issued: Issued,
@@ -461,9 +511,16 @@ pub struct Revocation {
 /// A choice among the certificates that the service has issued for an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum Issued {
     /// Those from before the last rotation.
     Old,
     /// Every one so far.
     All,
 }
+
+/// The regions that an account declares, and then any others in which it runs.
+#[cfg(test)]
+#[derive(schemars::JsonSchema)]
+#[allow(dead_code, reason = "it only names a schema, like the types of `schemas`")]
+pub(crate) struct Regions(Vec<RegionView>);

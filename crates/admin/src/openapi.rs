@@ -1,4 +1,4 @@
-//! Serves the description of the API, which is kept as YAML and handed out as JSON.
+//! Serves the description of the API as JSON. `routes/description.rs` generates its YAML.
 
 use config::node::{Document, Node};
 use serde_json::Value;
@@ -10,14 +10,14 @@ const SOURCE: &str = include_str!("../openapi.yaml");
 
 /// `GET /openapi.json`
 pub(crate) async fn serve(_: Call) -> Result<Reply, ApiError> {
-    Ok(Reply::json(&description()?))
+    let mut description = parse(SOURCE)?;
+    description["info"]["version"] = env!("CARGO_PKG_VERSION").into();
+    Ok(Reply::json(&description))
 }
 
-pub(crate) fn description() -> Result<Value, ApiError> {
-    let document = Document::parse(SOURCE).map_err(ApiError::internal)?;
-    let mut description = to_json(document.root);
-    description["info"]["version"] = env!("CARGO_PKG_VERSION").into();
-    Ok(description)
+pub(crate) fn parse(yaml: &str) -> Result<Value, ApiError> {
+    let document = Document::parse(yaml).map_err(ApiError::internal)?;
+    Ok(to_json(document.root))
 }
 
 fn to_json(node: Node) -> Value {

@@ -11,6 +11,7 @@ use crate::model::{AccountState, RegionView};
 
 /// What is wrong with a service, and its hosts and accounts at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Diagnosis {
     /// That of the worst finding.
     #[serde(with = "VerdictName")]
@@ -52,13 +53,17 @@ impl Diagnosis {
 
 /// A problem, which several hosts or accounts may share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Finding {
     /// What a member's finding has too. The subject names the first few hosts and accounts.
     #[serde(flatten, with = "diagnosis::finding_as_json")]
+    #[cfg_attr(test, schemars(with = "diagnosis::FindingJson<'static>"))]
     pub common: wire::doctor::Finding,
     /// All hosts that have it.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub hosts: Vec<String>,
     /// All accounts that have it.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub accounts: Vec<String>,
     /// The account's own data or clients cause it. It is then a notice, except in the diagnosis
     /// of that account.
@@ -75,10 +80,12 @@ impl From<wire::doctor::Finding> for Finding {
 
 /// Where a host keeps the stores. Holds no credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Backend {
     /// "file", "PostgreSQL", "Cosmos DB" or "bucket".
+    #[cfg_attr(test, schemars(extend("enum" = ["file", "PostgreSQL", "Cosmos DB", "bucket"])))]
     pub journal: String,
-    /// A directory or a URL.
+    /// A directory, or a URL without credentials.
     pub place: String,
     /// The URL of `--archive`.
     pub archive: Option<String>,
@@ -88,8 +95,10 @@ pub struct Backend {
 
 /// One line about encryption, as the status of a single server has it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Detail {
     /// `encryption`, `rotation`, `key` or `warning`.
+    #[cfg_attr(test, schemars(extend("enum" = ["encryption", "rotation", "key", "warning"])))]
     pub name: String,
     /// For people.
     pub text: String,
@@ -97,11 +106,13 @@ pub struct Detail {
 
 /// A host at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HostRow {
     /// Its `--name`.
     pub name: String,
     /// `up`, `drained`, `suspected`, `leaving`, `down`, or `silent` if it should answer and does
     /// not.
+    #[cfg_attr(test, schemars(with = "crate::schemas::HostState"))]
     pub state: String,
     /// Empty if it has none.
     pub region: String,
@@ -110,10 +121,12 @@ pub struct HostRow {
     pub is_observer: bool,
     /// Its round trip to the journal; `None` if it has not answered, or is the only host.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]
     pub journal_distance_seconds: Option<f64>,
     /// Its release.
     pub version: String,
     /// Where clients reach it.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub client_urls: Vec<String>,
     /// The active accounts that are placed on it.
     pub placed: usize,
@@ -125,8 +138,10 @@ pub struct HostRow {
 
 /// An account at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AccountRow {
     /// Its name.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Name"))]
     pub name: String,
     /// Its state in one word.
     pub state: AccountState,
@@ -137,9 +152,11 @@ pub struct AccountRow {
     #[serde(skip)]
     pub(crate) checks: BTreeMap<String, Severity>,
     /// The hosts on which it is placed.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub hosts: Vec<String>,
     /// The regions that it declares, and then any others in which it runs.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::model::Regions"))]
     pub regions: Vec<RegionView>,
     /// As declared.
     pub quota_bytes: u64,
@@ -150,6 +167,7 @@ pub struct AccountRow {
 
 /// The size and the load of an account. The counts begin when a host loads it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Use {
     /// What counts against the quota.
     pub size_bytes: u64,
@@ -175,6 +193,7 @@ pub struct Use {
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Verdict", rename_all = "lowercase")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Verdict"))]
 enum VerdictName {
     Healthy,
     Warning,

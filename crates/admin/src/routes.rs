@@ -1,4 +1,4 @@
-//! The table of routes. `openapi.yaml` describes each, and a test compares the two.
+//! The table of routes, from which requests are served and `openapi.yaml` is generated.
 
 use futures::future::BoxFuture;
 use http::Method;
@@ -18,41 +18,118 @@ pub(crate) struct Route {
     /// The query parameters that it takes.
     parameters: &'static [&'static str],
     pub(crate) handler: fn(Call) -> BoxFuture<'static, Result<Reply, ApiError>>,
+    /// Only the test that generates the description needs this, so the program does not have it.
+    #[cfg(test)]
+    operation: fn() -> description::Operation,
 }
 
 macro_rules! route {
-    ($method:ident $path:literal, $handler:path, $parameters:expr) => {
+    ($method:ident $path:literal, $handler:path, $parameters:expr, $operation:expr) => {
         Route {
             method: Method::$method,
             path: $path,
             parameters: &$parameters,
             handler: |call| Box::pin($handler(call)),
+            #[cfg(test)]
+            operation: || $operation,
         }
     };
 }
 
 static ROUTES: &[Route] = &[
-    route!(GET "/openapi.json", openapi::serve, []),
-    route!(POST "/v1/apply", apply::apply, ["dry_run"]),
-    route!(GET "/v1/accounts", views::list, []),
-    route!(POST "/v1/accounts", apply::create, ["dry_run"]),
-    route!(GET "/v1/accounts/{name}", views::show, []),
-    route!(PUT "/v1/accounts/{name}", apply::put, ["dry_run", "id"]),
-    route!(DELETE "/v1/accounts/{name}", deletion::delete, ["erase", "id"]),
-    route!(POST "/v1/accounts/{name}/undelete", deletion::undelete, []),
-    route!(POST "/v1/accounts/{name}/credentials", credentials::issue, ["id"]),
-    route!(POST "/v1/accounts/{name}/revoke", credentials::revoke, []),
-    route!(POST "/v1/accounts/{name}/rollback", history::rollback, ["dry_run"]),
-    route!(POST "/v1/accounts/{name}/branch", history::branch, ["dry_run"]),
-    route!(POST "/v1/accounts/{name}/restore", history::restore, ["dry_run"]),
-    route!(GET "/v1/accounts/{name}/progress", history::progress, []),
-    route!(GET "/v1/hosts", hosts::list, []),
-    route!(DELETE "/v1/hosts/{name}", hosts::forget, []),
-    route!(POST "/v1/hosts/{name}/drain", hosts::drain, []),
-    route!(POST "/v1/hosts/{name}/undrain", hosts::undrain, []),
-    route!(GET "/v1/residents", residents::list, ["account"]),
-    route!(GET "/v1/diagnosis", findings::of_service, ["account", "repeated"]),
-    route!(GET "/v1/diagnosis/host", findings::of_host, ["repeated"]),
+    route!(GET "/openapi.json", openapi::serve, [],
+        operation("describeApi", "This description")
+            .gives::<Opaque>("An OpenAPI document.")),
+    route!(POST "/v1/apply", apply::apply, ["dry_run"],
+        operation("apply", "Create or change many accounts")
+            .details("All documents are checked before any is written. Accounts that are not in \
+                the list stay as they are. After a failure, the same request does the rest.")
+            .takes::<Vec<Written>>()
+            .gives::<model::Plan>(PLAN)),
+    route!(GET "/v1/accounts", views::list, [],
+        operation("listAccounts", "All accounts, with their state and use")
+            .details("It loads no account.")
+            .gives::<model::AccountList>("The accounts.")),
+    route!(POST "/v1/accounts", apply::create, ["dry_run"],
+        operation("createAccount", "Create an account, unless its name is taken")
+            .takes::<Written>()
+            .gives::<model::Plan>(PLAN)
+            .may_create()),
+    route!(GET "/v1/accounts/{name}", views::show, [],
+        operation("showAccount", "One account, with its state and use")
+            .details("It does not load the account.")
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(PUT "/v1/accounts/{name}", apply::put, ["dry_run", "id"],
+        operation("putAccount", "Create an account, or replace its document")
+            .details("Idempotent. A field that the document leaves out gets its default.")
+            .takes::<Written>()
+            .gives::<model::Plan>(PLAN)
+            .may_create()),
+    route!(DELETE "/v1/accounts/{name}", deletion::delete, ["erase", "id"],
+        operation("deleteAccount", "Stop serving an account, and erase it after its retention")
+            .details("Idempotent. The account is gone once GET answers 404. A protected one gets \
+                409.")
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(POST "/v1/accounts/{name}/undelete", deletion::undelete, [],
+        operation("undeleteAccount", "Bring a deleted account back")
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(POST "/v1/accounts/{name}/credentials", credentials::issue, ["id"],
+        operation("issueCredentials", "Issue a client certificate with a new key")
+            .may_take::<model::CredentialsRequest>()
+            .gives::<model::Credentials>("The credentials. The service keeps no copy of the key.")),
+    route!(POST "/v1/accounts/{name}/revoke", credentials::revoke, [],
+        operation("revokeCredentials", "Stop trusting certificates that the service has issued")
+            .takes::<model::Revocation>()
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(POST "/v1/accounts/{name}/rollback", history::rollback, ["dry_run"],
+        operation("rollBackAccount", "Take an account back to an earlier state from its archive")
+            .details("Answers when the work is done, which goes on even if the client leaves. \
+                After the status 503 it may be unknown whether the rollback took effect; a \
+                dry run then shows whether the revision has jumped.")
+            .takes::<history::model::RollbackRequest>()
+            .gives::<history::model::Rollback>("What has changed, or would.")),
+    route!(POST "/v1/accounts/{name}/branch", history::branch, ["dry_run"],
+        operation("branchAccount", "Make a new account from a present or earlier state of this one")
+            .details("Answers when the work is done, which goes on even if the client leaves. The \
+                same request finishes a branch that a host's stop has interrupted.")
+            .takes::<history::model::BranchRequest>()
+            .gives::<history::model::Branch>("The new account serves.")),
+    route!(POST "/v1/accounts/{name}/restore", history::restore, ["dry_run"],
+        operation("restoreAccount",
+            "Bring back an account whose journal is lost, is damaged or has lost entries")
+            .details("Answers when the work is done, which goes on even if the client leaves. An \
+                account that serves is left as it is.")
+            .may_take::<history::model::RestoreRequest>()
+            .gives::<history::model::Restore>("What was done.")),
+    route!(GET "/v1/accounts/{name}/progress", history::progress, [],
+        operation("showProgress", "The rollback, branch or restore that writes to an account")
+            .details("For a branch, the name is that of the new account, which need not exist yet.")
+            .gives::<history::model::Progress>("The job is null if there is none.")),
+    route!(GET "/v1/hosts", hosts::list, [],
+        operation("listHosts", "All hosts, with their load")
+            .gives::<model::HostList>(HOSTS)),
+    route!(DELETE "/v1/hosts/{name}", hosts::forget, [],
+        operation("forgetHost", "Remove the record of a host that is down")
+            .gives::<model::HostList>(HOSTS)),
+    route!(POST "/v1/hosts/{name}/drain", hosts::drain, [],
+        operation("drainHost", "Begin to move all accounts off a host")
+            .details("Idempotent. The host is empty once its \"loaded\" is 0.")
+            .gives::<model::HostList>(HOSTS)),
+    route!(POST "/v1/hosts/{name}/undrain", hosts::undrain, [],
+        operation("undrainHost", "Let a host take accounts again")
+            .gives::<model::HostList>(HOSTS)),
+    route!(GET "/v1/residents", residents::list, ["account"],
+        operation("listResidents", "The members of accounts on the host that is asked")
+            .gives::<model::HostReport>("What this host has loaded.")),
+    route!(GET "/v1/diagnosis", findings::of_service, ["account", "repeated"],
+        operation("diagnose",
+            "What is wrong with the service, and its hosts and accounts at a glance")
+            .details("It loads no account, and answers also while the database or another host is \
+                unavailable.")
+            .gives::<Diagnosis>("The diagnosis.")),
+    route!(GET "/v1/diagnosis/host", findings::of_host, ["repeated"],
+        operation("observeHost", "The part of a diagnosis that one host gives to another")
+            .gives::<Opaque>("Its fields are private to the hosts.")),
 ];
 
 /// The route of a request, and what stands for `{name}` in its path.
@@ -104,37 +181,19 @@ impl Route {
 }
 
 #[cfg(test)]
+mod description;
+#[cfg(test)]
+mod yaml;
+
+#[cfg(test)]
+use {
+    self::description::{ACCOUNT, HOSTS, PLAN, operation},
+    crate::{document::Written, model, report::Diagnosis, schemas::Opaque},
+};
+
+#[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use serde_json::Value;
-
     use super::*;
-
-    #[test]
-    fn the_description_has_exactly_the_routes_and_their_parameters() {
-        let description = openapi::description().unwrap();
-        let resolve = |value: &Value| match value["$ref"].as_str() {
-            Some(reference) => description.pointer(&reference[1..]).expect(reference).clone(),
-            None => value.clone(),
-        };
-
-        let mut described = BTreeSet::new();
-        for (path, item) in description["paths"].as_object().unwrap() {
-            let operations = item.as_object().unwrap().iter();
-            for (method, operation) in operations.filter(|(key, _)| *key != "parameters") {
-                let all = operation["parameters"].as_array().into_iter().flatten().map(resolve);
-                let of_query = all.filter(|parameter| parameter["in"] == "query");
-                let names = of_query.map(|it| it["name"].as_str().unwrap().to_owned());
-                let names: Vec<String> = names.collect();
-                described.insert(format!("{} {path} {names:?}", method.to_uppercase()));
-            }
-        }
-
-        let served =
-            ROUTES.iter().map(|it| format!("{} {} {:?}", it.method, it.path, it.parameters));
-        assert_eq!(described, served.collect());
-    }
 
     #[test]
     fn a_name_is_one_segment() {

@@ -5,17 +5,19 @@
 
 use std::borrow::Cow;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wire::doctor::{Detail, Finding};
 
 use crate::verdict::severity_name;
 
 /// A [`Finding`] in a JSON document.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FindingJson<'a> {
     /// `notice`, `warning` or `critical`.
+    #[schemars(extend("enum" = ["notice", "warning", "critical"]))]
     severity: Cow<'a, str>,
-    /// The code of the rule that has found it.
+    /// The code of the rule that has found it. It is stable, while the sentences may change.
     check: Cow<'a, str>,
     /// What it is about, such as a member.
     subject: Cow<'a, str>,

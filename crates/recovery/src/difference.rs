@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state::{Auth, Checkpoint, KvRef, View};
 use wire::timeline as pb;
@@ -13,7 +14,8 @@ const MAX_PREFIXES: usize = 1_000;
 const MAX_PREFIX_BYTES: usize = 120;
 
 /// Numbers of keys, leases, users or roles.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Counts")]
 pub struct Changes {
     /// Those that only the new state has.
     pub added: u64,
@@ -47,7 +49,8 @@ impl Changes {
 }
 
 /// The changes of the keys below one prefix, such as `/registry/pods/`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct PrefixChanges {
     /// Bytes that are not UTF-8 are replaced.
     pub prefix: String,
@@ -57,7 +60,7 @@ pub struct PrefixChanges {
 }
 
 /// The changes of all but the keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Rest {
     /// A lease that both states have is changed if its time to live differs.
     pub leases: Changes,
@@ -95,8 +98,10 @@ impl Rest {
     }
 }
 
-/// All that differs between two states. Its JSON is the field `changes` of commands and answers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// All that differs between two states: the numbers of keys, in all and by prefix, and those of
+/// leases, users and roles. Its JSON is the field `changes` of commands and answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Changes")]
 pub struct Difference {
     /// Of all keys.
     #[serde(flatten)]

@@ -12,6 +12,7 @@ const NONE: &str = "none";
 
 /// One field that gets another value. The values are for people to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct FieldChange {
     /// Such as `retention.history`.
     pub field: String,

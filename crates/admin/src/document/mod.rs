@@ -8,6 +8,8 @@ mod changes;
 mod fields;
 mod read;
 #[cfg(test)]
+mod schema;
+#[cfg(test)]
 mod tests;
 mod units;
 mod written;

@@ -13,7 +13,7 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-const FIELDS: [&str; 9] = [
+pub(super) const FIELDS: [&str; 9] = [
     "name",
     "clients",
     "quota",
@@ -28,19 +28,19 @@ const FIELDS: [&str; 9] = [
 /// No request could carry more. Many documents can name one file, so their size is no limit.
 const MAX_PEM_MIB: usize = 16;
 
-const CLIENT_FIELDS: [&str; 7] =
+pub(super) const CLIENT_FIELDS: [&str; 7] =
     ["certificates", "certificate_files", "ca", "ca_file", "names", "unrestricted", "of"];
 
 /// A smaller quota is a number whose unit was forgotten.
-const MIN_QUOTA: u64 = 64 << 10;
+pub(super) const MIN_QUOTA: u64 = 64 << 10;
 /// An empty account needs half of this.
-const MIN_MEMORY: u64 = 1 << 20;
-const MAX_QUOTA: u64 = 100 << 40;
-const MAX_RATE: u32 = 100_000_000;
-const MAX_COPIES: u32 = 9;
-const MAX_REGIONS: usize = 16;
-const MAX_CERTIFICATES: usize = 2;
-const MAX_CLIENT_NAMES: usize = 64;
+pub(super) const MIN_MEMORY: u64 = 1 << 20;
+pub(super) const MAX_QUOTA: u64 = 100 << 40;
+pub(super) const MAX_RATE: u32 = 100_000_000;
+pub(super) const MAX_COPIES: u32 = 9;
+pub(super) const MAX_REGIONS: usize = 16;
+pub(super) const MAX_CERTIFICATES: usize = 2;
+pub(super) const MAX_CLIENT_NAMES: usize = 64;
 const MAX_WORD_BYTES: usize = 255;
 
 type Read<T> = Result<T, DocumentError>;

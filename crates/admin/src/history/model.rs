@@ -16,12 +16,15 @@ pub const TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Chooses a state in an account's archive. With neither a time nor a revision it is the latest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Moment {
     /// In RFC 3339, or an age such as `5m ago`.
     pub time: Option<String>,
     /// A revision of the account.
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub revision: Option<i64>,
     /// Needed only if several timelines have that state.
+    #[cfg_attr(test, schemars(range(min = 1)))]
     pub timeline: Option<u32>,
 }
 
@@ -38,10 +41,12 @@ impl From<Selection> for Moment {
 
 /// A state that was found in an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ArchivedState {
     /// Its revision.
     pub revision: i64,
     /// The time of its last entry, in RFC 3339.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub time: String,
     /// Its timeline in the archive.
     pub timeline: u32,
@@ -50,17 +55,21 @@ pub struct ArchivedState {
 /// The body of a rollback.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct RollbackRequest {
     /// The state to go back to. It needs a time or a revision.
     pub to: Moment,
     // A host of an earlier release refuses these fields, so they are left out unless they are set.
-    /// Only the keys that begin with this. With a namespace, the `--etcd-prefix` of its cluster.
+    /// Only the keys that begin with this go back, by ordinary writes. With a namespace, it is the
+    /// `--etcd-prefix` of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(length(min = 1)))]
     pub prefix: Option<String>,
     /// Only this namespace of Kubernetes, with all objects in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Of those keys, the ones that have changed after this revision are left alone.
+    /// With a prefix or a namespace, keys that have changed after this revision are left alone.
+    /// Give the `from_revision` of a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchanged_since: Option<i64>,
 }
@@ -86,8 +95,9 @@ impl RollbackRequest {
 
 /// The answer to a rollback or its preview. It has the fields of `meridian rollback -w json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rollback {
-    /// False for a preview.
+    /// False for a dry run.
     pub rolled_back: bool,
     /// The revision of the account that the earlier state was compared with.
     pub from_revision: i64,
@@ -96,6 +106,7 @@ pub struct Rollback {
     /// What going back does.
     pub changes: Difference,
     /// Reasons to check the result.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
     /// Present if the account was rolled back.
     #[serde(flatten)]
@@ -133,6 +144,7 @@ impl Rollback {
 
 /// A rollback that has taken effect.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RolledBack {
     /// The revision at which the account goes on.
     pub revision: i64,
@@ -145,16 +157,19 @@ pub struct RolledBack {
 /// The body of a branch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct BranchRequest {
     /// The name of the new account.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Name"))]
     pub name: String,
-    /// The state to copy. The latest has everything that was acknowledged before the request.
+    /// The state to copy. By default, everything that was acknowledged before the request.
     #[serde(default)]
     pub at: Moment,
 }
 
 /// The answer to a branch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Branch {
     /// The new account.
     pub name: String,
@@ -164,16 +179,20 @@ pub struct Branch {
     pub at: ArchivedState,
     /// In the answer to a dry run, what the new account would have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Difference"))]
     pub changes: Option<Difference>,
     /// Reasons to check the result.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// The body of a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct RestoreRequest {
-    /// A state of the archive to go on with, in place of the newest one of any place.
+    /// A state of the archive to go on with. By default, the newest state of the journal, the host
+    /// or the archive.
     pub at: Moment,
     /// Gives up the journal without reading it.
     pub discard_journal: bool,
@@ -181,6 +200,7 @@ pub struct RestoreRequest {
 
 /// The answer to a restore.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct Restore {
     /// The account.
     pub name: String,
@@ -189,14 +209,17 @@ pub struct Restore {
     pub outcome: Outcome,
     /// What a restore does or would do to the state in the journal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Difference"))]
     pub changes: Option<Difference>,
     /// Reasons to check the result.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
 
 /// What a restore has done to an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum Outcome {
     /// Nothing, because it serves.
     Serves,
@@ -225,6 +248,7 @@ pub enum Outcome {
 /// A place that has a state of an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub enum Place {
     /// What the journal still has.
     Journal,

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use account::Name;
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The jobs of one host, by the account that each writes to.
 pub type Jobs = Mutex<BTreeMap<Name, Job>>;
 
 /// The answer to a question for progress.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Progress {
     /// `None` if no rollback, branch or restore writes to the account.
     pub job: Option<Job>,
@@ -20,7 +22,8 @@ pub struct Progress {
 }
 
 /// A rollback, branch or restore that is under way.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Job {
     /// The host that does it.
     pub host: String,
@@ -33,8 +36,9 @@ pub struct Job {
 }
 
 /// The steps of a [`Job`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Step {
     /// It waits for the account to be loaded or stopped, or for its archive to catch up.
     Waiting,

@@ -3,7 +3,7 @@
 //! It knows the keywords that the description uses. It is stricter than JSON Schema in one point:
 //! an answer must not have a field that is not described.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Panics unless `description` allows this answer. `path` may have a query.
 pub(super) fn check(description: &Value, method: &str, path: &str, status: u16, body: &Value) {
@@ -43,7 +43,52 @@ fn resolve<'a>(description: &'a Value, value: &'a Value) -> &'a Value {
 }
 
 fn check_value(description: &Value, schema: &Value, value: &Value, place: &str) {
+    let schemas = applicable(description, schema, value, place);
+    let keyword = |name: &str| schemas.iter().find_map(|schema| schema.get(name));
+
+    for item in value.as_array().into_iter().flatten() {
+        let of_items = keyword("items").unwrap_or_else(|| panic!("{place}[] is not described"));
+        check_value(description, of_items, item, &format!("{place}[]"));
+    }
+
+    let Some(fields) = value.as_object() else { return };
+    let of_others = keyword("additionalProperties");
+    if keyword("properties").is_none() && of_others.is_none() {
+        // The description leaves the fields of this object open.
+        return;
+    }
+    for (name, field) in fields {
+        let named = schemas.iter().find_map(|schema| schema["properties"].get(name));
+        let of_field = named.or(of_others).unwrap_or(&Value::Null);
+        assert!(of_field.is_object(), "{place}.{name} is not described");
+        check_value(description, of_field, field, &format!("{place}.{name}"));
+    }
+}
+
+/// `schema`, and those of its alternatives that `value` has taken. The fields of a flattened enum
+/// are in an alternative, and the other fields of the same object are beside it.
+fn applicable<'a>(
+    description: &'a Value,
+    schema: &'a Value,
+    value: &Value,
+    place: &str,
+) -> Vec<&'a Value> {
     let schema = resolve(description, schema);
+    if let Some(mismatch) = mismatch(schema, value) {
+        panic!("{place}: {value} {mismatch}");
+    }
+
+    let mut schemas = vec![schema];
+    for choices in ["oneOf", "anyOf"].iter().filter_map(|keyword| schema[*keyword].as_array()) {
+        let taken = choices.iter().find(|it| mismatch(resolve(description, it), value).is_none());
+        let taken = taken.unwrap_or_else(|| panic!("{place}: {value} is none of {choices:?}"));
+        schemas.extend(applicable(description, taken, value, place));
+    }
+    schemas
+}
+
+/// Why `value` does not fit `schema`. Of what is inside it, only the tag of an enum counts.
+fn mismatch(schema: &Value, value: &Value) -> Option<String> {
     let has_type = |name: &Value| match name.as_str().unwrap_or_default() {
         "null" => value.is_null(),
         "boolean" => value.is_boolean(),
@@ -52,38 +97,59 @@ fn check_value(description: &Value, schema: &Value, value: &Value, place: &str) 
         "string" => value.is_string(),
         "array" => value.is_array(),
         "object" => value.is_object(),
-        _ => panic!("{place}: no known type in {schema}"),
+        _ => panic!("no known type in {schema}"),
     };
-    let types = schema["type"].as_array().map_or(std::slice::from_ref(&schema["type"]), |it| it);
-    assert!(types.iter().any(has_type), "{place}: {value} is no {}", schema["type"]);
-    if let Some(allowed) = schema["enum"].as_array() {
-        assert!(allowed.contains(value), "{place}: {value} is not among {allowed:?}");
+    let is_of_type = match &schema["type"] {
+        Value::Null if schema["oneOf"].is_array() || schema["anyOf"].is_array() => true,
+        Value::Array(names) => names.iter().any(has_type),
+        name => has_type(name),
+    };
+    if !is_of_type {
+        return Some(format!("is no {}", schema["type"]));
+    }
+    if schema["enum"].as_array().is_some_and(|allowed| !allowed.contains(value)) {
+        return Some(format!("is not among {}", schema["enum"]));
+    }
+    if schema.get("const").is_some_and(|constant| constant != value) {
+        return Some(format!("is not {}", schema["const"]));
     }
 
-    for item in value.as_array().into_iter().flatten() {
-        check_value(description, &schema["items"], item, &format!("{place}[]"));
-    }
-
-    let Some(fields) = value.as_object() else { return };
+    let fields = value.as_object()?;
     for name in schema["required"].as_array().into_iter().flatten() {
-        assert!(fields.contains_key(name.as_str().unwrap()), "{place} lacks {name}");
+        let name = name.as_str().unwrap();
+        let Some(field) = fields.get(name) else { return Some(format!("lacks {name}")) };
+        if schema["properties"][name].get("const").is_some_and(|tag| tag != field) {
+            return Some(format!("has another {name}"));
+        }
     }
-    let is_opaque = schema["properties"].is_null() && schema["additionalProperties"].is_null();
-    for (name, field) in fields.iter().filter(|_| !is_opaque) {
-        let of_field = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
-        assert!(of_field.is_object(), "{place}.{name} is not described");
-        check_value(description, of_field, field, &format!("{place}.{name}"));
-    }
+    None
 }
 
 #[test]
 #[should_panic(expected = "GET /a/b: 200.extra is not described")]
 fn a_field_that_is_not_described_is_noticed() {
-    use serde_json::json;
-
     let schema = json!({ "type": "object", "properties": { "known": { "type": "integer" } } });
     let response = json!({ "content": { "application/json": { "schema": schema } } });
     let description =
         json!({ "paths": { "/a/{name}": { "get": { "responses": { "200": response } } } } });
     check(&description, "GET", "/a/b", 200, &json!({ "known": 1, "extra": 2 }));
+}
+
+#[test]
+#[should_panic(expected = "answer.size is not described")]
+fn a_field_of_another_alternative_is_noticed() {
+    let variant = |tag: &str, field: &str| {
+        let properties =
+            json!({ "kind": { "type": "string", "const": tag }, field: { "type": "integer" } });
+        json!({ "type": "object", "properties": properties, "required": ["kind"] })
+    };
+    let schema = json!({
+        "type": "object",
+        "properties": { "name": { "type": ["string", "null"] } },
+        "oneOf": [variant("file", "size"), variant("folder", "entries")],
+    });
+
+    let folder = json!({ "name": null, "kind": "folder", "entries": 1 });
+    check_value(&Value::Null, &schema, &folder, "valid");
+    check_value(&Value::Null, &schema, &json!({ "kind": "folder", "size": 1 }), "answer");
 }
