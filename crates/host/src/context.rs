@@ -12,7 +12,7 @@ use config::Url;
 use fairness::Scheduler;
 use parking_lot::Mutex;
 use peers::Network;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::catalogue::Catalogue;
@@ -103,8 +103,10 @@ pub(crate) struct Context {
     pub(crate) pool: MemoryPool,
     /// The budgets of the accounts that have a member or a client here.
     budgets: Mutex<BTreeMap<AccountId, Weak<MemoryBudget>>>,
-    /// The sizes of accounts that have been unloaded, until they are published.
+    /// The sizes of accounts that have been unloaded or deleted, until they are published.
     pub(crate) last_measurements: Mutex<BTreeMap<AccountId, Measurement>>,
+    /// Notified for each new one of those.
+    pub(crate) has_measured: Notify,
     /// When this process found that the one before it had not stopped in order.
     pub(crate) crash_noticed: OnceLock<Instant>,
 }
@@ -124,6 +126,7 @@ impl Context {
             pool,
             budgets: Mutex::default(),
             last_measurements: Mutex::default(),
+            has_measured: Notify::new(),
             crash_noticed: OnceLock::new(),
             link_shares: Shares::new(parts.incoming_links),
             parts,

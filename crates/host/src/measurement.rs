@@ -30,8 +30,12 @@ impl Measurement {
         }
     }
 
+    /// The keys count however few they are, because the account is listed with the published number
+    /// after a crash of its host, and must not look empty then.
     pub(crate) fn differs_much_from(&self, known: &Footprint) -> bool {
-        known.size.is_none_or(|size| differ(size.bytes, self.size.bytes, LEAST_BYTES))
+        let Some(size) = known.size else { return true };
+        differ(size.bytes, self.size.bytes, LEAST_BYTES)
+            || differ(size.keys, self.size.keys, 1)
             || differ(known.data_memory, self.data_memory, LEAST_BYTES / 4)
             || differ(known.client_memory, self.client_memory, LEAST_BYTES)
     }
@@ -54,4 +58,22 @@ impl Measurement {
 /// True if two figures differ by `least` and by an eighth.
 pub(crate) fn differ(one: u64, other: u64, least: u64) -> bool {
     one.abs_diff(other) >= least.max(one.max(other) / 8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_keys(keys: u64) -> Measurement {
+        let size = Size { bytes: 30 * keys, keys };
+        Measurement { size, data_memory: 0, client_memory: 0, loaded_memory: 0 }
+    }
+
+    #[test]
+    fn a_few_keys_are_much_only_for_a_small_account() {
+        let published = |keys| with_keys(keys).put_into(&Footprint::default());
+        assert!(with_keys(2).differs_much_from(&published(0)));
+        assert!(!with_keys(2).differs_much_from(&published(2)));
+        assert!(!with_keys(1002).differs_much_from(&published(1000)));
+    }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use account::{Account, AccountId, AccountKey, Change, Contents, Throughput};
+use account::{Account, AccountId, AccountKey, Change, Contents, Phase, Throughput};
 use budget::Seat;
 use engine::Engine;
 use engine::replication::Role;
@@ -234,12 +234,16 @@ impl Residence {
         *self.entry.peer_door.lock() = Some(door.clone());
         let mut ending = None;
         let serve = async {
+            let engine = door.services().engine.clone();
             let ended = self.serve(&orders, door).await;
             // From here on visitors wait, instead of entering a member that is stopping.
             self.entry.state.send_replace(match ended {
                 Ok(Departure::Restart) | Err(_) => ResidentState::Loading,
                 Ok(_) => ResidentState::Leaving,
             });
+            if let Ok(departure) = &ended {
+                self.leave_measurement(departure, &engine);
+            }
             ending = Some(ended);
             "its host has stopped it"
         };
@@ -250,6 +254,25 @@ impl Residence {
             (Some(ending), _) => ending,
             (None, Stopped::Removed) => Err(Obstacle::Failed("its member was removed".to_owned())),
             (None, _) => Ok(Departure::Restart),
+        }
+    }
+
+    /// Has the exact size published if no other member will go on measuring the account. Call it
+    /// once the entry is closed, because the size of an open one is published only coarsely.
+    fn leave_measurement(&self, departure: &Departure, engine: &Engine) {
+        let contents = self.context.catalogue.contents();
+        let account = contents.account_by_id(self.entry.id);
+        let is_deleted = account.is_some_and(|it| matches!(it.phase, Phase::Deleted { .. }));
+        let is_last = match departure {
+            Departure::Idle => true,
+            Departure::Unwanted => is_deleted && engine.cluster().role() == Role::Leader,
+            Departure::Moved(_) | Departure::Restart => false,
+        };
+
+        if is_last {
+            let last = Measurement::of(&self.entry, engine);
+            self.context.last_measurements.lock().insert(self.entry.id, last);
+            self.context.has_measured.notify_one();
         }
     }
 
@@ -388,11 +411,7 @@ impl Residence {
             tokio::select! {
                 biased;
                 () = self.orders_changed(&orders) => {}
-                () = &mut idle => {
-                    let last = Measurement::of(&self.entry, &engine);
-                    self.context.last_measurements.lock().insert(self.entry.id, last);
-                    return Ok(Departure::Idle);
-                }
+                () = &mut idle => return Ok(Departure::Idle),
                 departure = duty => return Ok(departure),
             }
         }

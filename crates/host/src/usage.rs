@@ -6,9 +6,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use account::capacity::{self, Carried};
-use account::{AccountId, Change, Contents, Footprint, HostLoad};
+use account::{AccountId, Change, Contents, Footprint, HostLoad, Phase};
 use engine::replication::Role;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 use crate::catalogue::CatalogueError;
 use crate::context::Context;
@@ -42,7 +42,13 @@ pub(crate) async fn keep_published(context: &Context) -> Infallible {
     let mut work = Work { units: BTreeMap::new(), rates: BTreeMap::new(), at: Instant::now() };
     let mut next_relief = Instant::now();
     loop {
-        sleep(INTERVAL).await;
+        // An account that has stopped is listed with its published size, so that one cannot wait.
+        let due = Instant::now() + INTERVAL;
+        while Instant::now() < due && timeout_at(due, context.has_measured.notified()).await.is_ok()
+        {
+            drop(publish(context, None, Precision::Coarse).await);
+        }
+
         let load = work.measure(context);
         let is_published = publish(context, Some(load), Precision::Coarse).await.is_ok();
         if is_published && Instant::now() >= next_relief && relieve(context, &load, &work).await {
@@ -120,7 +126,10 @@ async fn publish(
             let known = contents.footprint(*id);
             let is_due = measurement.differs_much_from(&known)
                 || matches!(precision, Precision::Exact) && known.size != Some(measurement.size);
-            if is_due && context.orders(contents, *id).is_some() {
+            let keeps_store = contents.account_by_id(*id).is_some_and(|account| {
+                matches!(account.phase, Phase::Active | Phase::Deleted { .. })
+            });
+            if is_due && keeps_store {
                 changes.push(Change::Footprint(*id, Some(measurement.put_into(&known))));
             }
         }

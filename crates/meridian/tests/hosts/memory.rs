@@ -231,6 +231,20 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
 }
 
 #[tokio::test]
+async fn a_deleted_account_is_listed_with_its_last_size() {
+    let host = Host::start(&[]);
+    let shop = host.create("shop").await;
+    let mut client = host.connect(&shop).await;
+    client.put("key", "small").await;
+    host.until("shop", |account| account["last_size"]["keys"] == 1).await;
+
+    // This change is too small to be published while the account serves.
+    client.put("key", &"v".repeat(5000)).await;
+    host.call("DELETE", "/v1/accounts/shop", Value::Null).await;
+    host.until("shop", |account| account["last_size"]["size_bytes"].as_u64() >= Some(5000)).await;
+}
+
+#[tokio::test]
 async fn an_unloaded_account_is_listed_with_its_size() {
     let host = Host::start(&[]);
     let shop = host.create("shop").await;
