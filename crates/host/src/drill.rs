@@ -95,8 +95,9 @@ impl<'a> Service<'a> {
     }
 }
 
-/// The accounts that a recovery of the service brings back.
+/// The accounts that a recovery of the service must be able to bring back. A deleted one is among
+/// them until it is erased, because after an undelete it is restored as any other.
 pub fn accounts(contents: &Contents) -> impl Iterator<Item = &Account> {
-    let is_wanted = |account: &&Account| matches!(account.phase, Phase::Active | Phase::Filling);
+    let is_wanted = |account: &&Account| account.phase != Phase::Erasing;
     contents.accounts().map(|account| &**account).filter(is_wanted)
 }

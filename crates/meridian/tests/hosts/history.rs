@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tonic::Code;
 use wire::etcdserverpb as pb;
 
+use super::commands::says;
 use super::diagnosis::{clears, finds};
 use super::isolation::enable_authentication;
 use super::support::{Credentials, Host, Setup, get};
@@ -307,6 +308,19 @@ async fn either_host_rolls_back_and_branches_and_an_unfinished_branch_is_repeate
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_waits_until_the_host_that_had_the_account_is_marked_down() {
+    let bucket = Bucket::start().await;
+    let lost = start_on(&bucket);
+    let shop = create_archived(&lost, "shop").await;
+
+    // Nobody has seen this host end, so the catalogue still lists it as up.
+    let _setup = lost.stop("KILL");
+    let host = start_on(&bucket);
+    says(&host, "account restore --all", "shop");
+    assert_eq!(read(&host, &shop).await, "first");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_shared_journal_that_is_lost_cut_or_damaged_is_restored() {
     let bucket = Bucket::start().await;
     let host = start_on(&bucket);
@@ -456,6 +470,8 @@ async fn a_drill_of_a_service_recovers_each_account_and_names_the_one_that_it_ca
     create_archived(&host, "shop").await;
     create_archived(&host, "bank").await;
     host.create("unused").await;
+    create_archived(&host, "gone").await;
+    host.call("DELETE", "/v1/accounts/gone", Value::Null).await;
     let bank = id_of(&host, "bank").await;
     let setup = host.stop("TERM");
 
@@ -475,7 +491,10 @@ async fn a_drill_of_a_service_recovers_each_account_and_names_the_one_that_it_ca
     let account =
         |name| report["accounts"].as_array().unwrap().iter().find(|it| it["name"] == name);
     assert_eq!(account("shop").unwrap()["keys"], 1);
+    assert_eq!(account("shop").unwrap().get("deleted"), None);
     assert_eq!(account("unused").unwrap()["unused"], true);
+    assert_eq!(account("gone").unwrap()["keys"], 1);
+    assert_eq!(account("gone").unwrap()["deleted"], true);
     assert!(files_with(&dir.join("copy"), "first").is_empty() && dir.join("copy/shop").is_dir());
 
     // The catalogue has the keys of the CAs.

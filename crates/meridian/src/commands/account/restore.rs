@@ -1,10 +1,13 @@
 //! `meridian account restore`: brings back accounts whose journals are lost, are damaged, or have
 //! lost entries.
 
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
 use account::Name;
 use admin::history::model::{Outcome, Place, Restore, RestoreRequest};
 use admin::model::{AccountList, AccountState, AccountView};
-use admin::{AdminClient, Request};
+use admin::{AdminClient, ClientError, Request};
 use basics::counted;
 use serde::Serialize;
 
@@ -19,6 +22,10 @@ const EXAMPLES: &str = "\
 Examples:
   meridian account restore shop
   meridian account restore --all";
+
+/// How long the command waits for hosts that do not answer, and the pause between two looks.
+const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+const SILENCE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Bring back an account whose journal is lost or damaged
 ///
@@ -74,7 +81,8 @@ impl RestoreFlags {
 
 impl Task for RestoreTask {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let Some(name) = &self.name else { return self.restore_all(admin, console) };
+        let list = await_silent_hosts(admin, console)?;
+        let Some(name) = &self.name else { return self.restore_all(&list, admin, console) };
         let answer = self.restore(name.as_str(), admin, console)?;
         console.result("", &answer);
         Ok(())
@@ -83,8 +91,12 @@ impl Task for RestoreTask {
 
 impl RestoreTask {
     /// One account that cannot be restored does not keep the others from it.
-    fn restore_all(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let list: AccountList = admin.call(Request::get("/v1/accounts"))?;
+    fn restore_all(
+        &self,
+        list: &AccountList,
+        admin: &AdminClient,
+        console: &mut Console<'_>,
+    ) -> Result<(), String> {
         let mut answers = Vec::new();
         let mut failed = Vec::new();
         for account in list.accounts.iter().filter(|account| can_be_restored(account)) {
@@ -124,6 +136,34 @@ impl RestoreTask {
             console.say("nothing was changed");
         }
         Ok(answer)
+    }
+}
+
+/// Lists the accounts once every host answers or is marked down, or after [`SILENCE_LIMIT`].
+///
+/// A restore needs all hosts that are listed as running. A catalogue that was itself restored lists
+/// those of the lost service so, until the new ones have probed them for a few seconds.
+fn await_silent_hosts(
+    admin: &AdminClient,
+    console: &mut Console<'_>,
+) -> Result<AccountList, ClientError> {
+    let deadline = Instant::now() + SILENCE_LIMIT;
+    let mut named = BTreeSet::new();
+    loop {
+        let list: AccountList = admin.call(Request::get("/v1/accounts"))?;
+        if list.silent_hosts.is_empty() || Instant::now() >= deadline {
+            return Ok(list);
+        }
+
+        for host in list.silent_hosts.keys() {
+            if named.insert(host.clone()) {
+                drop(writeln!(
+                    console.err,
+                    "waiting until the host {host} answers or is marked down"
+                ));
+            }
+        }
+        std::thread::sleep(SILENCE_PAUSE);
     }
 }
 

@@ -60,6 +60,9 @@ pub(super) struct Recency {
 #[derive(Serialize)]
 pub(super) struct AccountJson {
     pub(super) name: String,
+    /// It is deleted, and can still be brought back. Absent for any other.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) deleted: bool,
     #[serde(flatten)]
     pub(super) outcome: AccountOutcome,
 }

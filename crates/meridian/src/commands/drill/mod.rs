@@ -6,6 +6,7 @@ mod json;
 use std::path::Path;
 use std::time::Instant;
 
+use account::Phase;
 use backup::{Store, timestamp};
 use basics::{counted, human_size, shell_word};
 use diagnosis::period;
@@ -105,26 +106,28 @@ impl Arguments {
         for account in drill::accounts(&contents) {
             let name = account.name().as_str();
             let folder = self.data_dir.as_ref().map(|folder| folder.join(name));
-            progress.say(&format!("recovering {name}"));
+            let deleted = matches!(account.phase, Phase::Deleted { .. });
+            let label = if deleted { format!("{name} (deleted)") } else { name.to_owned() };
+            progress.say(&format!("recovering {label}"));
             let recovered =
                 service.recover(drill, account, self.selection.target, folder.as_deref(), progress);
             let outcome = match recovered {
                 Ok(Some(recovered)) => {
-                    lines.extend(describe(name, &recovered));
+                    lines.extend(describe(&label, &recovered));
                     last_kept = folder;
                     AccountOutcome::Recovered(recovered_json(recovered))
                 }
                 Ok(None) => {
-                    lines.push(format!("{name} had never been used"));
+                    lines.push(format!("{label} had never been used"));
                     AccountOutcome::Unused { unused: true }
                 }
                 Err(why) => {
-                    lines.push(format!("{name} was NOT recovered: {why}"));
+                    lines.push(format!("{label} was NOT recovered: {why}"));
                     failed.push(name);
                     AccountOutcome::Failed { error: why.0 }
                 }
             };
-            accounts.push(AccountJson { name: name.to_owned(), outcome });
+            accounts.push(AccountJson { name: name.to_owned(), deleted, outcome });
         }
 
         let seconds = began.elapsed().as_secs_f64();
