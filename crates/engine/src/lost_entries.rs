@@ -79,12 +79,10 @@
 //!
 //! `docs/operate/recover.md` tells the operator what to do in these cases.
 
-use std::path::Path;
-
 use journal::remote::EntryId;
 use journal::{Journal, Slot};
 use storage::entries::tail;
-use storage::{OpenError, checkpoint};
+use storage::{DiskPath, OpenError, checkpoint};
 
 /// Fails with [`Diverged`](journal::JournalError::Diverged) if the journal lacks what this member
 /// had applied before its restart: the entry that `folder` records, or the slot of its
@@ -94,7 +92,7 @@ use storage::{OpenError, checkpoint};
 /// with the entries of another history, and the files may be the last copy of what is lost.
 pub(crate) async fn check_after_restart(
     journal: &dyn Journal,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     checkpoint: Slot,
 ) -> Result<(), OpenError> {
     // The request for the tail makes the client compare. Its answer is not needed.
@@ -106,7 +104,7 @@ pub(crate) async fn check_after_restart(
 /// must include one for the tail.
 pub(crate) async fn remember_after_restart(
     journal: &dyn Journal,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     checkpoint: Slot,
 ) -> Result<(), OpenError> {
     // The older goes first, because the client ignores an entry below the newest that it knows. A

@@ -20,7 +20,7 @@ use state::{MemberId, State};
 use storage::checkpoint::{self, Checkpointer, Written};
 use storage::damage::{self, Admission, Copies, Scrubber};
 use storage::values::Mover;
-use storage::{Guarded, OpenError, Spawner};
+use storage::{DiskPath, Guarded, OpenError, Spawner};
 
 use crate::clock::Clock;
 use crate::commit::{self, Applier, Continuity, Node, Shared};
@@ -111,10 +111,11 @@ impl Engine {
     async fn assemble(parts: Parts) -> Result<(Self, Tasks), OpenError> {
         let began = parts.clock.monotonic();
         let Entered { found, member, copies, continuity, lacks_claim } = parts.enter().await?;
-        let Parts { journal, checkpoints, clock, spawner, cluster, observer, options, .. } = parts;
+        let checkpoints = parts.folder();
+        let Parts { journal, clock, spawner, cluster, observer, options, .. } = parts;
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
         let objects = objects.or_else(|| options.later_objects.clone());
-        let folder = checkpoints.as_deref();
+        let folder = checkpoints.as_ref();
 
         let state = found.state;
         let checkpoint = found.checkpoint;
@@ -124,7 +125,7 @@ impl Engine {
         let alone = if cluster.is_none() { folder } else { None };
         let admission = Admission::new(Arc::clone(&spawner), alone, &options.encryption, &state);
         let scrubber = Scrubber::new(&found.values, &options.storage(), copies, &spawner);
-        let notebook = Notebook::new(folder, Arc::clone(&spawner));
+        let notebook = Notebook::new(checkpoints.as_deref(), Arc::clone(&spawner));
         let checkpointer = Checkpointer::new(
             checkpoints,
             Arc::clone(&journal),
@@ -184,6 +185,11 @@ impl Engine {
 }
 
 impl Parts {
+    fn folder(&self) -> Option<DiskPath> {
+        let path = self.checkpoints.as_ref()?;
+        Some(DiskPath::new(Arc::clone(&self.options.disk), path))
+    }
+
     /// Recovers, joins and claims. Begins again if a new timeline replaces the state meanwhile, or
     /// the leader trims the entries that this process has yet to read.
     async fn enter(&self) -> Result<Entered, OpenError> {
@@ -201,7 +207,8 @@ impl Parts {
     async fn try_to_enter(&self) -> Result<Entered, OpenError> {
         let Self { journal, clock, spawner, cluster, options, .. } = self;
         let objects = cluster.as_ref().map(|cluster| Arc::clone(&cluster.objects));
-        let folder = self.checkpoints.as_deref();
+        let folder = self.folder();
+        let folder = folder.as_ref();
         let own_level = options.level;
         let any_objects = objects.clone().or_else(|| options.later_objects.clone());
         let copies =

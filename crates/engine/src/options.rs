@@ -7,7 +7,7 @@ use budget::MemoryBudget;
 use encryption::Encryption;
 use futures::future::BoxFuture;
 use journal::FailureSignal;
-use journal::file::Reserve;
+use journal::file::{Disk, RealDisk, Reserve};
 use state::{Level, View};
 use storage::values::ValueOptions;
 use storage::{Archive, OpenError};
@@ -42,6 +42,8 @@ pub struct Options {
     /// The highest level that this member declares. A lower one than the newest holds the cluster
     /// back, so that it can return to programs of that level.
     pub level: Level,
+    /// The disk of the checkpoints and value files. The default is the real one.
+    pub disk: Arc<dyn Disk>,
     /// The disk space that is held back for deletes. The caller gives the same one to a file
     /// journal.
     pub reserve: Reserve,
@@ -93,6 +95,7 @@ impl Default for Options {
             auto_compaction: AutoCompaction::Off,
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
+            disk: Arc::new(RealDisk),
             reserve: Reserve::default(),
             values: ValueOptions::default(),
             budget: None,

@@ -24,7 +24,7 @@ use std::time::Instant;
 use boxed::boxed;
 use encryption::Encryption;
 use futures::future::{OptionFuture, join};
-use journal::file::{Disk, RealDisk, Reserve};
+use journal::file::Reserve;
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
@@ -32,7 +32,7 @@ use storage::checkpoint::{self, Written, base, repaired, salvaged};
 use storage::damage::{Copies, spare};
 use storage::entries::{check_origin, check_stored, decode, object_names, read, tail};
 use storage::values::{DAMAGED, ValueFolder, fetch_awaited};
-use storage::{OpenError, ProgressLog, REPLACE, Spawner};
+use storage::{DiskPath, OpenError, ProgressLog, REPLACE, Spawner};
 use tokio::sync::oneshot;
 
 use crate::append::append_and_note;
@@ -105,7 +105,7 @@ impl Opening {
 /// command.
 pub(crate) async fn recover_member(
     journal: &dyn Journal,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     objects: Option<&Arc<dyn Objects>>,
     copies: Option<&Copies>,
     spawner: &dyn Spawner,
@@ -179,9 +179,9 @@ pub(crate) async fn recover_member(
 }
 
 /// False if `folder` is known to hold nothing.
-fn has_files(folder: &Path) -> bool {
-    match std::fs::read_dir(folder) {
-        Ok(mut entries) => entries.next().is_some(),
+fn has_files(folder: &DiskPath) -> bool {
+    match folder.list() {
+        Ok(entries) => !entries.is_empty(),
         Err(_) => folder.exists(),
     }
 }
@@ -189,7 +189,7 @@ fn has_files(folder: &Path) -> bool {
 /// Removes the member's files if they are known to be of no use before they are read.
 async fn clear_unusable(
     journal: &dyn Journal,
-    folder: &Path,
+    folder: &DiskPath,
     objects: Option<&dyn Objects>,
     listed: &[String],
 ) -> Result<(), OpenError> {
@@ -200,7 +200,7 @@ async fn clear_unusable(
     }
 
     // The previous run has left a note if it found damage.
-    if let Ok(damage) = std::fs::read_to_string(folder.join(DAMAGED))
+    if let Ok(damage) = folder.join(DAMAGED).read_to_string()
         && has_room_for_copy(folder)
     {
         discard(journal, Some(folder), objects, damage.trim_end()).await?;
@@ -212,7 +212,7 @@ async fn clear_unusable(
 /// objects of a shared journal.
 fn prepare_to_serve(
     mut recovered: Recovered,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     listed: Option<&[String]>,
     options: &Options,
 ) -> Result<Recovered, OpenError> {
@@ -275,10 +275,10 @@ fn damage_of(
 /// True unless the disk is known to be too small for a second copy of the files in `folder`. A
 /// member that can start with damaged values must not give up its files for a download that then
 /// does not fit.
-fn has_room_for_copy(folder: &Path) -> bool {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let bytes: u64 = entries.flat_map(|entry| entry.metadata()).map(|file| file.len()).sum();
-    RealDisk.available(folder).is_none_or(|available| available >= bytes)
+fn has_room_for_copy(folder: &DiskPath) -> bool {
+    let entries = folder.list().unwrap_or_default();
+    let bytes: u64 = entries.iter().flat_map(DiskPath::metadata).map(|file| file.bytes).sum();
+    folder.available().is_none_or(|available| available >= bytes)
 }
 
 /// Replaces a standalone member's damaged files by a copy. After an error they are as they were.
@@ -306,7 +306,7 @@ async fn replace_checkpoint(
 /// so.
 async fn discard(
     journal: &dyn Journal,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     objects: Option<&dyn Objects>,
     damage: &str,
 ) -> Result<bool, OpenError> {
@@ -326,7 +326,7 @@ async fn discard(
 #[boxed]
 pub async fn recover(
     journal: &dyn Journal,
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     objects: Option<&dyn Objects>,
     own_level: Level,
     encryption: &Encryption,
@@ -390,7 +390,7 @@ pub async fn recover(
                 let cause = format!(
                     "the journal begins at slot {first}, and the checkpoint that reaches it is \
                      missing from {}",
-                    folder.unwrap_or(Path::new("the data directory")).display()
+                    folder.map_or(Path::new("the data directory"), |folder| folder).display()
                 );
                 return Err(OpenError::damaged_with_remedy(cause, REPLACE));
             }
@@ -408,7 +408,7 @@ pub async fn recover(
 async fn fetch(
     journal: &dyn Journal,
     objects: &dyn Objects,
-    folder: &Path,
+    folder: &DiskPath,
     after: Slot,
     listed: Option<Slot>,
     reserve: &Reserve,
@@ -434,7 +434,7 @@ async fn fetch(
 }
 
 /// The slot of the newest checkpoint in `folder`; 0 if there is none.
-fn newest_checkpoint_slot(folder: Option<&Path>) -> Slot {
+fn newest_checkpoint_slot(folder: Option<&DiskPath>) -> Slot {
     let newest = folder.and_then(|folder| checkpoint::newest(folder).ok().flatten());
     newest.and_then(|path| checkpoint::slot_of(&path)).unwrap_or_default()
 }
@@ -525,7 +525,7 @@ async fn replay_timeline(
 /// The state of the newest checkpoint, and what is known of its file. `loaded` receives the bytes
 /// done and the total.
 pub fn from_checkpoint(
-    folder: Option<&Path>,
+    folder: Option<&DiskPath>,
     encryption: &Encryption,
     values: &mut ValueFolder,
     loaded: &mut dyn FnMut(u64, u64),
@@ -538,11 +538,11 @@ pub fn from_checkpoint(
     };
 
     let file = path.metadata().map_err(failed)?;
-    let at = file.modified().ok().map(timestamp);
-    let mut progress = ProgressLog::new("loading the checkpoint", file.len());
+    let at = file.modified.map(timestamp);
+    let mut progress = ProgressLog::new("loading the checkpoint", file.bytes);
     let loaded = checkpoint::load(&path, encryption, values, &mut |done| {
-        progress.update(file.len().saturating_sub(done));
-        loaded(done, file.len());
+        progress.update(file.bytes.saturating_sub(done));
+        loaded(done, file.bytes);
     })?;
     if let Some(repair) = loaded.repair {
         tracing::warn!(damage = repair.damage, "repaired the checkpoint from its parity");
@@ -554,7 +554,7 @@ pub fn from_checkpoint(
     let state = loaded.state;
     let full_due_in = loaded.manifest.map(|manifest| manifest.full_due_in);
     let written =
-        Written { slot: state.slot(), bytes: file.len(), full_due_in, at, ..Written::default() };
+        Written { slot: state.slot(), bytes: file.bytes, full_due_in, at, ..Written::default() };
     Ok((state, written))
 }
 

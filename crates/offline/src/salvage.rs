@@ -12,7 +12,7 @@
 //! can have reached.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use boxed::boxed;
@@ -30,7 +30,7 @@ use storage::checkpoint::salvaged;
 use storage::damage::spare;
 use storage::entries::check_stored;
 use storage::values::{DAMAGED, FailedReads, ValueFolder};
-use storage::{OpenError, REPLACE};
+use storage::{DiskPath, OpenError, REPLACE};
 
 use crate::data_dir::DataDir;
 use crate::data_dir::names::CHECKPOINTS;
@@ -61,7 +61,7 @@ pub struct Salvage {
     journal: Arc<dyn Journal>,
     /// The same journal without encryption.
     files: Arc<dyn Journal>,
-    folder: PathBuf,
+    folder: DiskPath,
     encryption: Encryption,
     state: State,
     failed_reads: FailedReads,
@@ -98,7 +98,7 @@ impl Salvage {
         let mut salvage = Self {
             journal: encryption.journal(Arc::clone(&files)),
             files,
-            folder: dir.join(CHECKPOINTS),
+            folder: DiskPath::real(dir.join(CHECKPOINTS)),
             encryption: encryption.clone(),
             state: State::new(),
             failed_reads: FailedReads::default(),
@@ -127,7 +127,7 @@ impl Salvage {
         self.state = State::new();
         let mut values = ValueFolder::temporary();
         self.failed_reads = values.failed_reads().clone();
-        let folder = Some(self.folder.as_path());
+        let folder = Some(&self.folder);
         let (mut state, written) =
             recover::from_checkpoint(folder, &self.encryption, &mut values, &mut |_, _| {})?;
         check_stored(state.cluster().level(), Level::NEWEST, "the checkpoint")?;
@@ -280,7 +280,7 @@ pub struct Assumed {
 pub struct History {
     journal: Arc<dyn Journal>,
     files: Arc<dyn Journal>,
-    folder: PathBuf,
+    folder: DiskPath,
     encryption: Encryption,
     /// The entry for the last slot of the assumed state.
     empty: Entry,
@@ -325,7 +325,7 @@ fn forget_damage(folder: &Path) {
 /// # Errors
 /// If the directory cannot be written.
 pub async fn finish_interrupted(dir: &Path, journal: &FileJournal) -> Result<(), OpenError> {
-    salvaged::install(&dir.join(CHECKPOINTS), journal).await
+    salvaged::install(&DiskPath::real(dir.join(CHECKPOINTS)), journal).await
 }
 
 /// Explains damage after which the store's keys are not known.

@@ -4,8 +4,7 @@
 //! leader. The append is the one step that changes the store. All before it can be left lying, and
 //! all after it only helps members to follow, so an interrupted command is simply run again.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use journal::{Journal, Objects};
 use state::{
     Base, Checkpoint, Command, FirstRevision, Identity, Level, Slot, State, Superseded, Timeline,
 };
+use storage::DiskPath;
 use storage::checkpoint::base::{self, Bases};
 use storage::checkpoint::{self, Written, repaired};
 use storage::entries::tail;
@@ -57,7 +57,7 @@ pub struct SharedStore {
 pub struct OpenStore {
     store: SharedStore,
     state: State,
-    scratch: PathBuf,
+    scratch: DiskPath,
 }
 
 impl OpenStore {
@@ -68,6 +68,7 @@ impl OpenStore {
     /// If the journal or its checkpoints cannot be read.
     #[boxed]
     pub async fn open(store: SharedStore, scratch: &Path) -> Result<Self, StoreError> {
+        let scratch = &DiskPath::real(scratch);
         clear(scratch)?;
         let found = recover::recover(
             &*store.journal,
@@ -209,12 +210,12 @@ impl OpenStore {
     }
 }
 
-fn clear(scratch: &Path) -> Result<(), StoreError> {
+fn clear(scratch: &DiskPath) -> Result<(), StoreError> {
     base::clear(scratch);
     if !scratch.exists() {
         return Ok(());
     }
-    fs::remove_dir_all(scratch).map_err(|error| StoreError::io(scratch, &error))
+    scratch.remove_tree().map_err(|error| StoreError::io(scratch, &error))
 }
 
 fn failed(error: impl std::fmt::Display) -> StoreError {

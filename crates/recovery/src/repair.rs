@@ -16,6 +16,7 @@ use journal::{Journal, JournalError};
 use offline::restore::StoreError;
 use offline::timeline::{Begun, OpenStore, SharedStore};
 use state::{KvRef, Revision, Slot, State, View};
+use storage::DiskPath;
 use storage::checkpoint::{self, PRESERVED, repaired};
 
 use crate::difference::Difference;
@@ -126,6 +127,7 @@ impl Repair {
     /// [`StoreError`] if one of the two cannot be read.
     #[boxed]
     pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
+        let folder = &DiskPath::real(folder);
         let last = checkpoint::read_applied(folder);
         let member = applied_state(folder, last, &store.encryption.for_other_store())?;
 
@@ -202,6 +204,7 @@ impl Repair {
 /// # Errors
 /// If the folder or the file with that state cannot be read.
 pub fn member_state(folder: &Path, keys: &Encryption) -> Result<Option<State>, StoreError> {
+    let folder = &DiskPath::real(folder);
     applied_state(folder, checkpoint::read_applied(folder), &keys.for_other_store())
 }
 
@@ -211,7 +214,7 @@ pub fn member_state(folder: &Path, keys: &Encryption) -> Result<Option<State>, S
 /// applied nothing. An older checkpoint will not do: the operator would be told that the member's
 /// state is kept, and lose the acknowledged writes after it.
 fn applied_state(
-    folder: &Path,
+    folder: &DiskPath,
     last: Option<EntryId>,
     encryption: &Encryption,
 ) -> Result<Option<State>, StoreError> {

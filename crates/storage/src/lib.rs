@@ -5,6 +5,8 @@
 //! [`Mover`](values::Mover) and a [`Scrubber`](damage::Scrubber), which give their blocking work to
 //! a [`Spawner`]. Commands that work on a store at rest use the same readers and writers.
 //!
+//! Every folder comes as a [`DiskPath`], so the caller decides which disk the files are on.
+//!
 //! # Where to begin reading
 //!
 //! | question | module |
@@ -15,9 +17,14 @@
 //! | What if the disk is full? | `space` |
 //! | How are the entries after a checkpoint read? | `entries` |
 
+// Tests look at the files, and damage them, behind the back of the disk.
+#![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod archive;
 pub mod checkpoint;
+mod cursor;
 pub mod damage;
+mod disk_path;
 mod duty;
 pub mod entries;
 mod error;
@@ -28,6 +35,7 @@ mod spawner;
 pub mod values;
 
 pub use archive::Archive;
+pub use disk_path::DiskPath;
 pub use duty::Duty;
 pub use error::{Fault, OpenError, REPLACE};
 pub use options::Options;

@@ -2,16 +2,16 @@
 //! a capacity.
 //!
 //! The journal, the checkpoints, the value files and the reserve hand their blocks to one another,
-//! so they must share one account. The journal and the reserve reach it as a [`Disk`]; the engine's
-//! own writes are intercepted in `entropy`. Only names count: a removed file that is still open
-//! takes no space.
+//! so they must share one account. The journal and the reserve reach it as a [`Disk`]. The engine
+//! has the real disk, and its writes are intercepted in `entropy`. Only names count: a removed file
+//! that is still open takes no space.
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use journal::file::{Disk, DiskFile, Lock, RealDisk};
+use journal::file::{Access, Advice, Disk, DiskFile, Lock, Metadata, RealDisk};
 use parking_lot::Mutex;
 
 /// What the other program on the volume does.
@@ -139,6 +139,22 @@ impl Disk for Volume {
         Ok(self.wrap(RealDisk.open(path)?))
     }
 
+    fn open_cached(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.wrap(RealDisk.open_cached(path, access)?))
+    }
+
+    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        RealDisk.metadata(path)
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        RealDisk.exchange(one, other)
+    }
+
+    fn remove_tree(&self, dir: &Path) -> io::Result<()> {
+        RealDisk.remove_tree(dir)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         RealDisk.rename(from, to)
     }
@@ -173,6 +189,27 @@ impl DiskFile for VolumeFile {
 
     fn sync(&self) -> io::Result<()> {
         self.file.sync()
+    }
+
+    fn write_next(&self, position: u64, bytes: &[u8]) -> io::Result<usize> {
+        self.volume.admit(self.size()?, position + bytes.len() as u64)?;
+        self.file.write_next(position, bytes)
+    }
+
+    fn read_cached(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        self.file.read_cached(offset, into)
+    }
+
+    fn advise(&self, advice: Advice) {
+        self.file.advise(advice);
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        self.file.sync_all()
+    }
+
+    fn has_name(&self) -> bool {
+        self.file.has_name()
     }
 
     fn size(&self) -> io::Result<u64> {

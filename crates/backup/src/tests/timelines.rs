@@ -3,6 +3,7 @@
 use encryption::Encryption;
 use journal::Objects;
 use state::{Command, Revision, Timeline, Timestamp};
+use storage::DiskPath;
 use storage::checkpoint::base::Bases;
 
 use super::support::{Fault, Member, World, contents, pass, simulate};
@@ -64,7 +65,11 @@ fn a_revision_is_found_in_the_timeline_that_has_not_jumped_over_it() {
 async fn roll_back(world: &World, member: &Member, to: Revision) {
     let selection = Selection { target: Target::Revision(to), timeline: None };
     let earlier = world.select(selection).await.unwrap().state;
-    let bases = Bases::new(world.checkpoints.as_ref().unwrap(), None, &Encryption::default());
+    let bases = Bases::new(
+        &DiskPath::real(world.checkpoints.as_ref().unwrap()),
+        None,
+        &Encryption::default(),
+    );
     let engine = member.engine.clone();
 
     world.fail(Fault::Outage);

@@ -14,6 +14,7 @@ use basics::Backoff;
 use boxed::boxed;
 use journal::file::{Disk, RealDisk};
 use state::{Digest, Revision};
+use storage::DiskPath;
 use storage::values::{ValueFolder, ValueOptions};
 use tokio::time::sleep;
 
@@ -279,7 +280,7 @@ impl Prover {
         // of their files low.
         let keys = self.context(expected.timeline)?.engine.status().values.keys;
         let memory = ValueOptions::MIN_MEMORY_LIMIT - 16 * MIB + keys + bytes / 128;
-        let values = ValueFolder::scratch(self.scratch.clone(), Some(memory));
+        let values = ValueFolder::scratch(DiskPath::real(&self.scratch), Some(memory));
 
         let mut ignore = |_, _| {};
         let mut replay =

@@ -321,9 +321,10 @@ async fn the_folder_of_the_first_checkpoint_has_a_durable_name() {
     let parent = dir.path().join("member");
     let folder = parent.join("checkpoints");
     let synced = Arc::new(SyncedNames::default());
-    let reserve = Reserve::new(Arc::new(FaultyDisk::new(UnsyncedDisk, synced.clone())), dir.path());
+    let disk: Arc<dyn Disk> = Arc::new(FaultyDisk::new(UnsyncedDisk, synced.clone()));
+    let reserve = Reserve::new(Arc::clone(&disk), dir.path());
 
-    let options = Options { reserve, checkpoint_after: 1, ..Options::default() };
+    let options = Options { disk, reserve, checkpoint_after: 1, ..Options::default() };
     let node = Node::try_start(memory(), Some(folder.clone()), options).await.unwrap();
     node.put("a", "1").await.unwrap();
     until("a checkpoint", || node.engine.status().checkpoint.0 > 0).await;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::disk::{Disk, DiskFile, Lock, SyncDir};
+use super::disk::{Access, Advice, Disk, DiskFile, Lock, Metadata, SyncDir};
 use super::real::create_dir;
 
 /// What a [`FaultyDisk`] is about to do.
@@ -86,6 +86,24 @@ impl<D: Disk> Disk for FaultyDisk<D> {
         Ok(self.wrap(self.disk.open(path)?))
     }
 
+    fn open_cached(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        self.faults.check(Operation::Open)?;
+        Ok(self.wrap(self.disk.open_cached(path, access)?))
+    }
+
+    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        self.disk.metadata(path)
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        self.disk.exchange(one, other)
+    }
+
+    fn remove_tree(&self, dir: &Path) -> io::Result<()> {
+        self.faults.check(Operation::Remove)?;
+        self.disk.remove_tree(dir)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.disk.rename(from, to)
     }
@@ -132,6 +150,28 @@ impl DiskFile for FaultyFile {
     fn sync(&self) -> io::Result<()> {
         self.faults.check(Operation::Sync)?;
         self.file.sync()
+    }
+
+    fn write_next(&self, position: u64, bytes: &[u8]) -> io::Result<usize> {
+        self.check_end(position + bytes.len() as u64)?;
+        self.file.write_next(position, bytes)
+    }
+
+    fn read_cached(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        self.file.read_cached(offset, into)
+    }
+
+    fn advise(&self, advice: Advice) {
+        self.file.advise(advice);
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        self.faults.check(Operation::Sync)?;
+        self.file.sync_all()
+    }
+
+    fn has_name(&self) -> bool {
+        self.file.has_name()
     }
 
     fn size(&self) -> io::Result<u64> {

@@ -10,6 +10,7 @@
 //! files, `reserve` keeps space for a full disk, and all I/O goes through the trait in `disk`, so
 //! that tests can cut the power.
 
+mod cached;
 mod closed;
 mod disk;
 mod faulty;
@@ -39,7 +40,9 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-pub use disk::{Disk, DiskFile, Lock, SyncDir, is_full, lacks_descriptors};
+pub use disk::{
+    Access, Advice, Disk, DiskFile, Lock, Metadata, SyncDir, is_full, lacks_descriptors,
+};
 pub use faulty::{DiskFaults, FaultyDisk, Operation};
 pub use flush::{Flush, OnFlush};
 use futures::FutureExt;

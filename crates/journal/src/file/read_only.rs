@@ -5,8 +5,9 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::disk::{Disk, DiskFile, Lock};
-use super::real::{RealDisk, read_at};
+use super::cached::read_at;
+use super::disk::{Access, Disk, DiskFile, Lock, Metadata};
+use super::real::RealDisk;
 
 /// A [`Disk`] on real files that refuses every modification.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +58,22 @@ impl Disk for ReadOnlyDisk {
             return Err(io::Error::other("not a regular file"));
         }
         Ok(Arc::new(ReadOnlyFile(File::open(path)?)))
+    }
+
+    fn open_cached(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        if access == Access::Read { RealDisk.open_cached(path, access) } else { refused() }
+    }
+
+    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        RealDisk.metadata(path)
+    }
+
+    fn exchange(&self, _: &Path, _: &Path) -> io::Result<()> {
+        refused()
+    }
+
+    fn remove_tree(&self, _: &Path) -> io::Result<()> {
+        refused()
     }
 
     fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {

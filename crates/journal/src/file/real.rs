@@ -1,20 +1,23 @@
 //! The production [`Disk`].
 //!
-//! Whole blocks are written with `O_DIRECT`: the page cache of a file that was filled or read in
-//! large chunks has large folios, and a small write would dirty a whole one. Reads use the cache;
-//! the kernel invalidates the affected pages before a direct write returns.
+//! Whole blocks of a segment are written with `O_DIRECT`: the page cache of a file that was filled
+//! or read in large chunks has large folios, and a small write would dirty a whole one. Reads use
+//! the cache; the kernel invalidates the affected pages before a direct write returns.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, statvfs};
+use rustix::fs::{
+    Advice, CWD, FallocateFlags, OFlags, RenameFlags, fadvise, fallocate, renameat_with, statvfs,
+};
 use rustix::io::{Errno, retry_on_intr};
 
-use super::disk::{BLOCK, Disk, DiskFile, Lock, SyncDir, write_zeros};
+use super::cached::{self, Syncs, private, read_at};
+use super::disk::{Access, BLOCK, Disk, DiskFile, Lock, Metadata, SyncDir, write_zeros};
 
 /// How much is copied for one direct write.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -63,6 +66,27 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile::new(private().open(path)?, path)?))
     }
 
+    fn open_cached(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        cached::open(path, access, Syncs::Done)
+    }
+
+    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        let found = fs::metadata(path)?;
+        Ok(Metadata {
+            bytes: found.len(),
+            modified: found.modified().ok(),
+            is_file: found.is_file(),
+        })
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+    }
+
+    fn remove_tree(&self, dir: &Path) -> io::Result<()> {
+        fs::remove_dir_all(dir)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
     }
@@ -102,13 +126,6 @@ pub(super) fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     sync_parent()
 }
 
-/// Options that create a file accessible only to its owner.
-pub(super) fn private() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).mode(0o600);
-    options
-}
-
 struct RealFile {
     file: File,
     /// The same file opened with `O_DIRECT`, if the file system supports it.
@@ -130,20 +147,6 @@ impl RealFile {
     fn direct(&self) -> Option<&File> {
         if self.refused.load(Ordering::Relaxed) { None } else { self.direct.as_ref() }
     }
-}
-
-/// Reads until `into` is full or the file ends.
-pub(super) fn read_at(file: &File, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-    let mut done = 0;
-    while done < into.len() {
-        match file.read_at(&mut into[done..], offset + done as u64) {
-            Ok(0) => break,
-            Ok(n) => done += n,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(done)
 }
 
 fn refuses_direct(error: &io::Error) -> bool {

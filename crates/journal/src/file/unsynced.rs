@@ -1,13 +1,12 @@
 //! A disk that skips syncs. Acknowledged writes survive a process crash, but not a machine crash.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::disk::{Disk, DiskFile, Lock};
-use super::real::{RealDisk, private, read_at};
+use super::cached::{self, Syncs};
+use super::disk::{Access, Disk, DiskFile, Lock, Metadata};
+use super::real::RealDisk;
 
 /// A [`Disk`] on real files that leaves writes in the page cache. Only for tests.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,11 +30,27 @@ impl Disk for UnsyncedDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(CachedFile(private().create(true).truncate(true).open(path)?)))
+        self.open_cached(path, Access::Replace)
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(CachedFile(private().open(path)?)))
+        self.open_cached(path, Access::Update)
+    }
+
+    fn open_cached(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        cached::open(path, access, Syncs::Skipped)
+    }
+
+    fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        RealDisk.metadata(path)
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        RealDisk.exchange(one, other)
+    }
+
+    fn remove_tree(&self, dir: &Path) -> io::Result<()> {
+        RealDisk.remove_tree(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -48,29 +63,5 @@ impl Disk for UnsyncedDisk {
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {
         Ok(())
-    }
-}
-
-struct CachedFile(File);
-
-impl DiskFile for CachedFile {
-    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(bytes, offset)
-    }
-
-    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        read_at(&self.0, offset, into)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn size(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
-    }
-
-    fn truncate(&self, size: u64) -> io::Result<()> {
-        self.0.set_len(size)
     }
 }

@@ -105,7 +105,7 @@ pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), St
         }
     }
 
-    let listing = checkpoint::list(&dir.join(super::CHECKPOINTS)).map_err(failed)?;
+    let listing = checkpoint::list(&super::checkpoints_in(dir)).map_err(failed)?;
     for file in listing.unfinished {
         let note = Anomaly::new(Severity::Note, &file, "a checkpoint that was being written");
         report.findings.push(note.means("nothing: the next start removes it"));

@@ -7,7 +7,7 @@ use journal::JournalError;
 use state::State;
 use storage::checkpoint::{self, Loaded};
 use storage::values::ValueFolder;
-use storage::{OpenError, REPLACE};
+use storage::{DiskPath, OpenError, REPLACE};
 
 use super::{Anomaly, Checkpoint, Progress, Report, Severity};
 use crate::restore::StoreError;
@@ -15,7 +15,7 @@ use crate::restore::StoreError;
 /// Returns the state of the newest intact checkpoint. Fails for one that cannot be verified,
 /// because a newer version wrote it, its key is missing, or it may not be read.
 pub(super) fn read(
-    folder: &Path,
+    folder: &DiskPath,
     encryption: &Encryption,
     report: &mut Report,
     progress: Progress<'_>,
@@ -24,12 +24,12 @@ pub(super) fn read(
     let listing = checkpoint::list(folder).map_err(|error| StoreError::io(folder, &error))?;
 
     let mut base: Option<State> = None;
-    let sizes = listing.checkpoints.iter().map(|path| path.metadata().map_or(0, |file| file.len()));
+    let sizes = listing.checkpoints.iter().map(|path| path.metadata().map_or(0, |file| file.bytes));
     let of: u64 = sizes.sum();
     let mut done = 0;
 
     for (age, path) in listing.checkpoints.iter().rev().enumerate() {
-        let bytes = path.metadata().map_err(|error| StoreError::io(path, &error))?.len();
+        let bytes = path.metadata().map_err(|error| StoreError::io(path, &error))?.bytes;
         let mut read = |offset| progress("reading checkpoints", done + offset, of);
         let mut values = ValueFolder::temporary();
         match checkpoint::load(path, encryption, &mut values, &mut read) {

@@ -64,7 +64,7 @@ pub(super) async fn verify(
 
     match replayed {
         Ok(recovered) => {
-            let folder = dir.join(super::CHECKPOINTS);
+            let folder = super::checkpoints_in(dir);
             match recovered.state.undecided() {
                 Some(stop) => report.findings.push(values::undecided(&folder, stop, encryption)),
                 None => {

@@ -12,6 +12,7 @@ mod log;
 mod values;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub use anomaly::{Anomaly, Severity};
 use boxed::boxed;
@@ -19,6 +20,7 @@ use encryption::Encryption;
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision};
+use storage::DiskPath;
 
 use crate::data_dir::names::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
 use crate::data_dir::{DataDir, Part, Record};
@@ -122,7 +124,7 @@ pub async fn check(
     let mut report = Report::default();
 
     // The checkpoints come first: how bad a damaged segment is depends on whether one covers it.
-    let base = checkpoints::read(&dir.join(CHECKPOINTS), encryption, &mut report, progress)?;
+    let base = checkpoints::read(&checkpoints_in(dir), encryption, &mut report, progress)?;
     let survey = Survey::of(&ReadOnlyDisk, dir, &mut |done, of| {
         progress("reading the journal", done, of);
     });
@@ -174,4 +176,9 @@ fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, StoreError> {
         )));
     }
     Ok(lock)
+}
+
+/// The folder of the checkpoints of `dir`, on a disk through which nothing can be changed.
+fn checkpoints_in(dir: &Path) -> DiskPath {
+    DiskPath::new(Arc::new(ReadOnlyDisk), dir.join(CHECKPOINTS))
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use encryption::Encryption;
 use state::{DamagedValue, State, StoredValues, Undecided};
+use storage::DiskPath;
 use storage::damage::spare;
 use storage::values::{self, DamageReport, ValueFolder};
 
@@ -11,7 +12,12 @@ use super::{Anomaly, Progress, Report, Severity};
 
 /// Reads the values and reports the keys of damaged ones. Those that the replay has compacted away
 /// do not count.
-pub(super) fn verify(folder: &Path, state: &State, report: &mut Report, progress: Progress<'_>) {
+pub(super) fn verify(
+    folder: &DiskPath,
+    state: &State,
+    report: &mut Report,
+    progress: Progress<'_>,
+) {
     let view = state.view();
     let stored = StoredValues::of(&view);
     let mut done = 0;
@@ -54,7 +60,11 @@ fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Anomaly 
 }
 
 /// The anomaly for a replay that has stopped at a damaged value.
-pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encryption) -> Anomaly {
+pub(super) fn undecided(
+    folder: &DiskPath,
+    undecided: &Undecided,
+    encryption: &Encryption,
+) -> Anomaly {
     let what = undecided.to_string();
     if spare::read(folder, encryption).any(|spare| spare.at == undecided.value.at) {
         return Anomaly::new(Severity::Harmless, folder, what)
@@ -68,7 +78,12 @@ pub(super) fn undecided(folder: &Path, undecided: &Undecided, encryption: &Encry
 
 /// Reports the value files that could be loaded only from another copy of their header and key
 /// table.
-pub(super) fn note_frail(folder: &Path, state: &State, values: &ValueFolder, report: &mut Report) {
+pub(super) fn note_frail(
+    folder: &DiskPath,
+    state: &State,
+    values: &ValueFolder,
+    report: &mut Report,
+) {
     let view = state.view();
     let stored = StoredValues::of(&view);
     let broken = values.failed_reads().broken();

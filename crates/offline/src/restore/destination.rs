@@ -12,6 +12,7 @@ use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Slot, State};
+use storage::DiskPath;
 use storage::checkpoint::{self, ParallelWriter, Saved};
 
 use super::StoreError;
@@ -84,7 +85,7 @@ impl Destination {
     /// [`StoreError`] if it cannot be written.
     pub fn write(&self, state: &State, written: &mut dyn FnMut(u64)) -> Result<Saved, StoreError> {
         let done = checkpoint::write_at_once(
-            &self.checkpoints(),
+            &DiskPath::real(self.checkpoints()),
             &state.checkpoint(),
             written,
             &self.encryption,
@@ -94,7 +95,8 @@ impl Destination {
 
     /// Begins a checkpoint that is given block by block.
     pub(super) fn parallel(&self, slot: Slot) -> Result<ParallelWriter, StoreError> {
-        let begun = ParallelWriter::begin(&self.checkpoints(), slot, &self.encryption);
+        let begun =
+            ParallelWriter::begin(&DiskPath::real(self.checkpoints()), slot, &self.encryption);
         begun.map_err(|error| self.write_error(&error))
     }
 

@@ -8,6 +8,7 @@ use encryption::Encryption;
 use engine::recover;
 use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{Entry, Level, State};
+use storage::DiskPath;
 use storage::checkpoint::{self, Written};
 use storage::entries::{self, check_stored};
 use storage::values::ValueFolder;
@@ -27,8 +28,9 @@ pub fn checkpoint(
     let size = path.metadata().map_or(0, |file| file.len());
     let encryption = encryption.for_other_store();
     let mut values = ValueFolder::temporary();
-    let loaded =
-        checkpoint::load(path, &encryption, &mut values, &mut |done| progress(done, size))?;
+    let loaded = checkpoint::load(&DiskPath::real(path), &encryption, &mut values, &mut |done| {
+        progress(done, size)
+    })?;
 
     // The values of a full checkpoint have just been verified with it.
     let is_full = loaded.manifest.is_none();
@@ -64,7 +66,7 @@ impl Directory {
         let encryption = encryption.for_other_store();
         let journal = encryption.journal(Arc::new(journal));
 
-        let folder = data_dir.checkpoints();
+        let folder = DiskPath::real(data_dir.checkpoints());
         let mut values = ValueFolder::temporary();
         let (state, checkpoint) =
             recover::from_checkpoint(Some(&folder), &encryption, &mut values, progress)?;

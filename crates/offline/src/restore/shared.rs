@@ -18,6 +18,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
 use state::{Digest, Entry, State};
+use storage::DiskPath;
 use storage::checkpoint;
 use storage::entries::RESTORING;
 use tokio::sync::watch;
@@ -126,7 +127,7 @@ impl ReservedJournal {
             state.apply(Slot(slot), &empty);
         }
 
-        let folder = scratch.checkpoints();
+        let folder = DiskPath::real(scratch.checkpoints());
         let pinned = state.checkpoint();
         let (uploaded, mut changes) = watch::channel(0);
         let objects = CountingObjects { inner: self.objects, uploaded };

@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 use journal::{Journal, Objects};
 use observe::metrics::Metrics;
 use offline::data_dir::DataDir;
+use storage::DiskPath;
 use storage::checkpoint::CheckpointKeys;
 
 use super::journal::Opened;
@@ -95,7 +96,7 @@ impl Encrypted {
         let journal = Arc::clone(&self.journal);
         let objects = self.objects.clone();
         let checkpoints = DataDir::at(&config.data_dir).checkpoints();
-        let checkpoints = CheckpointKeys::new(checkpoints, objects.clone());
+        let checkpoints = CheckpointKeys::new(DiskPath::real(checkpoints), objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
         let mut rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
         if config.holds_level {

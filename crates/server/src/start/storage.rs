@@ -18,8 +18,8 @@ use journal::{FailureSignal, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Role, Start};
 use state::MemberId;
-use storage::Threads;
 use storage::checkpoint::base::Bases;
+use storage::{DiskPath, Threads};
 
 use super::archive::{self, BoundArchive};
 use super::clients::Clients;
@@ -222,7 +222,7 @@ impl<'a> Storage<'a> {
     #[must_use]
     pub fn bases(&self) -> Bases {
         let Encrypted { encryption, objects, .. } = &self.encrypted;
-        Bases::new(&self.data_dir.checkpoints(), objects.clone(), encryption)
+        Bases::new(&DiskPath::real(self.data_dir.checkpoints()), objects.clone(), encryption)
     }
 
     /// The archiver, if there is an archive. `adjust` may change its settings. The key rotation

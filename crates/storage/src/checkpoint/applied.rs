@@ -5,25 +5,25 @@
 //! The record is written after the entry was applied, so it can lag, but never claims an entry that
 //! the journal has not committed.
 
-use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
 
-use journal::file::{Disk, RealDisk, is_full};
+use journal::file::{Access, is_full};
 use journal::remote::EntryId;
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
+
+use crate::disk_path::DiskPath;
 
 pub(super) const NAME: &str = "applied";
 
 /// The file `applied`. The mutex serializes writes and holds the recorded slot.
 pub(crate) struct AppliedFile {
-    folder: PathBuf,
+    folder: DiskPath,
     written: Mutex<Slot>,
 }
 
 impl AppliedFile {
-    pub(crate) fn new(folder: PathBuf) -> Self {
+    pub(crate) fn new(folder: DiskPath) -> Self {
         Self { folder, written: Mutex::default() }
     }
 
@@ -59,53 +59,38 @@ impl AppliedFile {
 
 /// Overwrites the file in place if its length stays the same or the disk is full, and otherwise
 /// replaces it.
-fn write(folder: &Path, entry: EntryId) -> io::Result<()> {
+fn write(folder: &DiskPath, entry: EntryId) -> io::Result<()> {
     // `kubeadm upgrade` copies the directory of a running member with `cp -r`, and gives up if a
     // file is renamed or replaced meanwhile. This one changes several times a second.
     let length = text(entry).len() as u64;
-    if fs::metadata(folder.join(NAME)).is_ok_and(|file| file.len() == length) {
+    if folder.join(NAME).metadata().is_ok_and(|file| file.bytes == length) {
         return overwrite(folder, entry);
     }
 
-    match replace(folder, entry) {
+    match folder.join(NAME).replace_durably(&text(entry)) {
         Err(error) if is_full(&error) => overwrite(folder, entry).map_err(|_| error),
         result => result,
     }
 }
 
 /// Needs no new block. The text lies in one sector, and its checksum shows if it was torn.
-fn overwrite(folder: &Path, entry: EntryId) -> io::Result<()> {
+fn overwrite(folder: &DiskPath, entry: EntryId) -> io::Result<()> {
     let text = text(entry);
-    let mut file = File::options().write(true).open(folder.join(NAME))?;
-    file.write_all(text.as_bytes())?;
-    file.set_len(text.len() as u64)?;
-    file.sync_all()
-}
-
-/// Syncs before the rename, so that a crash leaves either the old record or the new one.
-fn replace(folder: &Path, entry: EntryId) -> io::Result<()> {
-    RealDisk.create_dir(folder)?;
-    let path = folder.join(NAME);
-    let new = folder.join("applied.new");
-    let mut file = File::create(&new)?;
-    file.write_all(text(entry).as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&new, &path)?;
-    File::open(folder)?.sync_all()
+    let mut cursor = folder.join(NAME).cursor(Access::Update)?;
+    cursor.write_all(text.as_bytes())?;
+    cursor.file.truncate(cursor.position)?;
+    cursor.file.sync_all()
 }
 
 /// Forgets the recorded entry.
-pub(super) fn remove(folder: &Path) -> io::Result<()> {
-    match fs::remove_file(folder.join(NAME)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
+pub(super) fn remove(folder: &DiskPath) -> io::Result<()> {
+    folder.join(NAME).remove_if_present()
 }
 
 /// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.
-pub fn read(folder: &Path) -> Option<EntryId> {
+pub fn read(folder: &DiskPath) -> Option<EntryId> {
     let path = folder.join(NAME);
-    let found = match fs::read_to_string(&path) {
+    let found = match path.read_to_string() {
         Ok(found) => parse(&found),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(_) => None,
@@ -133,12 +118,14 @@ fn parse(text: &str) -> Option<EntryId> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::{self, File};
+
     use super::*;
 
     #[test]
     fn the_newest_entry_is_kept() {
         let dir = tempfile::tempdir().expect("a directory");
-        let folder = dir.path().join("checkpoints");
+        let folder = DiskPath::real(dir.path().join("checkpoints"));
         assert_eq!(read(&folder), None);
         let file = AppliedFile::new(folder.clone());
         let entry =
@@ -148,7 +135,7 @@ mod tests {
             file.write(entry(6, Some(1)));
             assert_eq!(read(&folder), Some(kept));
         }
-        fs::write(folder.join(NAME), text(entry(9, None)).replace('9', "1")).expect("written");
+        fs::write(&*folder.join(NAME), text(entry(9, None)).replace('9', "1")).expect("written");
         assert_eq!(read(&folder), None, "damaged");
     }
 
@@ -157,13 +144,13 @@ mod tests {
         use std::os::unix::fs::MetadataExt;
 
         let dir = tempfile::tempdir().expect("a directory");
-        let file = AppliedFile::new(dir.path().to_owned());
+        let file = AppliedFile::new(DiskPath::real(dir.path()));
         let entry = |slot| EntryId { slot: Slot(slot), nonce: Some(Nonce(1)) };
         file.write(entry(10));
         let opened = File::open(dir.path().join(NAME)).expect("written");
 
         file.write(entry(11));
         assert_eq!(opened.metadata().expect("open").nlink(), 1);
-        assert_eq!(read(dir.path()), Some(entry(11)));
+        assert_eq!(read(&DiskPath::real(dir.path())), Some(entry(11)));
     }
 }

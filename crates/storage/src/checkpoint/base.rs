@@ -9,14 +9,12 @@
 //! it needs. In a cluster the base stays until the leader has shared a checkpoint from after the
 //! entry, which serves in its place.
 
-use std::path::{Path, PathBuf};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::{fs, io};
 
 use boxed::boxed;
 use encryption::Encryption;
-use journal::file::{Disk, RealDisk};
 use journal::{Objects, Slot};
 use state::{Checkpoint, Revision, Superseded};
 
@@ -24,13 +22,14 @@ use super::error::SaveError;
 use super::file::{self, Room};
 use super::parallel::write_at_once;
 use super::{reader, shared};
+use crate::disk_path::DiskPath;
 use crate::error::{OpenError, REPLACE};
 use crate::values::ValueFolder;
 
 /// The place in which all members of a store find its bases.
 #[derive(Clone)]
 pub struct Bases {
-    checkpoints: PathBuf,
+    checkpoints: DiskPath,
     objects: Option<Arc<dyn Objects>>,
     encryption: Encryption,
 }
@@ -40,7 +39,7 @@ impl Bases {
     /// keeps a base beside that folder.
     #[must_use]
     pub fn new(
-        checkpoints: &Path,
+        checkpoints: &DiskPath,
         objects: Option<Arc<dyn Objects>>,
         encryption: &Encryption,
     ) -> Self {
@@ -61,7 +60,9 @@ impl Bases {
             let chunks = content.try_chunks();
             let written =
                 file::write(&folder, number(first), chunks, &mut sealer, &Room::default());
-            return written.map(drop).map_err(|error| SaveError::Base { folder, error });
+            return written
+                .map(drop)
+                .map_err(|error| SaveError::Base { folder: folder.to_path_buf(), error });
         };
 
         // An existing object is an error here, unlike for a shared checkpoint: it may be the base
@@ -77,15 +78,13 @@ impl Bases {
         match journal::if_shared(self.objects.as_ref()) {
             Some(objects) => drop(objects.delete(&shared::base_name(first)).await),
             // The folder may also hold the base of a timeline that has begun meanwhile.
-            None => {
-                drop(fs::remove_file(folder(&self.checkpoints).join(file::name_of(number(first)))))
-            }
+            None => drop(folder(&self.checkpoints).join(file::name_of(number(first))).remove()),
         }
     }
 
     /// The free bytes on the disk of the member's checkpoints, if they are known.
     pub fn available_bytes(&self) -> Option<u64> {
-        RealDisk.available(self.checkpoints.parent()?)
+        self.checkpoints.folder().available()
     }
 
     /// Where a state goes while it is prepared, if its values exceed `memory`.
@@ -99,7 +98,7 @@ impl Bases {
 #[boxed]
 pub async fn install(
     superseded: Superseded,
-    checkpoints: &Path,
+    checkpoints: &DiskPath,
     objects: Option<&dyn Objects>,
     encryption: &Encryption,
     values: &ValueFolder,
@@ -144,12 +143,12 @@ pub async fn install(
 
 /// Removes the local files of bases. Call it only when the member has passed every entry that names
 /// one.
-pub fn clear(checkpoints: &Path) {
+pub fn clear(checkpoints: &DiskPath) {
     // The folder is usually absent.
-    drop(fs::remove_dir_all(folder(checkpoints)));
+    drop(folder(checkpoints).remove_tree());
 }
 
-fn folder(checkpoints: &Path) -> PathBuf {
+fn folder(checkpoints: &DiskPath) -> DiskPath {
     checkpoints.with_extension("base")
 }
 

@@ -12,13 +12,13 @@
 //! checkpoint, so the first block names the only key that the bundle and its packs need.
 
 use std::io;
-use std::path::Path;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
 use journal::{JournalError, Pieces};
 
 use super::file::{self, BLOCK_PREFIX};
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 use crate::space::companion;
 use crate::values::{self, Place};
@@ -65,7 +65,7 @@ impl Incoming {
     }
 
     /// Prepares `folder` for the value files that it lacks, and returns the checkpoint's file.
-    pub(super) async fn unpack(mut self, folder: &Path) -> Result<Pieces, OpenError> {
+    pub(super) async fn unpack(mut self, folder: &DiskPath) -> Result<Pieces, OpenError> {
         let failed = |error| {
             OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
         };

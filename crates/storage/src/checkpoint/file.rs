@@ -4,19 +4,19 @@
 //! therefore take the newest name without asking whether its write had ended, and a wrong checksum
 //! in such a file always means damage.
 
-use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use encryption::CheckpointSealer;
-use journal::file::{Purpose, Reserve};
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use journal::file::{DiskFile, Purpose, Reserve};
 use state::{DamagedValue, Slot};
 
 use super::applied;
 use super::parity::Parity;
+use crate::disk_path::DiskPath;
 use crate::space::{self, ReservedFile, companion};
 use crate::values;
 
@@ -57,7 +57,7 @@ pub(crate) struct Installed {
 
 /// Writes a checkpoint durably to `folder`.
 pub(crate) fn write(
-    folder: &Path,
+    folder: &DiskPath,
     slot: Slot,
     chunks: impl Iterator<Item = Result<Bytes, DamagedValue>>,
     sealer: &mut CheckpointSealer,
@@ -86,9 +86,9 @@ pub(super) struct Unfinished {
     parity: Parity,
     reserve: Reserve,
     /// The temporary name.
-    path: PathBuf,
+    path: DiskPath,
     /// The final name.
-    named: PathBuf,
+    named: DiskPath,
     /// The temporary name is gone, so there is nothing to delete.
     finished: bool,
 }
@@ -120,7 +120,7 @@ impl Drop for Unfinished {
 impl Unfinished {
     /// Creates the file. An encrypted one has a `header`.
     pub(super) fn begin(
-        folder: &Path,
+        folder: &DiskPath,
         slot: Slot,
         header: Option<&[u8]>,
         room: &Room,
@@ -131,7 +131,7 @@ impl Unfinished {
     }
 
     /// Creates an empty file, for a copy of a whole checkpoint.
-    pub(super) fn create(folder: &Path, slot: Slot, room: &Room) -> io::Result<Self> {
+    pub(super) fn create(folder: &DiskPath, slot: Slot, room: &Room) -> io::Result<Self> {
         let named = folder.join(name_of(slot));
         let path = named.with_extension("unfinished");
         let file = ReservedFile::create(&room.reserve, &path, room.bytes, Purpose::Checkpoint)?;
@@ -144,8 +144,8 @@ impl Unfinished {
         Output(self).write_all(bytes)
     }
 
-    pub(super) fn file(&self) -> &File {
-        &self.file
+    pub(super) fn file(&self) -> &Arc<dyn DiskFile> {
+        self.file.file()
     }
 
     /// Writes a block, which is not empty.
@@ -155,7 +155,7 @@ impl Unfinished {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        self.file().sync()
     }
 
     /// Writes the end, then does [`Unfinished::install`].
@@ -173,10 +173,10 @@ impl Unfinished {
         // and a power loss could then leave the name on a file with holes.
         let begun = Instant::now();
         if !basics::planted("checkpoint-not-synced") {
-            self.file.sync_all()?;
+            self.file().sync_all()?;
         }
         let sync = begun.elapsed();
-        let bytes = self.file.metadata()?.len();
+        let bytes = self.file().size()?;
 
         // The parity of an earlier checkpoint of the same slot does not fit this one.
         companion::remove(&self.named)?;
@@ -184,10 +184,10 @@ impl Unfinished {
         // A rename over a checkpoint of the same slot would free its blocks. After an exchange,
         // dropping this value gives them to the reserve.
         let is_exchanged = self.reserve.is_disk_full()
-            && self.named.is_file()
-            && renameat_with(CWD, &self.path, CWD, &self.named, RenameFlags::EXCHANGE).is_ok();
+            && self.named.metadata().is_ok_and(|named| named.is_file)
+            && self.path.exchange(&self.named).is_ok();
         if !is_exchanged {
-            fs::rename(&self.path, &self.named)?;
+            self.path.rename(&self.named)?;
             self.finished = true;
         }
 
@@ -196,16 +196,12 @@ impl Unfinished {
         //
         // The file has its name by now, so this error must not pass for a full disk, after which
         // the caller assumes that nothing is left behind.
-        sync_folder(&self.named).map_err(io::Error::other)?;
+        self.named.folder().sync_dir().map_err(io::Error::other)?;
 
         // The parity is optional, so it comes last and cannot fail the checkpoint.
         self.parity.save(&self.named, &self.reserve);
         Ok(Installed { bytes, sync })
     }
-}
-
-fn sync_folder(file: &Path) -> io::Result<()> {
-    file.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
 /// The magic and, for an encrypted checkpoint, the header.
@@ -226,25 +222,24 @@ pub(super) fn write_block(file: &mut impl Write, block: &[u8]) -> io::Result<()>
 #[derive(Debug, Default)]
 pub struct Listing {
     /// Oldest first.
-    pub checkpoints: Vec<PathBuf>,
+    pub checkpoints: Vec<DiskPath>,
     /// Temporary files of interrupted writes.
-    pub unfinished: Vec<PathBuf>,
-    pub(crate) values: Vec<PathBuf>,
+    pub unfinished: Vec<DiskPath>,
+    pub(crate) values: Vec<DiskPath>,
     /// The checkpoints that have a parity, whether they still exist or not.
-    with_parity: Vec<PathBuf>,
+    with_parity: Vec<DiskPath>,
     /// The files that Meridian has not written.
-    pub foreign: Vec<PathBuf>,
+    pub foreign: Vec<DiskPath>,
 }
 
 /// Lists `folder`, which need not exist.
-pub fn list(folder: &Path) -> io::Result<Listing> {
+pub fn list(folder: &DiskPath) -> io::Result<Listing> {
     let mut listing = Listing::default();
     if !folder.exists() {
         return Ok(listing);
     }
 
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
+    for path in folder.list()? {
         if path.to_string_lossy().ends_with(UNFINISHED) {
             listing.unfinished.push(path);
         } else if slot_of(&path).is_some() {
@@ -265,26 +260,26 @@ pub fn list(folder: &Path) -> io::Result<Listing> {
         }
     }
 
-    listing.checkpoints.sort_unstable();
-    listing.unfinished.sort_unstable();
-    listing.foreign.sort_unstable();
+    listing.checkpoints.sort_unstable_by(|one, other| Path::cmp(one, other));
+    listing.unfinished.sort_unstable_by(|one, other| Path::cmp(one, other));
+    listing.foreign.sort_unstable_by(|one, other| Path::cmp(one, other));
     Ok(listing)
 }
 
 /// Returns the newest checkpoint in `folder`, and deletes temporary files. So it must not be called
 /// while another thread writes a checkpoint there.
-pub fn newest(folder: &Path) -> io::Result<Option<PathBuf>> {
+pub fn newest(folder: &DiskPath) -> io::Result<Option<DiskPath>> {
     let listing = list(folder)?;
     for path in listing.unfinished {
         tracing::info!(file = %path.display(), "removing an unfinished checkpoint");
-        fs::remove_file(&path)?;
+        path.remove()?;
     }
     Ok(listing.checkpoints.into_iter().next_back())
 }
 
 /// Gives the space of interrupted writes back to the reserve, if it lacks any. [`newest`] removes
 /// what is left.
-pub fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
+pub fn recycle_unfinished(folder: Option<&DiskPath>, reserve: &Reserve) {
     let listing = folder.and_then(|folder| list(folder).ok()).unwrap_or_default();
     for path in listing.unfinished {
         reserve.recycle(&path);
@@ -292,7 +287,7 @@ pub fn recycle_unfinished(folder: Option<&Path>, reserve: &Reserve) {
 }
 
 /// Removes the checkpoints older than the one at `slot`.
-pub fn remove_before(folder: &Path, slot: Slot, reserve: &Reserve) -> io::Result<()> {
+pub fn remove_before(folder: &DiskPath, slot: Slot, reserve: &Reserve) -> io::Result<()> {
     let listing = list(folder)?;
     for path in listing.checkpoints.into_iter().chain(listing.with_parity) {
         if slot_of(&path).is_some_and(|older| older < slot) {
@@ -317,25 +312,26 @@ pub fn slot_of(path: &Path) -> Option<Slot> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
     fn an_unfinished_file_is_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut file =
-            Unfinished::begin(dir.path(), Slot(7), None, &Room::default()).expect("begun");
+        let folder = DiskPath::real(dir.path());
+        let mut file = Unfinished::begin(&folder, Slot(7), None, &Room::default()).expect("begun");
         file.write(b"block").expect("written");
-        assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 1);
+        assert_eq!(list(&folder).expect("listed").unfinished.len(), 1);
         drop(file);
         assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
 
         // A directory blocks the rename.
         fs::create_dir(dir.path().join(format!("{:020}{SUFFIX}", 8))).expect("made");
         let checkpoint = state::State::new().checkpoint();
-        let mut file =
-            Unfinished::begin(dir.path(), Slot(8), None, &Room::default()).expect("begun");
+        let mut file = Unfinished::begin(&folder, Slot(8), None, &Room::default()).expect("begun");
         checkpoint.chunks().for_each(|chunk| file.write(&chunk).expect("written"));
         assert!(file.finish().is_err());
-        assert_eq!(list(dir.path()).expect("listed").unfinished.len(), 0);
+        assert_eq!(list(&folder).expect("listed").unfinished.len(), 0);
     }
 }

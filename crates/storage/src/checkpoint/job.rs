@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use encryption::{CheckpointSealer, Encryption};
-use journal::file::{Disk, RealDisk, is_full};
+use journal::file::is_full;
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 
@@ -17,6 +16,7 @@ use super::error::SaveError;
 use super::file::{self, Installed, Room, newest, slot_of};
 use super::packing::Packing;
 use super::shared;
+use crate::disk_path::DiskPath;
 use crate::space::Retired;
 use crate::values::Named;
 
@@ -85,15 +85,15 @@ impl Scope {
 
 /// Everything that the checkpoint thread needs.
 pub(super) struct Job {
-    pub(super) folder: PathBuf,
+    pub(super) folder: DiskPath,
     pub(super) pinned: Pinned,
     pub(super) sealer: CheckpointSealer,
     pub(super) journal: Arc<dyn Journal>,
     pub(super) scope: Scope,
     /// The value files that only older checkpoints name.
-    pub(super) replaced: Vec<PathBuf>,
+    pub(super) replaced: Vec<DiskPath>,
     /// Those of them that not even an older checkpoint names.
-    pub(super) never_named: Vec<PathBuf>,
+    pub(super) never_named: Vec<DiskPath>,
     /// The flags of the value files that this checkpoint names.
     pub(super) names: Vec<Named>,
     pub(super) retired: Retired,
@@ -213,13 +213,13 @@ fn remove_bases(objects: &dyn Objects, shared: &Checkpoint) {
 }
 
 /// Removes all checkpoints durably, so that none comes back without its value files.
-fn remove_all(folder: &Path, room: &Room) -> io::Result<()> {
+fn remove_all(folder: &DiskPath, room: &Room) -> io::Result<()> {
     file::remove_before(folder, Slot(u64::MAX), &room.reserve)?;
-    RealDisk.sync_dir(folder)
+    folder.sync_dir()
 }
 
 /// Trims a single member's journal up to and including `slot`.
-fn trim_behind(folder: &Path, slot: Slot, journal: &dyn Journal) -> io::Result<()> {
+fn trim_behind(folder: &DiskPath, slot: Slot, journal: &dyn Journal) -> io::Result<()> {
     // A trim cannot be undone, so this does not rely on the result of the write. It asks the
     // folder, as recovery will.
     let newest = newest(folder)?;

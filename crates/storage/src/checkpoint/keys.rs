@@ -6,19 +6,20 @@
 //! `key_of_values`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use encryption::rotation::StorageError;
 use futures::TryStreamExt;
+use journal::file::Access;
 use journal::{JournalError, Objects};
 use parking_lot::Mutex;
 use state::Slot;
 
 use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use super::{PRESERVED, bundle, shared};
+use crate::disk_path::DiskPath;
 use crate::space::companion;
 use crate::values::{self, Place};
 
@@ -28,7 +29,7 @@ const HEADER_BYTES: usize = 132 << 10;
 /// The checkpoints of one member and its cluster. Each method returns names of keys, or an error
 /// that names the checkpoint that cannot be read.
 pub struct CheckpointKeys {
-    folder: PathBuf,
+    folder: DiskPath,
     objects: Option<Arc<dyn Objects>>,
     /// The keys of the shared checkpoints, which never change.
     shared: BTreeMap<Slot, String>,
@@ -39,7 +40,7 @@ pub struct CheckpointKeys {
 impl CheckpointKeys {
     /// `folder` and `objects` are those of the engine.
     #[must_use]
-    pub const fn new(folder: PathBuf, objects: Option<Arc<dyn Objects>>) -> Self {
+    pub const fn new(folder: DiskPath, objects: Option<Arc<dyn Objects>>) -> Self {
         Self { folder, objects, shared: BTreeMap::new(), values: Mutex::new(BTreeMap::new()) }
     }
 
@@ -56,8 +57,8 @@ impl CheckpointKeys {
         let mut known = std::mem::take(&mut *values);
         for path in paths {
             let key =
-                known.remove(&path).map_or_else(|| key_of_values(&path), |key| Ok(Some(key)))?;
-            values.extend(key.map(|key| (path, key)));
+                known.remove(&*path).map_or_else(|| key_of_values(&path), |key| Ok(Some(key)))?;
+            values.extend(key.map(|key| (path.to_path_buf(), key)));
         }
 
         Ok(keys_in(&self.folder)?.into_iter().chain(values.values().cloned()).collect())
@@ -95,7 +96,7 @@ impl CheckpointKeys {
     }
 }
 
-fn keys_in(folder: &Path) -> Result<BTreeSet<String>, StorageError> {
+fn keys_in(folder: &DiskPath) -> Result<BTreeSet<String>, StorageError> {
     let mut keys = BTreeSet::new();
     for path in file::list(folder).map_err(|error| unreadable(folder, &error))?.checkpoints {
         keys.extend(start_of(&path)?.map(|start| key_of(&path, &start)).transpose()?);
@@ -109,7 +110,7 @@ fn keys_in(folder: &Path) -> Result<BTreeSet<String>, StorageError> {
 /// A file whose first bytes are damaged looks the same, but still loads from the copies of its
 /// header. So its companion is asked, which exists only once the file is whole. The key is missed
 /// if the companion is lacking too, or if the damaged bytes still pass for a header.
-fn key_of_values(path: &Path) -> Result<Option<String>, StorageError> {
+fn key_of_values(path: &DiskPath) -> Result<Option<String>, StorageError> {
     let start = start_of(path)?.unwrap_or_default();
     let copy = companion::read(path).unwrap_or_default();
     let header = values::encryption_header(&start).or_else(|| values::header_in_companion(&copy));
@@ -123,9 +124,12 @@ fn key_of_values(path: &Path) -> Result<Option<String>, StorageError> {
 }
 
 /// The first bytes of a file; `None` if a newer checkpoint has removed it.
-fn start_of(path: &Path) -> Result<Option<Vec<u8>>, StorageError> {
+fn start_of(path: &DiskPath) -> Result<Option<Vec<u8>>, StorageError> {
     let mut start = Vec::new();
-    match File::open(path).and_then(|file| file.take(HEADER_BYTES as u64).read_to_end(&mut start)) {
+    match path
+        .cursor(Access::Read)
+        .and_then(|file| file.take(HEADER_BYTES as u64).read_to_end(&mut start))
+    {
         Ok(_) => Ok(Some(start)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(unreadable(path, &error)),
@@ -161,8 +165,8 @@ mod tests {
     #[test]
     fn a_value_file_with_a_damaged_start_keeps_its_key_in_use() {
         let dir = tempfile::tempdir().expect("a directory");
-        let keys = CheckpointKeys::new(dir.path().to_owned(), None);
-        let path = values::path_of(dir.path(), 7);
+        let keys = CheckpointKeys::new(DiskPath::real(dir.path()), None);
+        let path = values::path_of(&keys.folder, 7).to_path_buf();
 
         // Without a companion, this is a file that is being written.
         std::fs::write(&path, [0; 64]).expect("written");

@@ -47,7 +47,6 @@ mod schedule;
 mod shared;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -77,6 +76,7 @@ use self::applied::AppliedFile;
 use self::file::Room;
 use self::job::{Job, Packable, Pinned, Scope};
 use self::schedule::{Schedule, Sharing};
+use crate::disk_path::DiskPath;
 use crate::duty::Duty;
 use crate::options::Options;
 use crate::space::Keeper;
@@ -92,7 +92,7 @@ const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
 /// Decides when a checkpoint is due and runs the job. The commit loop owns it.
 pub struct Checkpointer {
     /// `None` for a member without a data directory, which writes no checkpoints.
-    folder: Option<PathBuf>,
+    folder: Option<DiskPath>,
     journal: Arc<dyn Journal>,
     /// The storage of shared checkpoints; `None` for a single member.
     objects: Option<Arc<dyn Objects>>,
@@ -134,7 +134,7 @@ pub struct Checkpointer {
 impl Checkpointer {
     /// `last` is the newest durable checkpoint, and `since_last` the journal bytes after it.
     pub fn new(
-        folder: Option<PathBuf>,
+        folder: Option<DiskPath>,
         journal: Arc<dyn Journal>,
         objects: Option<Arc<dyn Objects>>,
         spawner: Arc<dyn Spawner>,

@@ -2,7 +2,6 @@
 //! shared yet, and then a [bundle] that names all of them.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
@@ -15,12 +14,13 @@ use state::{StoredValues, View};
 use super::error::SaveError;
 use super::file::{self, name_of};
 use super::{bundle, packs, shared};
+use crate::disk_path::DiskPath;
 use crate::space::companion;
 use crate::values::{self, Place};
 
 /// A checkpoint that is durable in `folder`, with what it takes to share it. All methods block.
 pub(super) struct Packing<'a> {
-    pub(super) folder: &'a Path,
+    pub(super) folder: &'a DiskPath,
     pub(super) slot: Slot,
     pub(super) view: &'a View,
     /// The size of each value file, by id.
@@ -49,7 +49,7 @@ impl Packing<'_> {
 
     /// About the bytes that [`Packing::share`] would upload.
     fn cost(&self) -> Result<u64, SaveError> {
-        let checkpoint = self.folder.join(name_of(self.slot)).metadata()?.len();
+        let checkpoint = self.folder.join(name_of(self.slot)).metadata()?.bytes;
         let keys = self.files.keys().map(|id| companion::size(&values::path_of(self.folder, *id)));
         let shared = block_on(self.shared_before())?;
         let missing = self.files.iter().filter(|(id, _)| !shared.contains_key(id));

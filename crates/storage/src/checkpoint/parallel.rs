@@ -1,18 +1,19 @@
 //! Writes a checkpoint at full speed, for a restore. Encoding, writing and syncing run on separate
 //! threads, with no regard for the latency of a journal on the same disk.
 
-use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, SyncSender, TrySendError};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
 use encryption::{CheckpointSealer, Encryption};
 use journal::Slot;
+use journal::file::DiskFile;
 use state::{Checkpoint, Digest};
 
 use super::file::{Room, Unfinished};
+use crate::disk_path::DiskPath;
 
 /// The capacity of the write queue, in blocks.
 const AHEAD: usize = 4;
@@ -30,7 +31,7 @@ pub struct Saved {
 
 /// Writes `checkpoint` durably to `folder` and reports progress in bytes to `written`.
 pub fn write_at_once(
-    folder: &Path,
+    folder: &DiskPath,
     checkpoint: &Checkpoint,
     written: &mut dyn FnMut(u64),
     encryption: &Encryption,
@@ -70,7 +71,7 @@ pub struct ParallelWriter {
 
 impl ParallelWriter {
     /// Creates the file for `slot` in `folder`.
-    pub fn begin(folder: &Path, slot: Slot, encryption: &Encryption) -> io::Result<Self> {
+    pub fn begin(folder: &DiskPath, slot: Slot, encryption: &Encryption) -> io::Result<Self> {
         let sealer = encryption.seal_checkpoint(slot);
         let file = Unfinished::begin(folder, slot, sealer.header(), &Room::default())?;
         let (blocks, made) = mpsc::sync_channel(AHEAD);
@@ -112,7 +113,7 @@ fn write(
     mut sealer: CheckpointSealer,
     blocks: Receiver<Bytes>,
 ) -> io::Result<u64> {
-    let mut sync = SyncThread::begin(file.file().try_clone()?)?;
+    let mut sync = SyncThread::begin(Arc::clone(file.file()))?;
     for block in blocks {
         if block.is_empty() {
             // Linux reports a failed write-back once. If the other thread has got that error, the
@@ -136,10 +137,10 @@ struct SyncThread {
 }
 
 impl SyncThread {
-    fn begin(file: File) -> io::Result<Self> {
+    fn begin(file: Arc<dyn DiskFile>) -> io::Result<Self> {
         let (due, dues) = mpsc::sync_channel::<()>(1);
         let thread = thread::Builder::new().name("sync".to_owned());
-        let syncing = thread.spawn(move || dues.iter().try_for_each(|()| file.sync_data()))?;
+        let syncing = thread.spawn(move || dues.iter().try_for_each(|()| file.sync()))?;
         Ok(Self { unsynced: 0, due, syncing })
     }
 

@@ -14,13 +14,11 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
-use std::path::Path;
 
-use journal::file::Reserve;
+use journal::file::{Access, DiskFile, Reserve};
 
+use crate::disk_path::DiskPath;
 use crate::space::companion;
 
 const MAGIC: &[u8; 8] = b"MRDNPAR1";
@@ -65,7 +63,7 @@ impl Parity {
     }
 
     /// Stores it beside `checkpoint`, if there is room.
-    pub(super) fn save(&self, checkpoint: &Path, reserve: &Reserve) {
+    pub(super) fn save(&self, checkpoint: &DiskPath, reserve: &Reserve) {
         let mut bytes = [&MAGIC[..], &(self.length as u64).to_le_bytes()].concat();
         bytes.extend(self.checksums.iter().flat_map(|checksum| checksum.to_le_bytes()));
         bytes.extend_from_slice(&self.row);
@@ -74,7 +72,7 @@ impl Parity {
     }
 
     /// The parity beside `checkpoint`; `None` if it is missing or damaged.
-    fn load(checkpoint: &Path) -> Option<Self> {
+    fn load(checkpoint: &DiskPath) -> Option<Self> {
         let bytes = companion::read(checkpoint)?;
         let (content, checksum) = bytes.split_last_chunk()?;
         if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
@@ -102,12 +100,13 @@ impl Write for Parity {
 
 /// Gives a checkpoint that has just been loaded a parity, unless it has one. An earlier version has
 /// written none, and neither has a member whose disk was full.
-pub fn protect(checkpoint: &Path, reserve: &Reserve) {
+pub fn protect(checkpoint: &DiskPath, reserve: &Reserve) {
     if reserve.is_disk_full() || Parity::load(checkpoint).is_some() {
         return;
     }
     let mut parity = Parity::default();
-    let read = File::open(checkpoint)
+    let read = checkpoint
+        .cursor(Access::Read)
         .and_then(|file| io::copy(&mut io::BufReader::with_capacity(ROW, file), &mut parity));
     match read {
         Ok(_) => parity.save(checkpoint, reserve),
@@ -118,9 +117,9 @@ pub fn protect(checkpoint: &Path, reserve: &Reserve) {
 impl Mended {
     /// Reads `checkpoint` and computes its damaged pages. `None` if there are none, or too many, or
     /// if it has no parity.
-    pub(super) fn of(checkpoint: &Path) -> Option<Self> {
+    pub(super) fn of(checkpoint: &DiskPath) -> Option<Self> {
         let Parity { length, checksums, mut row } = Parity::load(checkpoint)?;
-        let file = File::open(checkpoint).ok()?;
+        let file = checkpoint.open(Access::Read).ok()?;
         let page_length = |offset: usize| PAGE.min(length - offset);
 
         // XOR is its own inverse. With the intact pages taken out again, each column is left with
@@ -129,7 +128,7 @@ impl Mended {
         let mut buffer = [0; PAGE];
         for (offset, checksum) in (0..length).step_by(PAGE).zip(&checksums) {
             let page = &mut buffer[..page_length(offset)];
-            let was_read = file.read_exact_at(page, offset as u64).is_ok();
+            let was_read = file.read_exact_at(offset as u64, page).is_ok();
             if was_read && crc32c::crc32c(page) == *checksum {
                 xor(&mut row[offset % ROW..][..page.len()], page);
             } else if damaged.insert(offset % ROW, offset).is_some() {
@@ -154,7 +153,12 @@ impl Mended {
     }
 
     /// Fills `into` from `offset` of `file` as it was before the damage.
-    pub(super) fn read_at(&self, file: &File, offset: u64, mut into: &mut [u8]) -> io::Result<()> {
+    pub(super) fn read_at(
+        &self,
+        file: &dyn DiskFile,
+        offset: u64,
+        mut into: &mut [u8],
+    ) -> io::Result<()> {
         let mut offset = offset as usize;
         if offset + into.len() > self.length {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -164,7 +168,7 @@ impl Mended {
             let (part, rest) = into.split_at_mut(into.len().min(PAGE - in_page));
             match self.pages.get(&(offset - in_page)) {
                 Some(page) => part.copy_from_slice(&page[in_page..][..part.len()]),
-                None => file.read_exact_at(part, offset as u64)?,
+                None => file.read_exact_at(offset as u64, part)?,
             }
             offset += part.len();
             into = rest;
@@ -174,10 +178,10 @@ impl Mended {
 
     /// Writes the pages back durably. Only damaged pages are touched, so an interruption does no
     /// further harm.
-    pub(crate) fn write_to(&self, checkpoint: &Path) -> io::Result<()> {
-        let file = File::options().write(true).open(checkpoint)?;
+    pub(crate) fn write_to(&self, checkpoint: &DiskPath) -> io::Result<()> {
+        let file = checkpoint.open(Access::Update)?;
         for (offset, page) in &self.pages {
-            file.write_all_at(page, *offset as u64)?;
+            file.write_at(*offset as u64, page)?;
         }
         file.sync_all()
     }
@@ -204,9 +208,9 @@ mod tests {
     #[test]
     fn one_page_of_each_column_is_mended() {
         let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("1.checkpoint");
+        let path = DiskPath::real(dir.path().join("1.checkpoint"));
         let whole: Vec<u8> = (0..2 * ROW + PAGE + 77).map(|at| (at * at / 7) as u8 | 1).collect();
-        fs::write(&path, &whole).unwrap();
+        fs::write(&*path, &whole).unwrap();
         let mut parity = Parity::default();
         whole.chunks(1234).for_each(|bytes| parity.add(bytes));
         parity.save(&path, &Reserve::default());
@@ -226,17 +230,17 @@ mod tests {
             whole[..ROW + 2 * PAGE + 5].to_vec(),
         ];
         for damaged in mendable {
-            fs::write(&path, damaged).unwrap();
+            fs::write(&*path, damaged).unwrap();
             let mended = Mended::of(&path).unwrap();
             let mut read = vec![0; end - 3];
-            mended.read_at(&File::open(&path).unwrap(), 3, &mut read).unwrap();
+            mended.read_at(&*path.open(Access::Read).unwrap(), 3, &mut read).unwrap();
             assert!(read == whole[3..]);
 
             mended.write_to(&path).unwrap();
-            assert!(fs::read(&path).unwrap() == whole);
+            assert!(fs::read(&*path).unwrap() == whole);
         }
 
-        fs::write(&path, zeroed(&[(9, 10), (ROW, ROW + 1)])).unwrap();
+        fs::write(&*path, zeroed(&[(9, 10), (ROW, ROW + 1)])).unwrap();
         assert!(Mended::of(&path).is_none(), "two pages of one column");
     }
 }

@@ -5,24 +5,24 @@
 //! damaged, and lets recovery replace it by a copy. A missing key, a missing permission or a newer
 //! format says nothing against the file, and is reported as something else.
 
-use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread;
 
 use bytes::BytesMut;
 use encryption::{BlockCipher, Encryption};
 use journal::JournalError;
-use journal::file::lacks_descriptors;
+use journal::file::{Access, DiskFile, lacks_descriptors};
 use state::{
     CheckpointError, CheckpointLoader, DecodeError, KeyHash, Manifest, State, StoredValues,
 };
 
 use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
 use super::parity::Mended;
+use crate::disk_path::DiskPath;
 use crate::error::{NEWER, OpenError, REPLACE};
 use crate::values::ValueFolder;
 
@@ -33,7 +33,7 @@ const READ_AHEAD: usize = 4;
 
 /// Reads a checkpoint for a subcommand. An error names the file, and the offset of damage or the
 /// missing key.
-pub fn read(path: &Path, encryption: &Encryption) -> Result<State, OpenError> {
+pub fn read(path: &DiskPath, encryption: &Encryption) -> Result<State, OpenError> {
     let state = load(path, encryption, &mut ValueFolder::temporary(), &mut |_| {})?.state;
     verified(state)
 }
@@ -71,7 +71,7 @@ pub struct Repair {
 
 impl Repair {
     /// Writes the mended pages back to the file at `checkpoint`, durably.
-    pub fn write_to(&self, checkpoint: &Path) -> io::Result<()> {
+    pub fn write_to(&self, checkpoint: &DiskPath) -> io::Result<()> {
         self.pages.write_to(checkpoint)
     }
 }
@@ -79,7 +79,7 @@ impl Repair {
 /// As [`read`]. `values` gets the state's value files, and `progress` the bytes read so far. Does
 /// not change the file.
 pub fn load(
-    path: &Path,
+    path: &DiskPath,
     encryption: &Encryption,
     values: &mut ValueFolder,
     progress: &mut dyn FnMut(u64),
@@ -105,11 +105,9 @@ pub fn load(
 
     let manifest = loader.manifest().cloned();
     let state = match &manifest {
-        Some(manifest) => loader.finish_incremental(values.load(
-            path.parent().unwrap_or(path),
-            &manifest.files,
-            encryption,
-        )?),
+        Some(manifest) => {
+            loader.finish_incremental(values.load(&path.folder(), &manifest.files, encryption)?)
+        }
         None => finish(loader),
     };
     Ok(Loaded { state: state.map_err(|error| unusable(path, end, &error))?, end, manifest, repair })
@@ -157,8 +155,8 @@ struct Block {
 
 /// An open checkpoint file, and the offset of its next block.
 struct BlockReader<'a> {
-    path: &'a Path,
-    file: File,
+    path: &'a DiskPath,
+    file: Arc<dyn DiskFile>,
     /// Pages to read in place of those of the file.
     mended: Option<&'a Mended>,
     size: u64,
@@ -168,13 +166,13 @@ struct BlockReader<'a> {
 
 impl<'a> BlockReader<'a> {
     fn open(
-        path: &'a Path,
+        path: &'a DiskPath,
         mended: Option<&'a Mended>,
         encryption: &Encryption,
     ) -> Result<Self, OpenError> {
         let failed = |error| unreadable(path, 0, &error);
-        let file = File::open(path).map_err(failed)?;
-        let size = mended.map_or(file.metadata().map_err(failed)?.len(), Mended::length);
+        let file = path.open(Access::Read).map_err(failed)?;
+        let size = mended.map_or(file.size().map_err(failed)?, Mended::length);
         let offset = MAGIC.len() as u64;
         let mut reader = Self { path, file, mended, size, offset, cipher: None };
 
@@ -197,8 +195,8 @@ impl<'a> BlockReader<'a> {
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         match self.mended {
-            Some(mended) => mended.read_at(&self.file, offset, into),
-            None => self.file.read_exact_at(into, offset),
+            Some(mended) => mended.read_at(&*self.file, offset, into),
+            None => self.file.read_exact_at(offset, into),
         }
     }
 
@@ -252,7 +250,7 @@ impl<'a> BlockReader<'a> {
 }
 
 fn load_blocks(
-    path: &Path,
+    path: &DiskPath,
     blocks: Receiver<Result<Block, OpenError>>,
     loaded: SyncSender<BytesMut>,
     values: &mut ValueFolder,

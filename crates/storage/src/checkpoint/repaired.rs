@@ -5,17 +5,14 @@
 //! revision. A member that has never reached that revision gives up its files and loads the store
 //! like a new member.
 
-use std::fs;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-
 use futures::{StreamExt, stream};
-use journal::file::{Disk, RealDisk, Reserve};
+use journal::file::Reserve;
 use journal::{JournalError, Objects};
 use state::Revision;
 
 use super::file::TIMELINE;
 use super::{applied, shared};
+use crate::disk_path::DiskPath;
 use crate::entries::object_names;
 use crate::error::OpenError;
 
@@ -50,7 +47,7 @@ pub fn last_among(names: &[String]) -> Option<Revision> {
 /// Removes the member's state from `folder` if it is from before the repair at revision `first`.
 ///
 /// The copy that a member has kept of a lost history stays.
-pub fn obey(folder: &Path, first: Revision) -> Result<(), OpenError> {
+pub fn obey(folder: &DiskPath, first: Revision) -> Result<(), OpenError> {
     if entered(folder) >= first {
         return Ok(());
     }
@@ -64,40 +61,30 @@ pub fn obey(folder: &Path, first: Revision) -> Result<(), OpenError> {
     let remove = || {
         shared::clear(folder, &Reserve::default())?;
         applied::remove(folder)?;
-        RealDisk.sync_dir(folder)
+        folder.sync_dir()
     };
 
     remove().map_err(|error| OpenError::Io(format!("cannot clear {}: {error}", folder.display())))
 }
 
 /// Notes that the member's state has reached the timeline that begins at `first`.
-pub fn enter(folder: &Path, first: Revision) {
+pub fn enter(folder: &DiskPath, first: Revision) {
     if entered(folder) >= first {
         return;
     }
     // Without the note, the member only loads the store once more at its next start.
-    if let Err(error) = write(folder, first) {
+    if let Err(error) = path(folder).replace_durably(&format!("{first}\n")) {
         tracing::warn!(folder = %folder.display(), %error, "cannot record the member's timeline");
     }
 }
 
 /// The first revision of the newest timeline that the member has noted; 0 if there is none.
-pub fn entered(folder: &Path) -> Revision {
-    let text = fs::read_to_string(path(folder)).unwrap_or_default();
+pub fn entered(folder: &DiskPath) -> Revision {
+    let text = path(folder).read_to_string().unwrap_or_default();
     text.trim().parse().map(Revision).unwrap_or_default()
 }
 
-fn write(folder: &Path, first: Revision) -> io::Result<()> {
-    RealDisk.create_dir(folder)?;
-    let new = path(folder).with_extension("new");
-    let mut file = fs::File::create(&new)?;
-    writeln!(file, "{first}")?;
-    file.sync_all()?;
-    fs::rename(new, path(folder))?;
-    RealDisk.sync_dir(folder)
-}
-
-fn path(folder: &Path) -> PathBuf {
+fn path(folder: &DiskPath) -> DiskPath {
     folder.join(TIMELINE)
 }
 

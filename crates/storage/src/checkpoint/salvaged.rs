@@ -5,16 +5,16 @@
 //! So the checkpoint waits in a folder of its own until the journal has been trimmed, and no store
 //! opens while it waits.
 
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
 
 use encryption::Encryption;
-use journal::file::{Disk, RealDisk, Reserve};
+use journal::file::Reserve;
 use journal::{Journal, Slot};
 use state::Checkpoint;
 
 use super::file::{self, SPARE};
 use super::parallel::write_at_once;
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 
 /// The subfolder in which the checkpoint waits.
@@ -23,7 +23,7 @@ const WAITING: &str = "salvaged";
 /// The first step, after which the replacement is decided. The journal must end with the
 /// checkpoint's slot, and that entry must begin a segment.
 pub fn write(
-    folder: &Path,
+    folder: &DiskPath,
     checkpoint: &Checkpoint,
     encryption: &Encryption,
 ) -> Result<(), OpenError> {
@@ -34,7 +34,7 @@ pub fn write(
 /// The second step, if the first was taken. Can be repeated after an interruption. `journal` is the
 /// file journal itself, because those that wrap it for encryption or an archive keep entries that
 /// they are asked to trim.
-pub async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenError> {
+pub async fn install(folder: &DiskPath, journal: &dyn Journal) -> Result<(), OpenError> {
     let failed = |error| failed(folder, &error);
     if !folder.join(WAITING).exists() {
         return Ok(());
@@ -51,12 +51,12 @@ pub async fn install(folder: &Path, journal: &dyn Journal) -> Result<(), OpenErr
         move_in(folder, &path, slot).map_err(failed)?;
     }
 
-    fs::remove_dir_all(folder.join(WAITING)).map_err(failed)
+    folder.join(WAITING).remove_tree().map_err(failed)
 }
 
 /// Fails between the two steps, when the journal may be trimmed and the checkpoint that follows it
 /// not be in place.
-pub fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
+pub fn check_none_waits(folder: &DiskPath) -> Result<(), OpenError> {
     if waiting(folder).map_err(|error| failed(folder, &error))?.is_none() {
         return Ok(());
     }
@@ -67,29 +67,28 @@ pub fn check_none_waits(folder: &Path) -> Result<(), OpenError> {
     )))
 }
 
-fn waiting(folder: &Path) -> io::Result<Option<(PathBuf, Slot)>> {
+fn waiting(folder: &DiskPath) -> io::Result<Option<(DiskPath, Slot)>> {
     let newest = file::list(&folder.join(WAITING))?.checkpoints.pop();
     Ok(newest.and_then(|path| file::slot_of(&path).map(|slot| (path, slot))))
 }
 
-fn move_in(folder: &Path, checkpoint: &Path, slot: Slot) -> io::Result<()> {
+fn move_in(folder: &DiskPath, checkpoint: &DiskPath, slot: Slot) -> io::Result<()> {
     // The old checkpoints and spare copies go first, so that nothing is ever mended from them.
     file::remove_before(folder, slot, &Reserve::default())?;
-    for name in RealDisk.list(folder)? {
-        let path = folder.join(name);
+    for path in folder.list()? {
         if path.extension().is_some_and(|extension| extension == SPARE) {
-            fs::remove_file(path)?;
+            path.remove()?;
         }
     }
-    RealDisk.sync_dir(folder)?;
+    folder.sync_dir()?;
 
     let named = folder.join(checkpoint.file_name().unwrap_or_default());
-    fs::rename(checkpoint, &named)?;
-    RealDisk.sync_dir(folder)?;
+    checkpoint.rename(&named)?;
+    folder.sync_dir()?;
     super::parity::protect(&named, &Reserve::default());
     Ok(())
 }
 
-fn failed(folder: &Path, error: &io::Error) -> OpenError {
+fn failed(folder: &DiskPath, error: &io::Error) -> OpenError {
     OpenError::Io(format!("cannot use {}: {error}", folder.join(WAITING).display()))
 }

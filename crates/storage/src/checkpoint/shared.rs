@@ -14,7 +14,6 @@
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
 //! its next slot trimmed, and comes here.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::ops::RangeBounds;
 use std::path::Path;
@@ -27,7 +26,7 @@ use encryption::{CheckpointSealer, Encryption};
 use futures::channel::mpsc;
 use futures::executor::block_on;
 use futures::{StreamExt, TryStreamExt, future, stream};
-use journal::file::Reserve;
+use journal::file::{Access, Reserve};
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
@@ -35,6 +34,7 @@ use super::bundle::Incoming;
 use super::error::SaveError;
 use super::file::{self, Room, Unfinished, name_of, remove_before, slot_of};
 use super::packs;
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 use crate::values::Place;
 use crate::{entries, space};
@@ -48,7 +48,7 @@ const BASE: &str = "store.base.";
 
 /// Shares the full checkpoint at `slot` in `folder`.
 pub(super) fn share_file(
-    folder: &Path,
+    folder: &DiskPath,
     slot: Slot,
     journal: &dyn Journal,
     objects: &dyn Objects,
@@ -257,7 +257,7 @@ pub async fn remove_beyond_end(
 /// replays an earlier entry. `folder` holds the temporary file.
 #[boxed]
 pub async fn replace(
-    folder: &Path,
+    folder: &DiskPath,
     checkpoint: &Checkpoint,
     journal: &dyn Journal,
     objects: &dyn Objects,
@@ -302,7 +302,7 @@ pub async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> Ope
 /// none. The value files that it names are then awaited (`values/place.rs`).
 pub async fn fetch(
     objects: &dyn Objects,
-    folder: &Path,
+    folder: &DiskPath,
     within: impl RangeBounds<Slot>,
     reserve: &Reserve,
 ) -> Result<bool, OpenError> {
@@ -315,7 +315,7 @@ pub async fn fetch(
 #[boxed]
 pub async fn fetch_at(
     objects: &dyn Objects,
-    folder: &Path,
+    folder: &DiskPath,
     slot: Slot,
     reserve: &Reserve,
 ) -> Result<bool, OpenError> {
@@ -344,7 +344,7 @@ pub async fn fetch_at(
 pub(super) async fn download(
     objects: &dyn Objects,
     name: &str,
-    folder: &Path,
+    folder: &DiskPath,
     slot: Slot,
     room: &Room,
 ) -> Result<bool, OpenError> {
@@ -356,7 +356,11 @@ pub(super) async fn download(
 
 /// Stores a download like a checkpoint that was written here: it gets its name only when it is
 /// whole and synced. Its blocks are verified when it is loaded.
-async fn save(mut pieces: Pieces, mut file: Unfinished, folder: &Path) -> Result<(), OpenError> {
+async fn save(
+    mut pieces: Pieces,
+    mut file: Unfinished,
+    folder: &DiskPath,
+) -> Result<(), OpenError> {
     let failed = |error| cannot_save(folder, &error);
     while let Some(piece) = pieces.next().await {
         file.copy(&piece?).map_err(failed)?;
@@ -364,7 +368,7 @@ async fn save(mut pieces: Pieces, mut file: Unfinished, folder: &Path) -> Result
     file.install().map(drop).map_err(failed)
 }
 
-fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
+fn cannot_save(folder: &DiskPath, error: &io::Error) -> OpenError {
     OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
 }
 
@@ -372,7 +376,7 @@ fn cannot_save(folder: &Path, error: &io::Error) -> OpenError {
 /// Returns false and keeps them if the journal and the shared checkpoints cannot rebuild the state.
 #[boxed]
 pub async fn discard_local(
-    folder: &Path,
+    folder: &DiskPath,
     journal: &dyn Journal,
     objects: &dyn Objects,
 ) -> Result<bool, OpenError> {
@@ -390,7 +394,7 @@ pub async fn discard_local(
 ///
 /// The folder is not synced in between, so a power loss can still leave one. That loses nothing:
 /// these files are removed because the cluster has the state, and the next start fetches it.
-pub(super) fn clear(folder: &Path, reserve: &Reserve) -> io::Result<()> {
+pub(super) fn clear(folder: &DiskPath, reserve: &Reserve) -> io::Result<()> {
     let listing = file::list(folder)?;
     listing
         .checkpoints
@@ -446,9 +450,9 @@ pub(super) fn slots_among(names: &[String]) -> Vec<Slot> {
 }
 
 /// Reads a file piece by piece, as an upload asks for it. An error is the last item.
-pub(super) fn pieces(path: &Path) -> impl Iterator<Item = Result<Bytes, JournalError>> + use<> {
+pub(super) fn pieces(path: &DiskPath) -> impl Iterator<Item = Result<Bytes, JournalError>> + use<> {
     let name = path.display().to_string();
-    let mut file = Some(File::open(path));
+    let mut file = Some(path.cursor(Access::Read));
     std::iter::from_fn(move || {
         let mut piece = Vec::with_capacity(PIECE);
         let read = file.take()?.and_then(|mut open| {

@@ -4,7 +4,6 @@
 //! A member that cannot read the value may neither guess nor skip the command, so it would have to
 //! stop. Before the append, refusing costs only that one request.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use basics::EngineError;
@@ -16,6 +15,7 @@ use state::{
 use tokio::sync::{Semaphore, oneshot};
 
 use super::spare::Spares;
+use crate::disk_path::DiskPath;
 use crate::spawner::Spawner;
 
 /// Up to this many bytes of single keys are read on the caller's thread.
@@ -38,7 +38,7 @@ impl Admission {
     /// Spare copies go to `folder`, if there is one. `state` is the recovered one.
     pub fn new(
         spawner: Arc<dyn Spawner>,
-        folder: Option<&Path>,
+        folder: Option<&DiskPath>,
         encryption: &Encryption,
         state: &State,
     ) -> Self {

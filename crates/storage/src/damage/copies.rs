@@ -7,7 +7,6 @@
 //! same revision. What has to be guarded against is a replay of another history: of a journal on a
 //! state that it did not begin with, or of another timeline in the archive.
 
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use futures::executor::block_on;
@@ -16,6 +15,7 @@ use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{DamagedValue, KvRef, Revision, State, StoredValues, Value, View};
 
 use crate::checkpoint;
+use crate::disk_path::DiskPath;
 use crate::entries::{check_origin, decode};
 use crate::error::OpenError;
 use crate::options::Options;
@@ -33,7 +33,7 @@ pub struct Copies {
     journal: Weak<dyn Journal>,
     objects: Option<Arc<dyn Objects>>,
     /// The member's checkpoints.
-    folder: PathBuf,
+    folder: DiskPath,
     options: Options,
 }
 
@@ -42,7 +42,7 @@ impl Copies {
     pub fn new(
         journal: &Arc<dyn Journal>,
         objects: Option<Arc<dyn Objects>>,
-        folder: &Path,
+        folder: &DiskPath,
         options: Options,
     ) -> Self {
         Self { journal: Arc::downgrade(journal), objects, folder: folder.to_owned(), options }
@@ -94,7 +94,7 @@ impl Copies {
         // A crash can have left an older checkpoint, along with the entries after it.
         let base = older.pop();
 
-        let state = self.rebuild(base.as_deref(), None, self.options.memory_limit)?;
+        let state = self.rebuild(base.as_ref(), None, self.options.memory_limit)?;
         // The damaged checkpoint proves that its slot was committed. A state from before it would
         // silently lack acknowledged writes.
         if damaged.is_some_and(|damaged| state.slot() < damaged) {
@@ -116,11 +116,11 @@ impl Copies {
     /// Removes what an interrupted attempt has left.
     pub fn clear_scratch(&self) {
         // The folder is usually absent. Anything else shows when it is used.
-        drop(std::fs::remove_dir_all(self.scratch()));
+        drop(self.scratch().remove_tree());
     }
 
     /// The folder for the rebuilt state, beside that of the checkpoints.
-    fn scratch(&self) -> PathBuf {
+    fn scratch(&self) -> DiskPath {
         self.folder.with_extension("healing")
     }
 
@@ -129,7 +129,7 @@ impl Copies {
     /// shared checkpoint, if there is one) and the archive.
     fn rebuild(
         &self,
-        base: Option<&Path>,
+        base: Option<&DiskPath>,
         needed: Option<Revision>,
         memory: Option<u64>,
     ) -> Result<State, OpenError> {
@@ -186,7 +186,7 @@ impl Copies {
         Ok(State::new())
     }
 
-    fn load(&self, path: &Path, mut values: ValueFolder) -> Result<State, OpenError> {
+    fn load(&self, path: &DiskPath, mut values: ValueFolder) -> Result<State, OpenError> {
         // Reading an old checkpoint must not change the key that this member writes with.
         let encryption = self.options.encryption.for_other_store();
         Ok(checkpoint::load(path, &encryption, &mut values, &mut |_| {})?.state)

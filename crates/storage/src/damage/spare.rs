@@ -13,18 +13,18 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bytes::Bytes;
 use encryption::Encryption;
-use journal::file::{Disk, RealDisk};
+use journal::file::Access;
 use parking_lot::Mutex;
 use state::{KvRef, ModRevision, Revision, Slot, Value, View};
 
 use crate::checkpoint::SPARE;
+use crate::cursor::Cursor;
+use crate::disk_path::DiskPath;
 
 /// No further copies are kept until the next checkpoint once a file has this size.
 const MAX_FILE: usize = 64 << 20;
@@ -34,7 +34,7 @@ const FREE_SPACE_DIVISOR: u64 = 8;
 
 /// Writes a member's spare copies, and removes them after the next checkpoint.
 pub(crate) struct Spares {
-    folder: PathBuf,
+    folder: DiskPath,
     encryption: Encryption,
     files: Mutex<Files>,
 }
@@ -47,13 +47,13 @@ struct Files {
 }
 
 struct Closed {
-    path: PathBuf,
+    path: DiskPath,
     /// The slot that was applied when the file got its last copy.
     applied: Slot,
 }
 
 struct Current {
-    path: PathBuf,
+    path: DiskPath,
     bytes: usize,
     /// The values that have a copy in this file.
     kept: BTreeSet<ModRevision>,
@@ -63,7 +63,7 @@ struct Current {
 
 impl Spares {
     /// Takes over the files of earlier runs, for a member that has recovered up to `applied`.
-    pub(crate) fn new(folder: &Path, encryption: Encryption, applied: Slot) -> Self {
+    pub(crate) fn new(folder: &DiskPath, encryption: Encryption, applied: Slot) -> Self {
         let closed = list(folder).into_iter().map(|path| Closed { path, applied }).collect();
         let files = Mutex::new(Files { current: None, closed });
         Self { folder: folder.to_owned(), encryption, files }
@@ -85,14 +85,15 @@ impl Spares {
         if current.kept.contains(&kv.at()) {
             return;
         }
-        if !has_room(current.bytes, value.len(), RealDisk.available(&self.folder)) {
+        if !has_room(current.bytes, value.len(), self.folder.available()) {
             return;
         }
         current.kept.insert(kv.at());
 
         let record = encode(kv, value, &self.encryption);
+        let position = current.bytes as u64;
         current.bytes += record.len();
-        if let Err(error) = append(&current.path, &record) {
+        if let Err(error) = append(&current.path, position, &record) {
             // No record can be found behind a torn one.
             current.bytes = MAX_FILE;
             tracing::warn!(%error, "cannot keep a spare copy of a value");
@@ -112,7 +113,7 @@ impl Spares {
         // checkpoint at that very slot does not include it yet.
         for Closed { path, .. } in files.closed.extract_if(.., |closed| closed.applied < slot) {
             // After the next start, the removal is tried again.
-            drop(fs::remove_file(path));
+            drop(path.remove());
         }
     }
 }
@@ -127,16 +128,16 @@ pub struct Spare {
 
 /// Reads the spare copies in `folder`, one file at a time. Those that are damaged or lack their key
 /// are left out.
-pub fn read(folder: &Path, encryption: &Encryption) -> impl Iterator<Item = Spare> {
+pub fn read(folder: &DiskPath, encryption: &Encryption) -> impl Iterator<Item = Spare> {
     let records = list(folder).into_iter().flat_map(|path| {
-        let mut rest = Bytes::from(fs::read(path).unwrap_or_default());
+        let mut rest = Bytes::from(path.read().unwrap_or_default());
         std::iter::from_fn(move || split_record(&mut rest))
     });
     records.filter_map(|record| decode(&record, encryption))
 }
 
 /// Writes the spare copies over those values of `view` that are damaged. Returns their number.
-pub fn repair(folder: &Path, encryption: &Encryption, view: &View) -> usize {
+pub fn repair(folder: &DiskPath, encryption: &Encryption, view: &View) -> usize {
     let mut repaired = 0;
     for spare in read(folder, encryption) {
         let Some(kv) = view.record(spare.at) else { continue };
@@ -163,16 +164,15 @@ fn has_room(bytes: usize, more: usize, available: Option<u64>) -> bool {
     bytes < MAX_FILE && available.is_none_or(fits)
 }
 
-fn list(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut paths: Vec<_> =
-        paths.filter(|path| path.extension().is_some_and(|end| end == SPARE)).collect();
-    paths.sort_unstable();
+fn list(folder: &DiskPath) -> Vec<DiskPath> {
+    let mut paths = folder.list().unwrap_or_default();
+    paths.retain(|path| path.extension().is_some_and(|end| end == SPARE));
+    paths.sort_unstable_by(|one, other| Path::cmp(one, other));
     paths
 }
 
-fn append(path: &Path, record: &[u8]) -> io::Result<()> {
-    File::options().append(true).create(true).mode(0o600).open(path)?.write_all(record)
+fn append(path: &DiskPath, position: u64, record: &[u8]) -> io::Result<()> {
+    Cursor { file: path.open(Access::Append)?, position }.write_all(record)
 }
 
 fn encode(kv: &KvRef<'_>, value: &[u8], encryption: &Encryption) -> Vec<u8> {

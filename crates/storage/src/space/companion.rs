@@ -4,42 +4,41 @@
 //! each has a checksum, so they are written in place, are not synced, and are left out on a full
 //! disk.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::io;
 
-use journal::file::Reserve;
+use journal::file::{Access, Reserve};
+
+use crate::disk_path::DiskPath;
 
 /// The extension of a file, and that of its companion.
 const EXTENSIONS: [(&str, &str); 2] = [("checkpoint", "parity"), ("values", "keys")];
 
-fn path_of(file: &Path) -> Option<PathBuf> {
+fn path_of(file: &DiskPath) -> Option<DiskPath> {
     let extension = file.extension()?;
     let (_, companion) = EXTENSIONS.iter().find(|(own, _)| extension == *own)?;
     Some(file.with_extension(companion))
 }
 
 /// The file to which `path` belongs, whether that exists or not; `None` if `path` is no companion.
-pub(crate) fn owner(path: &Path) -> Option<PathBuf> {
+pub(crate) fn owner(path: &DiskPath) -> Option<DiskPath> {
     let extension = path.extension()?;
     let (own, _) = EXTENSIONS.iter().find(|(_, companion)| extension == *companion)?;
     Some(path.with_extension(own))
 }
 
 /// The content of the companion of `file`, if it can be read. The caller verifies it.
-pub(crate) fn read(file: &Path) -> Option<Vec<u8>> {
-    fs::read(path_of(file)?).ok()
+pub(crate) fn read(file: &DiskPath) -> Option<Vec<u8>> {
+    path_of(file)?.read().ok()
 }
 
 /// Creates or replaces the companion of `file`. A failure is only logged.
-pub(crate) fn write(reserve: &Reserve, file: &Path, bytes: &[u8]) {
+pub(crate) fn write(reserve: &Reserve, file: &DiskPath, bytes: &[u8]) {
     let Some(path) = path_of(file) else { return };
     if reserve.is_disk_full() {
         return;
     }
 
-    let written = create(&path, bytes);
+    let written = path.write(Access::Replace, bytes);
     if let Err(error) = &written {
         tracing::warn!(
             file = %path.display(),
@@ -55,26 +54,17 @@ pub(crate) fn write(reserve: &Reserve, file: &Path, bytes: &[u8]) {
 }
 
 /// Writes the companion of a file that is still to be fetched, and stands for it until then.
-pub(crate) fn write_ahead(file: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn write_ahead(file: &DiskPath, bytes: &[u8]) -> io::Result<()> {
     let Some(path) = path_of(file) else { return Ok(()) };
-    create(&path, bytes)
-}
-
-fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    options.open(path)?.write_all(bytes)
+    path.write(Access::Replace, bytes)
 }
 
 /// The size of the companion of `file`; 0 if there is none.
-pub(crate) fn size(file: &Path) -> u64 {
-    path_of(file).and_then(|path| fs::metadata(path).ok()).map_or(0, |metadata| metadata.len())
+pub(crate) fn size(file: &DiskPath) -> u64 {
+    path_of(file).and_then(|path| path.metadata().ok()).map_or(0, |metadata| metadata.bytes)
 }
 
 /// Removes the companion of `file`. It need not exist.
-pub(crate) fn remove(file: &Path) -> io::Result<()> {
-    match path_of(file).map(fs::remove_file) {
-        Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+pub(crate) fn remove(file: &DiskPath) -> io::Result<()> {
+    path_of(file).map_or(Ok(()), |path| path.remove_if_present())
 }

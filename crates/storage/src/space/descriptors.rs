@@ -4,18 +4,18 @@
 //! The limit of descriptors belongs to the process, so all of its stores share one table.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use journal::file::lacks_descriptors;
+use journal::file::{Access, DiskFile, lacks_descriptors};
 use parking_lot::{Mutex, RwLock};
 use tokio::runtime::{Handle, RuntimeFlavor};
+
+use crate::disk_path::DiskPath;
 
 /// The pause of a read that can get no descriptor.
 const RETRY: Duration = Duration::from_millis(20);
@@ -23,7 +23,7 @@ const RETRY: Duration = Duration::from_millis(20);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The table of this process.
-pub(super) static TABLE: Table = Table::new(usize::MAX, |path| File::open(path));
+pub(super) static TABLE: Table = Table::new(usize::MAX, |path| path.open(Access::Read));
 
 /// Sets how many value files this process keeps open. Until it is called there is no limit.
 pub fn limit_open_value_files(limit: usize) {
@@ -35,8 +35,8 @@ pub(super) struct Table(Mutex<Files>);
 
 struct Files {
     limit: usize,
-    /// [`File::open`], unless a test makes it fail.
-    open_file: fn(&Path) -> io::Result<File>,
+    /// Opens a file for reading, unless a test makes it fail.
+    open_file: fn(&DiskPath) -> io::Result<Arc<dyn DiskFile>>,
     /// Every file that has a [`Descriptor`], open or not.
     by_path: BTreeMap<PathBuf, Vec<Arc<Entry>>>,
     /// The open files that may be closed, the next candidate first.
@@ -46,9 +46,9 @@ struct Files {
 }
 
 struct Entry {
-    path: PathBuf,
+    path: DiskPath,
     /// Changes only under the table's lock. A read in progress has its own reference.
-    file: RwLock<Option<Arc<File>>>,
+    file: RwLock<Option<Arc<dyn DiskFile>>>,
     /// Set by each read, and cleared when the file is considered for closing.
     was_read: AtomicBool,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Descriptor {
 }
 
 impl Table {
-    const fn new(limit: usize, open_file: fn(&Path) -> io::Result<File>) -> Self {
+    const fn new(limit: usize, open_file: fn(&DiskPath) -> io::Result<Arc<dyn DiskFile>>) -> Self {
         Self(Mutex::new(Files {
             limit,
             open_file,
@@ -70,18 +70,17 @@ impl Table {
         }))
     }
 
-    fn add(&'static self, path: &Path, file: Option<File>) -> Descriptor {
+    fn add(&'static self, path: &DiskPath, file: Option<Arc<dyn DiskFile>>) -> Descriptor {
         // The temporary files of subcommands have no name by which to open them again.
-        let metadata = file.as_ref().and_then(|file| file.metadata().ok());
-        let has_name = metadata.is_some_and(|metadata| metadata.nlink() > 0);
+        let has_name = file.as_ref().is_some_and(|file| file.has_name());
         let entry = Arc::new(Entry {
             path: path.to_owned(),
-            file: RwLock::new(file.map(Arc::new)),
+            file: RwLock::new(file),
             was_read: AtomicBool::new(false),
         });
 
         let mut files = self.0.lock();
-        files.by_path.entry(path.to_owned()).or_default().push(Arc::clone(&entry));
+        files.by_path.entry(path.to_path_buf()).or_default().push(Arc::clone(&entry));
         if has_name {
             files.opened(&entry);
         }
@@ -111,7 +110,7 @@ impl Table {
 
 impl Files {
     /// Opens the file, closing others if the process has no descriptor left.
-    fn open(&mut self, entry: &Arc<Entry>) -> io::Result<Arc<File>> {
+    fn open(&mut self, entry: &Arc<Entry>) -> io::Result<Arc<dyn DiskFile>> {
         // Another thread may have opened it while this one waited for the table's lock.
         if let Some(file) = entry.file.read().clone() {
             return Ok(file);
@@ -120,7 +119,7 @@ impl Files {
         let file = loop {
             match (self.open_file)(&entry.path) {
                 Err(error) if lacks_descriptors(&error) && self.close_one() => {}
-                result => break Arc::new(result?),
+                result => break result?,
             }
         };
         *entry.file.write() = Some(Arc::clone(&file));
@@ -151,12 +150,12 @@ impl Files {
 
 impl Descriptor {
     /// Takes over `file`, which was opened from `path`. Without one, every read tries to open it.
-    pub(crate) fn new(path: &Path, file: Option<File>) -> Self {
+    pub(crate) fn new(path: &DiskPath, file: Option<Arc<dyn DiskFile>>) -> Self {
         TABLE.add(path, file)
     }
 
     /// The open file. Does not wait for a descriptor.
-    pub(crate) fn try_get(&self) -> io::Result<Arc<File>> {
+    pub(crate) fn try_get(&self) -> io::Result<Arc<dyn DiskFile>> {
         // Reads on many threads would contend for the flag if each of them wrote it.
         if !self.entry.was_read.load(Relaxed) {
             self.entry.was_read.store(true, Relaxed);
@@ -170,11 +169,11 @@ impl Descriptor {
 
     /// The open file. If the machine has no descriptor to give, this waits some seconds for one,
     /// because a member that cannot read a value during apply has to start again.
-    pub(crate) fn get(&self) -> io::Result<Arc<File>> {
+    pub(crate) fn get(&self) -> io::Result<Arc<dyn DiskFile>> {
         self.get_within(PATIENCE)
     }
 
-    fn get_within(&self, patience: Duration) -> io::Result<Arc<File>> {
+    fn get_within(&self, patience: Duration) -> io::Result<Arc<dyn DiskFile>> {
         match self.try_get() {
             Err(error) if lacks_descriptors(&error) => {
                 tracing::warn!(%error, "a read waits for a file descriptor");
@@ -204,10 +203,10 @@ impl Drop for Descriptor {
         let mut files = self.table.0.lock();
         files.closable.retain(is_other);
         files.kept.retain(is_other);
-        if let Some(entries) = files.by_path.get_mut(&self.entry.path) {
+        if let Some(entries) = files.by_path.get_mut(&*self.entry.path) {
             entries.retain(is_other);
             if entries.is_empty() {
-                files.by_path.remove(&self.entry.path);
+                files.by_path.remove(&*self.entry.path);
             }
         }
     }
@@ -215,7 +214,6 @@ impl Drop for Descriptor {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::FileExt;
     use std::sync::atomic::AtomicU32;
 
     use rustix::io::Errno;
@@ -224,25 +222,25 @@ mod tests {
 
     #[test]
     fn any_number_of_files_is_read_through_a_few_descriptors() {
-        static SMALL: Table = Table::new(4, |path| File::open(path));
+        static SMALL: Table = Table::new(4, |path| path.open(Access::Read));
         let dir = tempfile::tempdir().unwrap();
-        let path = |number: u8| dir.path().join(number.to_string());
+        let path = |number: u8| DiskPath::real(dir.path().join(number.to_string()));
         let add = |number| {
-            std::fs::write(path(number), [number]).unwrap();
-            SMALL.add(&path(number), Some(File::open(path(number)).unwrap()))
+            path(number).write(Access::Replace, &[number]).unwrap();
+            SMALL.add(&path(number), Some(path(number).open(Access::Read).unwrap()))
         };
         let descriptors: Vec<_> = (0..20).map(add).collect();
 
         // Half of the limit is for files that are removed while they have readers.
         for number in 0..2 {
             assert!(SMALL.keep_open(&path(number)));
-            std::fs::remove_file(path(number)).unwrap();
+            path(number).remove().unwrap();
         }
         assert!(!SMALL.keep_open(&path(2)));
 
         for number in (0..20).chain((0..20).rev()) {
             let mut byte = [0];
-            descriptors[usize::from(number)].get().unwrap().read_exact_at(&mut byte, 0).unwrap();
+            descriptors[usize::from(number)].get().unwrap().read_exact_at(0, &mut byte).unwrap();
             assert_eq!(byte, [number]);
             let open = descriptors.iter().filter(|it| it.entry.file.read().is_some()).count();
             assert!(open <= 4, "{open} files are open");
@@ -259,14 +257,14 @@ mod tests {
         static STARVED: Table = Table::new(4, |path| {
             match REFUSALS.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
                 Ok(_) => Err(Errno::MFILE.into()),
-                Err(_) => File::open(path),
+                Err(_) => path.open(Access::Read),
             }
         });
         let file = tempfile::NamedTempFile::new().unwrap();
-        let descriptor = STARVED.add(file.path(), None);
+        let descriptor = STARVED.add(&DiskPath::real(file.path()), None);
 
-        assert!(lacks_descriptors(&descriptor.try_get().unwrap_err()));
-        assert!(lacks_descriptors(&descriptor.get_within(2 * RETRY).unwrap_err()));
+        assert!(descriptor.try_get().is_err_and(|error| lacks_descriptors(&error)));
+        assert!(descriptor.get_within(2 * RETRY).is_err_and(|error| lacks_descriptors(&error)));
 
         REFUSALS.store(3, Relaxed);
         descriptor.get_within(Duration::from_secs(600)).unwrap();

@@ -1,17 +1,17 @@
 //! Writes a new file, into the reserve if the disk is full.
 
-use std::fs::File;
-use std::io::{self, Seek, Write};
-use std::ops::Deref;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::io::{self, Write};
+use std::sync::Arc;
 
-use journal::file::{Purpose, Reserve};
+use journal::file::{Access, DiskFile, Purpose, Reserve};
+
+use crate::cursor::Cursor;
+use crate::disk_path::DiskPath;
 
 /// A file that is written from its start to its end. Until [`ReservedFile::end`] it may be longer
 /// than its content.
 pub(crate) struct ReservedFile {
-    file: File,
+    cursor: Cursor,
     reserve: Reserve,
     purpose: Purpose,
 }
@@ -21,24 +21,21 @@ impl ReservedFile {
     /// durably.
     pub(crate) fn create(
         reserve: &Reserve,
-        path: &Path,
+        path: &DiskPath,
         bytes: u64,
         purpose: Purpose,
     ) -> io::Result<Self> {
         let create = || {
-            path.parent().map_or(Ok(()), |folder| reserve.create_dir(folder))?;
+            path.folder().create_dir()?;
             reserve.provide(path, bytes, purpose)?;
 
             // Truncating would free the blocks that were just provided.
-            let mut options = File::options();
-            options.read(true).write(true).create(true).truncate(!reserve.is_enabled());
-            options
-                .mode(0o600)
-                .open(path)
-                .inspect_err(|_| drop(super::removal::remove(reserve, path)))
+            let access =
+                if reserve.is_enabled() { Access::UpdateOrCreate } else { Access::Replace };
+            path.cursor(access).inspect_err(|_| drop(super::removal::remove(reserve, path)))
         };
-        let file = create().inspect_err(|error| reserve.note(error))?;
-        Ok(Self { file, reserve: reserve.clone(), purpose })
+        let cursor = create().inspect_err(|error| reserve.note(error))?;
+        Ok(Self { cursor, reserve: reserve.clone(), purpose })
     }
 
     /// Cuts off the room that was not needed. Call it before the last sync, or a crash could leave
@@ -47,27 +44,18 @@ impl ReservedFile {
         if !self.reserve.is_enabled() {
             return Ok(());
         }
-        let end = self.file.stream_position()?;
-        self.reserve.reclaim(|| self.file.set_len(end))
+        self.reserve.reclaim(|| self.file().truncate(self.cursor.position))
     }
 
-    pub(crate) fn into_file(self) -> File {
-        self.file
-    }
-}
-
-impl Deref for ReservedFile {
-    type Target = File;
-
-    fn deref(&self) -> &File {
-        &self.file
+    pub(crate) fn file(&self) -> &Arc<dyn DiskFile> {
+        &self.cursor.file
     }
 }
 
 impl Write for ReservedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
-            match self.file.write(bytes) {
+            match self.cursor.write(bytes) {
                 // Each turn shrinks the reserve, so this ends.
                 Err(error) if self.reserve.release_for(&error, self.purpose) => {}
                 result => return result,
@@ -76,6 +64,6 @@ impl Write for ReservedFile {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        self.cursor.flush()
     }
 }

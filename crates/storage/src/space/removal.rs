@@ -1,26 +1,24 @@
 //! Removes checkpoints and value files. On a full disk their space goes to the reserve first.
 
-use std::path::{Path, PathBuf};
+use std::io;
 use std::sync::Arc;
-use std::{fs, io};
 
 use journal::file::Reserve;
 use parking_lot::Mutex;
 
 use super::companion;
 use super::descriptors::TABLE;
+use crate::disk_path::DiskPath;
 
 /// Removes a file that nobody reads, and its companion. Neither need exist. A file that becomes
 /// part of the reserve is overwritten, so one with readers must go through [`Retired`].
-pub(crate) fn remove(reserve: &Reserve, path: &Path) -> io::Result<()> {
+pub(crate) fn remove(reserve: &Reserve, path: &DiskPath) -> io::Result<()> {
     if reserve.recycle(path) { companion::remove(path) } else { unlink(path) }
 }
 
-fn unlink(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => companion::remove(path),
-    }
+fn unlink(path: &DiskPath) -> io::Result<()> {
+    path.remove_if_present()?;
+    companion::remove(path)
 }
 
 /// The value files that no checkpoint names any more, but that a pinned view may still have to
@@ -28,7 +26,7 @@ fn unlink(path: &Path) -> io::Result<()> {
 #[derive(Clone)]
 pub(crate) struct Retired {
     reserve: Reserve,
-    waiting: Arc<Mutex<Vec<PathBuf>>>,
+    waiting: Arc<Mutex<Vec<DiskPath>>>,
 }
 
 impl Retired {
@@ -37,7 +35,7 @@ impl Retired {
     }
 
     /// Removes a value file now, or after its last reader if that needs its name.
-    pub(crate) fn remove(&self, path: &Path) -> io::Result<()> {
+    pub(crate) fn remove(&self, path: &DiskPath) -> io::Result<()> {
         if !TABLE.has_readers(path) {
             return remove(&self.reserve, path);
         }

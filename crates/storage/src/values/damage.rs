@@ -1,15 +1,16 @@
 //! Records which reads of value files have failed, and describes a member's damage to its operator.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::io;
 use std::sync::Arc;
-use std::{fs, io};
 
+use journal::file::Access;
 use parking_lot::Mutex;
 use state::{DamagedValue, KvRef, Value};
 use tokio::sync::Notify;
 
 use super::format;
+use crate::disk_path::DiskPath;
 
 /// The file that lists the value files with failed reads, for the next start.
 pub const DAMAGED: &str = "damaged";
@@ -45,7 +46,7 @@ impl DamageReport {
 #[derive(Clone, Default)]
 pub struct FailedReads {
     /// Where [`DAMAGED`] is kept; `None` for a command that must not change the directory.
-    folder: Option<Arc<Path>>,
+    folder: Option<Arc<DiskPath>>,
     files: Arc<Mutex<Files>>,
     reported: Arc<Notify>,
 }
@@ -63,8 +64,8 @@ struct Files {
 }
 
 impl FailedReads {
-    pub(super) fn in_folder(folder: Option<&Path>) -> Self {
-        Self { folder: folder.map(Arc::from), ..Self::default() }
+    pub(super) fn in_folder(folder: Option<&DiskPath>) -> Self {
+        Self { folder: folder.cloned().map(Arc::new), ..Self::default() }
     }
 
     /// Notes a failed read. Repeated failures of one block cause no further work.
@@ -84,7 +85,7 @@ impl FailedReads {
     /// right away.
     pub(super) fn resume(&self, ids: impl Iterator<Item = u64>) {
         let Some(folder) = &self.folder else { return };
-        let Ok(listed) = fs::read_to_string(folder.join(DAMAGED)) else { return };
+        let Ok(listed) = folder.join(DAMAGED).read_to_string() else { return };
 
         let mut files = self.files.lock();
         for id in ids.filter(|id| listed.contains(&format!("{id:016x}"))) {
@@ -165,14 +166,14 @@ impl FailedReads {
     fn save(&self, files: &Files) {
         let Some(folder) = &self.folder else { return };
         let list = folder.join(DAMAGED);
-        let paths: Vec<PathBuf> =
+        let paths: Vec<DiskPath> =
             files.failed.keys().map(|file| format::path_of(folder, *file)).collect();
 
         let saved = if paths.is_empty() {
-            fs::remove_file(&list)
+            list.remove()
         } else {
-            let line = |path: &PathBuf| format!("a read of {} has failed\n", path.display());
-            fs::write(&list, paths.iter().map(line).collect::<String>())
+            let line = |path: &DiskPath| format!("a read of {} has failed\n", path.display());
+            list.write(Access::ReplacePublic, paths.iter().map(line).collect::<String>().as_bytes())
         };
         if let Err(error) = saved
             && error.kind() != io::ErrorKind::NotFound

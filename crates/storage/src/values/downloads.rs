@@ -10,7 +10,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
@@ -25,6 +24,7 @@ use super::damage::FailedReads;
 use super::fetch::{Fetched, fetch};
 use super::format;
 use super::place::Place;
+use crate::disk_path::DiskPath;
 use crate::progress::ProgressLog;
 use crate::space::Descriptor;
 use crate::spawner::Spawner;
@@ -38,7 +38,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// the file any more.
 pub(super) struct Download {
     place: Place,
-    folder: PathBuf,
+    folder: DiskPath,
     damage: FailedReads,
     /// Held during an attempt, so that readers of the same file wait for that one.
     stage: Mutex<Stage>,
@@ -125,7 +125,7 @@ pub(super) struct Downloads {
 impl Downloads {
     /// Prepares the downloads that `folder` awaits. The caller keeps those that it needs, by id.
     pub(super) fn prepare(
-        folder: &Path,
+        folder: &DiskPath,
         objects: &Arc<dyn Objects>,
         damage: &FailedReads,
     ) -> (Self, BTreeMap<u64, Arc<Download>>) {
@@ -160,7 +160,7 @@ impl Downloads {
     }
 
     /// Starts the thread that fetches all files. It stops when the result is dropped.
-    pub(super) fn start(&self, folder: &Path, spawner: &dyn Spawner) -> Running {
+    pub(super) fn start(&self, folder: &DiskPath, spawner: &dyn Spawner) -> Running {
         let running = Running(Arc::new(()));
         if self.awaited_bytes() == 0 {
             return running;
@@ -185,7 +185,7 @@ impl Downloads {
 /// The background work that fetches all files.
 struct Fetcher {
     downloads: Downloads,
-    folder: PathBuf,
+    folder: DiskPath,
     /// Alive while the files are wanted.
     owner: Weak<()>,
     progress: ProgressLog,

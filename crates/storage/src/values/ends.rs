@@ -3,19 +3,19 @@
 //! Without these no key of the file is known and the store cannot be loaded, so each file has a
 //! second copy of both, and its companion a third.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use encryption::{Encryption, ValueOpener};
 use journal::JournalError;
-use rustix::fs::{Advice, fadvise};
+use journal::file::{Access, Advice, DiskFile};
 
 use super::format::{self, BlockCodec, MAX_START, TRAILER};
 use super::place::AWAITED;
+use crate::cursor::Cursor;
+use crate::disk_path::DiskPath;
 use crate::error::{OpenError, REPLACE};
 use crate::space::companion;
 
@@ -57,7 +57,7 @@ impl Ends {
 
 /// The verified content for the companion of the file `id` in `folder`, from any of its copies.
 pub(crate) fn companion_of(
-    folder: &Path,
+    folder: &DiskPath,
     id: u64,
     encryption: &Encryption,
 ) -> Result<Vec<u8>, OpenError> {
@@ -68,7 +68,7 @@ pub(crate) fn companion_of(
 
 /// A value file whose ends are to be read.
 pub(super) struct EndsReader<'a> {
-    pub(super) path: &'a Path,
+    pub(super) path: &'a DiskPath,
     pub(super) id: u64,
     pub(super) encryption: &'a Encryption,
 }
@@ -76,12 +76,12 @@ pub(super) struct EndsReader<'a> {
 impl EndsReader<'_> {
     /// Opens the file, unless it is missing, and reads the first copy that is intact. If none is,
     /// the error describes the first.
-    pub(super) fn read(&self) -> Result<(Option<File>, Ends), OpenError> {
+    pub(super) fn read(&self) -> Result<(Option<Arc<dyn DiskFile>>, Ends), OpenError> {
         let name = self.path.display();
-        let file = match File::open(self.path) {
+        let file = match self.path.open(Access::Read) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let fault = if self.path.with_file_name(AWAITED).exists() {
+                let fault = if self.path.folder().join(AWAITED).exists() {
                     let cause = format!(
                         "{name} is missing, because this member has not fetched all values yet"
                     );
@@ -98,9 +98,9 @@ impl EndsReader<'_> {
         let first = locate(&file).map_err(|error| self.damaged(&error));
         // Any error may come from damage: a changed byte in the header looks like the name of an
         // unknown key.
-        let ends = match first.and_then(|(start, table)| self.read_copy(&file, &start, table)) {
+        let ends = match first.and_then(|(start, table)| self.read_copy(&*file, &start, table)) {
             Ok(ends) => ends,
-            Err(fault) => match self.second_copy(&file) {
+            Err(fault) => match self.second_copy(&*file) {
                 Some(ends) => Ends { source: Source::Second(fault), ..ends },
                 None => self.third_copy(fault)?,
             },
@@ -110,13 +110,13 @@ impl EndsReader<'_> {
 
     /// Searches for the second copy from the end, since the trailer that leads to it may be what is
     /// damaged.
-    fn second_copy(&self, file: &File) -> Option<Ends> {
-        let size = file.metadata().ok()?.len().min(u32::MAX.into());
+    fn second_copy(&self, file: &dyn DiskFile) -> Option<Ends> {
+        let size = file.size().ok()?.min(u32::MAX.into());
         let mut length = FIRST_SEARCH;
         loop {
             let from = size.saturating_sub(length);
             let mut tail = vec![0; (size - from) as usize];
-            file.read_exact_at(&mut tail, from).ok()?;
+            file.read_exact_at(from, &mut tail).ok()?;
 
             // A key or a value may look like its magic. Only the real one leads to a block with a
             // valid checksum.
@@ -143,9 +143,14 @@ impl EndsReader<'_> {
         }
     }
 
-    fn read_copy(&self, file: &File, start: &[u8], table: Range<u32>) -> Result<Ends, OpenError> {
+    fn read_copy(
+        &self,
+        file: &dyn DiskFile,
+        start: &[u8],
+        table: Range<u32>,
+    ) -> Result<Ends, OpenError> {
         let mut block = vec![0; table.len()];
-        file.read_exact_at(&mut block, table.start.into()).map_err(|error| self.damaged(&error))?;
+        file.read_exact_at(table.start.into(), &mut block).map_err(|error| self.damaged(&error))?;
         self.decode(start, table.start, block)
     }
 
@@ -177,19 +182,20 @@ impl EndsReader<'_> {
 }
 
 /// The first bytes of a file, up to the end of its header, and the place of its key table.
-fn locate(file: &File) -> io::Result<(Vec<u8>, Range<u32>)> {
-    // The kernel's read-ahead would fetch values for nothing. A refused hint only costs time.
-    fadvise(file, 0, None, Advice::Random).ok();
+fn locate(file: &Arc<dyn DiskFile>) -> io::Result<(Vec<u8>, Range<u32>)> {
+    // The kernel's read-ahead would fetch values for nothing.
+    file.advise(Advice::Random);
+    let mut cursor = Cursor::new(Arc::clone(file));
     let mut start = Vec::new();
     for more in [4 << 10, MAX_START as u64] {
         if format::encryption_header(&start).is_none() {
-            file.take(more).read_to_end(&mut start)?;
+            cursor.by_ref().take(more).read_to_end(&mut start)?;
         }
     }
 
-    let end = file.metadata()?.len().saturating_sub(TRAILER as u64);
+    let end = file.size()?.saturating_sub(TRAILER as u64);
     let mut trailer = [0; TRAILER];
-    file.read_exact_at(&mut trailer, end)?;
-    fadvise(file, 0, None, Advice::Normal).ok();
+    file.read_exact_at(end, &mut trailer)?;
+    file.advise(Advice::Normal);
     Ok((start, u32::from_le_bytes(trailer)..u32::try_from(end).map_err(io::Error::other)?))
 }

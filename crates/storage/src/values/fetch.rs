@@ -1,17 +1,16 @@
 //! Copies one value file from its pack into a member's folder.
 
-use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use boxed::boxed;
 use futures::{StreamExt, TryStreamExt, stream};
-use journal::file::{Disk, RealDisk};
+use journal::file::Access;
 use journal::{JournalError, Objects, Pieces};
 
 use super::format;
 use super::place::{Place, REPORTED};
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 use crate::progress::ProgressLog;
 
@@ -30,7 +29,7 @@ pub(super) enum Fetched {
 /// Fetches all files that `folder` awaits, for a reader that cannot wait for them later. One that
 /// is lost stays missing, which the reader of the checkpoint reports.
 #[boxed]
-pub async fn fetch_awaited(objects: &dyn Objects, folder: &Path) -> Result<(), OpenError> {
+pub async fn fetch_awaited(objects: &dyn Objects, folder: &DiskPath) -> Result<(), OpenError> {
     let places = Place::awaited_in(folder);
     let mut left = places.iter().map(|place| place.bytes).sum();
     let mut progress = ProgressLog::new("fetching value files", left);
@@ -46,7 +45,7 @@ pub async fn fetch_awaited(objects: &dyn Objects, folder: &Path) -> Result<(), O
 pub(super) async fn fetch(
     objects: &dyn Objects,
     place: &Place,
-    folder: &Path,
+    folder: &DiskPath,
 ) -> Result<Fetched, OpenError> {
     let range = place.offset..place.offset + place.bytes;
     let pieces = match objects.get_range(&place.pack, range).await {
@@ -58,15 +57,15 @@ pub(super) async fn fetch(
 
     // The download of an engine that has stopped may still be writing the same file.
     let path = format::path_of(folder, place.id);
-    let unfinished = path.with_extension(format!("{:08x}.unfinished", rand::random::<u32>()));
+    let unfinished = path.with_extension(&format!("{:08x}.unfinished", rand::random::<u32>()));
     let mut fetched = copy(pieces, place, &unfinished).await;
     if let Ok(Fetched::Whole) = fetched {
-        let named = fs::rename(&unfinished, &path).and_then(|()| RealDisk.sync_dir(folder));
+        let named = unfinished.rename(&path).and_then(|()| folder.sync_dir());
         fetched = named.map(|()| Fetched::Whole).map_err(|error| cannot_save(folder, &error));
     }
 
     // After the rename there is no such file, and the next start removes one that stays.
-    drop(fs::remove_file(&unfinished));
+    drop(unfinished.remove());
     match fetched? {
         Fetched::Whole => Ok(Fetched::Whole),
         Fetched::Lost => report_damage(objects, place).await,
@@ -80,10 +79,9 @@ async fn report_damage(objects: &dyn Objects, place: &Place) -> Result<Fetched, 
     }
 }
 
-async fn copy(mut pieces: Pieces, place: &Place, path: &Path) -> Result<Fetched, OpenError> {
-    let failed = |error| cannot_save(path.parent().unwrap_or(path), &error);
-    let created = File::options().write(true).create_new(true).mode(0o600).open(path);
-    let mut file = created.map_err(failed)?;
+async fn copy(mut pieces: Pieces, place: &Place, path: &DiskPath) -> Result<Fetched, OpenError> {
+    let failed = |error| cannot_save(&path.folder(), &error);
+    let mut cursor = path.cursor(Access::CreateNew).map_err(failed)?;
 
     let mut bytes = 0;
     let mut checksum = 0;
@@ -97,11 +95,11 @@ async fn copy(mut pieces: Pieces, place: &Place, path: &Path) -> Result<Fetched,
         };
         bytes += piece.len() as u64;
         checksum = crc32c::crc32c_append(checksum, &piece);
-        file.write_all(&piece).map_err(failed)?;
+        cursor.write_all(&piece).map_err(failed)?;
 
         unsynced += piece.len();
         if unsynced >= SYNC_EVERY {
-            file.sync_data().map_err(failed)?;
+            cursor.file.sync().map_err(failed)?;
             unsynced = 0;
         }
     }
@@ -109,7 +107,7 @@ async fn copy(mut pieces: Pieces, place: &Place, path: &Path) -> Result<Fetched,
     if bytes != place.bytes || checksum != place.checksum {
         return Ok(Fetched::Lost);
     }
-    file.sync_all().map_err(failed)?;
+    cursor.file.sync_all().map_err(failed)?;
     Ok(Fetched::Whole)
 }
 

@@ -1,17 +1,13 @@
 //! Reads a value file. The operating system's page cache is the only cache.
 
-use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use encryption::Encryption;
-use journal::file::lacks_descriptors;
-use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use journal::file::{Access, DiskFile, lacks_descriptors};
 use state::{KeyTable, ValueFile, ValueReadError};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -20,6 +16,7 @@ use super::downloads::Download;
 use super::ends::{Ends, EndsReader, Source};
 use super::format::{self, BlockCodec};
 use super::read_ahead::{self, ReadAhead};
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 use crate::space::Descriptor;
 
@@ -54,7 +51,7 @@ impl Named {
 /// An open value file. The segments that refer to it own it, so a pinned view can read it after its
 /// removal.
 pub(super) struct OpenFile {
-    path: PathBuf,
+    path: DiskPath,
     file: Descriptor,
     codec: BlockCodec,
     damage: FailedReads,
@@ -68,8 +65,8 @@ pub(super) struct OpenFile {
 impl OpenFile {
     /// `file` is `None` if it is missing.
     pub(super) fn new(
-        path: PathBuf,
-        file: Option<File>,
+        path: DiskPath,
+        file: Option<Arc<dyn DiskFile>>,
         codec: BlockCodec,
         damage: FailedReads,
     ) -> Self {
@@ -88,7 +85,7 @@ impl OpenFile {
     /// Opens a file and loads its key table. Values are verified only when they are read. A file
     /// with a `download` is not there yet, and its keys come from its companion.
     pub(super) fn load(
-        folder: &Path,
+        folder: &DiskPath,
         id: u64,
         encryption: &Encryption,
         damage: FailedReads,
@@ -130,15 +127,20 @@ impl OpenFile {
     /// Reads from the page cache if possible, and otherwise waits for the disk.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let file = self.file.get()?;
-        match preadv2(&*file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) {
-            Ok(read) if read == into.len() => Ok(()),
-            Ok(_) | Err(Errno::AGAIN) => blocking(|| {
-                self.read_ahead.missed(self.codec.id, &file);
-                file.read_exact_at(into, offset)
-            }),
+        let is_missed = match file.read_cached(offset, into) {
+            Ok(read) if read == into.len() => return Ok(()),
+            Ok(_) => true,
+            Err(error) => error.kind() == io::ErrorKind::WouldBlock,
+        };
+        if !is_missed {
             // The file system cannot tell.
-            Err(_) => file.read_exact_at(into, offset),
+            return file.read_exact_at(offset, into);
         }
+
+        blocking(|| {
+            self.read_ahead.missed(self.codec.id, &*file);
+            file.read_exact_at(offset, into)
+        })
     }
 
     fn pending_download(&self) -> Option<&Download> {
@@ -162,7 +164,8 @@ impl ValueFile for OpenFile {
 
     fn read(&self, offset: u32, len: u32) -> Result<Vec<u8>, ValueReadError> {
         if let Some(download) = self.pending_download() {
-            let not_fetched = |cause| ValueReadError::NotFetched { path: self.path.clone(), cause };
+            let not_fetched =
+                |cause| ValueReadError::NotFetched { path: self.path.to_path_buf(), cause };
             blocking(|| download.complete()).map_err(not_fetched)?;
         }
 
@@ -172,12 +175,12 @@ impl ValueFile for OpenFile {
             if !lacks_descriptors(&error) {
                 self.note_damage(offset);
             }
-            return Err(ValueReadError::Io { path: self.path.clone(), offset, error });
+            return Err(ValueReadError::Io { path: self.path.to_path_buf(), offset, error });
         }
 
         self.codec.decode(offset, block).ok_or_else(|| {
             self.note_damage(offset);
-            ValueReadError::Checksum { path: self.path.clone(), offset }
+            ValueReadError::Checksum { path: self.path.to_path_buf(), offset }
         })
     }
 
@@ -197,8 +200,7 @@ impl ValueFile for OpenFile {
     fn cached_bytes(&self, offset: u32, len: u32) -> Vec<u8> {
         let Ok(file) = self.file.try_get() else { return Vec::new() };
         let mut bytes = vec![0; len as usize];
-        let into = &mut [IoSliceMut::new(&mut bytes)];
-        let read = preadv2(&*file, into, offset.into(), ReadWriteFlags::NOWAIT).unwrap_or(0);
+        let read = file.read_cached(offset.into(), &mut bytes).unwrap_or(0);
         bytes.truncate(read);
         bytes
     }
@@ -213,7 +215,7 @@ impl ValueFile for OpenFile {
         if let Some(wanted) = self.read_ahead.announced(bytes.start.into()..end)
             && let Ok(file) = self.file.try_get()
         {
-            read_ahead::request(&file, wanted);
+            read_ahead::request(&*file, wanted);
         }
     }
 
@@ -227,10 +229,9 @@ impl ValueFile for OpenFile {
         self.codec.encode(offset, value, &mut block);
 
         let write = || {
-            let mut options = File::options();
-            let file = options.write(true).create(true).mode(0o600).open(&self.path)?;
-            file.write_all_at(&block, offset.into())?;
-            file.sync_data()
+            let file = self.path.open(Access::UpdateOrCreate)?;
+            file.write_at(offset.into(), &block)?;
+            file.sync()
         };
         write().map_err(|error| {
             io::Error::new(error.kind(), format!("cannot write {}: {error}", self.path.display()))

@@ -1,7 +1,6 @@
 //! The value files of one state, from its recovery on.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +9,7 @@ use std::{io, thread};
 use budget::MemoryBudget;
 use encryption::Encryption;
 use journal::Objects;
-use journal::file::{Disk, Purpose, RealDisk, Reserve};
+use journal::file::{Purpose, Reserve};
 use state::{CheckpointLoader, Import, KeyTable, Layout, Move, Sizes};
 
 use super::damage::FailedReads;
@@ -22,6 +21,7 @@ use super::plan::{Budget, footprint};
 use super::scratch::Scratch;
 use super::writer::{Destination, NewFile};
 use super::{format, machine};
+use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 use crate::space::{self, companion};
 
@@ -53,14 +53,14 @@ impl ValueFolder {
     /// The files of a member, in the folder of its checkpoints. Without a folder, all values stay
     /// in memory.
     pub fn of_member(
-        folder: Option<&Path>,
+        folder: Option<&DiskPath>,
         options: ValueOptions,
         encryption: &Encryption,
     ) -> Self {
         let damage = FailedReads::in_folder(folder);
         Self {
             destination: Destination {
-                folder: folder.map(Path::to_owned).unwrap_or_default(),
+                folder: folder.cloned().unwrap_or_else(|| DiskPath::real("")),
                 reserve: Reserve::default(),
                 encryption: Some(encryption.clone()),
                 damage,
@@ -81,13 +81,13 @@ impl ValueFolder {
     pub fn temporary() -> Self {
         // A comparison has two states at a time.
         let Scratch { folder, memory_limit } = Scratch::current();
-        Self::scratch(folder, memory_limit.map(|limit| limit / 2))
+        Self::scratch(DiskPath::real(folder), memory_limit.map(|limit| limit / 2))
     }
 
     /// For a state that is not served. Values beyond `memory_limit` go to encrypted files without a
     /// name in `folder`.
     #[must_use]
-    pub fn scratch(folder: PathBuf, memory_limit: Option<u64>) -> Self {
+    pub fn scratch(folder: DiskPath, memory_limit: Option<u64>) -> Self {
         Self {
             destination: Destination {
                 folder,
@@ -107,7 +107,7 @@ impl ValueFolder {
     }
 
     /// For a state that is not served, within the memory limit of this one.
-    pub(crate) fn scratch_in(&self, folder: PathBuf) -> Self {
+    pub(crate) fn scratch_in(&self, folder: DiskPath) -> Self {
         Self::scratch(folder, self.options.memory_limit)
     }
 
@@ -179,7 +179,7 @@ impl ValueFolder {
     /// same order.
     pub(crate) fn load(
         &mut self,
-        folder: &Path,
+        folder: &DiskPath,
         ids: &[u64],
         encryption: &Encryption,
     ) -> Result<Vec<KeyTable>, OpenError> {
@@ -237,7 +237,7 @@ impl ValueFolder {
 
             let written = written.map_err(|error| {
                 let folder = self.destination.folder.display();
-                let is_temporary = self.destination.folder == Scratch::current().folder;
+                let is_temporary = *self.destination.folder == *Scratch::current().folder;
                 let or_else = if is_temporary { ", or set TMPDIR to another folder" } else { "" };
                 OpenError::Io(format!(
                     "the values do not fit into memory and cannot be written to {folder}: {error}; \
@@ -305,18 +305,21 @@ impl ValueFolder {
         }
 
         let remove = || -> io::Result<()> {
-            let paths = RealDisk.list(folder)?.into_iter().map(|name| folder.join(name));
+            let paths = folder.list()?.into_iter();
             let orphans: BTreeSet<_> = paths
                 .map(|path| companion::owner(&path).unwrap_or(path))
                 .filter(|path| format::id_of(path).is_some_and(|id| !self.files.contains_key(&id)))
+                .map(|path| path.to_path_buf())
                 .collect();
             if !orphans.is_empty() {
                 // The last run may have ended between the rename of the loaded checkpoint and the
                 // sync of the folder. A power loss could then still bring back an older one, which
                 // needs these files.
-                RealDisk.sync_dir(folder)?;
+                folder.sync_dir()?;
             }
-            orphans.iter().try_for_each(|path| space::remove(self.reserve(), path))
+            orphans
+                .iter()
+                .try_for_each(|path| space::remove(self.reserve(), &folder.on_same_disk(path)))
         };
         remove().map_err(|error| {
             OpenError::Io(format!(

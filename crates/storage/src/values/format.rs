@@ -17,9 +17,11 @@
 //! The companion `<id>.keys` has a third copy, for a file that is missing or cut off: MRDNVAL2, the
 //! offset of the last key table (4), the first two rows, and the block with that table.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use encryption::ValueCipher;
+
+use crate::disk_path::DiskPath;
 
 const MAGIC: &[u8; 8] = b"MRDNVAL1";
 const SECOND_COPY: &[u8; 8] = b"MRDNVAL2";
@@ -29,14 +31,18 @@ pub(super) const MAX_START: usize = 132 << 10;
 pub(super) const TRAILER: usize = 4;
 
 /// The path of the value file `id` in `folder`.
-pub fn path_of(folder: &Path, id: u64) -> PathBuf {
-    folder.join(format!("{id:016x}{SUFFIX}"))
+pub fn path_of(folder: &DiskPath, id: u64) -> DiskPath {
+    folder.join(name_of(id))
+}
+
+fn name_of(id: u64) -> String {
+    format!("{id:016x}{SUFFIX}")
 }
 
 /// The id in the name of a value file; `None` for another file.
 pub fn id_of(path: &Path) -> Option<u64> {
     let id = u64::from_str_radix(path.file_stem()?.to_str()?, 16).ok()?;
-    (path_of(path.parent()?, id) == path).then_some(id)
+    path.ends_with(name_of(id)).then_some(id)
 }
 
 /// The bytes before the first block.

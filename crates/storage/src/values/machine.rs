@@ -1,5 +1,7 @@
 //! Finds the memory that this process can get.
 
+#![allow(clippy::disallowed_methods, reason = "/proc and /sys hold no files of a member")]
+
 use std::fs::read_to_string;
 use std::path::Path;
 use std::sync::LazyLock;

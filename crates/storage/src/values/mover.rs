@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use super::folder::ValueFolder;
 use super::format;
 use super::plan::{Budget, Pressure, ValueStatus, footprint, kept_values};
 use super::writer::{NewFile, WriteError};
+use crate::disk_path::DiskPath;
 use crate::progress::ProgressLog;
 use crate::space::plan;
 use crate::spawner::Spawner;
@@ -217,7 +217,7 @@ impl Mover {
                 self.retry_at = None;
                 self.folder.install(&mut layout, &pinned, file);
                 if basics::planted("values-removed-early") {
-                    self.replaced().iter().for_each(|path| drop(std::fs::remove_file(path)));
+                    self.replaced().iter().for_each(|path| drop(path.remove()));
                 }
                 return;
             }
@@ -285,7 +285,7 @@ impl Mover {
     /// The files that a checkpoint of the current state may remove once it is durable. Until then
     /// recovery would load the previous one, which names them, so they can go sooner only together
     /// with that one.
-    pub fn replaced(&self) -> Vec<PathBuf> {
+    pub fn replaced(&self) -> Vec<DiskPath> {
         self.folder
             .replaced
             .iter()
@@ -295,7 +295,7 @@ impl Mover {
 
     /// Those of [`Mover::replaced`] that no checkpoint has ever named, so that a recovery does not
     /// need them either.
-    pub(crate) fn never_named(&self) -> Vec<PathBuf> {
+    pub(crate) fn never_named(&self) -> Vec<DiskPath> {
         let files = self.folder.replaced.iter().filter(|file| !file.named.is_set());
         files.map(|file| format::path_of(&self.folder.destination.folder, file.id)).collect()
     }

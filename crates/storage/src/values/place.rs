@@ -4,8 +4,11 @@
 //! offset and length there, and its CRC-32C. A shared checkpoint begins with such a list, and a
 //! member keeps one in the file [`AWAITED`] until it has fetched all that is in it.
 
-use std::path::Path;
-use std::{fmt, fs, io};
+use std::{fmt, io};
+
+use journal::file::Access;
+
+use crate::disk_path::DiskPath;
 
 /// The name of the list in a member's folder.
 pub(crate) const AWAITED: &str = "awaited";
@@ -58,22 +61,19 @@ impl Place {
     ///
     /// The list is not synced. If it is lost or damaged, the files count as missing, and the member
     /// fetches the shared checkpoint again.
-    pub(crate) fn awaited_in(folder: &Path) -> Vec<Self> {
-        let text = fs::read(folder.join(AWAITED)).unwrap_or_default();
+    pub(crate) fn awaited_in(folder: &DiskPath) -> Vec<Self> {
+        let text = folder.join(AWAITED).read().unwrap_or_default();
         let mut places = Self::decode_all(&text).unwrap_or_default();
         places.retain(|place| !super::format::path_of(folder, place.id).exists());
         places
     }
 
     /// Replaces the list in `folder`. An empty one has no file.
-    pub(crate) fn await_in(folder: &Path, places: &[Self]) -> io::Result<()> {
+    pub(crate) fn await_in(folder: &DiskPath, places: &[Self]) -> io::Result<()> {
         let path = folder.join(AWAITED);
         if !places.is_empty() {
-            return fs::write(path, Self::encode_all(places));
+            return path.write(Access::ReplacePublic, Self::encode_all(places).as_bytes());
         }
-        match fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        path.remove_if_present()
     }
 }

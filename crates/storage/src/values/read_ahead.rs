@@ -5,13 +5,11 @@
 //! of the revisions. It needs all of the file, but in an order in which the kernel sees no pattern.
 
 use std::cell::Cell;
-use std::fs::File;
-use std::num::NonZero;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
-use rustix::fs::{Advice, fadvise};
+use journal::file::{Advice, DiskFile};
 
 /// The announcements that are passed on after one miss of the page cache. For a cached file they
 /// would only cost time.
@@ -46,7 +44,7 @@ pub(super) struct ReadAhead {
 
 impl ReadAhead {
     /// Notes that a read of the file `id` has to wait for the disk.
-    pub(super) fn missed(&self, id: u64, file: &File) {
+    pub(super) fn missed(&self, id: u64, file: &dyn DiskFile) {
         self.hints_left.store(HINTS_PER_MISS, Relaxed);
 
         let (last, before) = MISSES.get();
@@ -54,7 +52,7 @@ impl ReadAhead {
         MISSES.set((id, misses));
         // Once is enough. If the memory cannot hold the file, more would only push it out again.
         if misses == MISSES_OF_SCAN {
-            request(file, 0..file.metadata().map_or(0, |metadata| metadata.len()));
+            request(file, 0..file.size().unwrap_or(0));
         }
     }
 
@@ -84,16 +82,16 @@ impl ReadAhead {
 }
 
 /// Has the kernel begin to read `bytes`.
-pub(super) fn request(file: &File, bytes: Range<u64>) {
+pub(super) fn request(file: &dyn DiskFile, bytes: Range<u64>) {
     for offset in bytes.clone().step_by(HINT_STEP as usize) {
-        let length = NonZero::new((bytes.end - offset).min(HINT_STEP));
-        // A refused hint only costs time.
-        fadvise(file, offset, length, Advice::WillNeed).ok();
+        file.advise(Advice::WillNeed { offset, length: (bytes.end - offset).min(HINT_STEP) });
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use journal::file::{Access, Disk, RealDisk};
+
     use super::*;
 
     const KIB: u64 = 1 << 10;
@@ -103,7 +101,8 @@ mod tests {
         let ahead = ReadAhead::default();
         assert_eq!(ahead.announced(0..KIB), None, "the file is cached");
         assert_eq!(ahead.announced(0..LONG_RUN), Some(0..LONG_RUN));
-        ahead.missed(1, &tempfile::tempfile().unwrap());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        ahead.missed(1, &*RealDisk.open_cached(file.path(), Access::Read).unwrap());
 
         for start in [100 * KIB, 300 * KIB, 200 * KIB] {
             assert_eq!(ahead.announced(start..start + 2 * KIB), Some(start..start + 2 * KIB));

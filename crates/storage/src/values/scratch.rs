@@ -28,6 +28,7 @@ impl Scratch {
     /// That of a process which works on `data_dir`, whether that exists yet or not. Without a
     /// `memory_limit`, that of its container applies.
     #[must_use]
+    #[allow(clippy::disallowed_methods, reason = "chooses among the folders of the machine")]
     pub fn beside(data_dir: Option<&Path>, memory_limit: Option<u64>) -> Self {
         let memory_limit = memory_limit.or_else(container_memory_limit);
         if let Some(folder) = std::env::var_os("TMPDIR").filter(|folder| !folder.is_empty()) {

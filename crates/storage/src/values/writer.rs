@@ -4,18 +4,17 @@
 //! checkpoint names, and none names it before it is whole and synced.
 
 use std::convert::Infallible;
-use std::fs;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use encryption::{Encryption, ValueCipher, ValueSealer};
-use journal::file::{Disk, Purpose, RealDisk, Reserve};
+use journal::file::{Purpose, Reserve};
 use state::{KeyTable, Move, Value};
 
 use super::damage::FailedReads;
 use super::file::{FileInfo, Named, OpenFile};
 use super::format::{self, BlockCodec};
+use crate::disk_path::DiskPath;
 use crate::space::{self, ReservedFile, companion};
 
 const BUFFER: usize = 256 << 10;
@@ -38,7 +37,7 @@ pub(super) type NewFile = Option<(FileInfo, KeyTable)>;
 /// The place and form of new value files.
 #[derive(Clone)]
 pub(super) struct Destination {
-    pub(super) folder: PathBuf,
+    pub(super) folder: DiskPath,
     pub(super) reserve: Reserve,
     /// `None` for temporary files, which have no name and a key of their own.
     pub(super) encryption: Option<Encryption>,
@@ -68,7 +67,7 @@ impl Destination {
     fn fill(
         &self,
         file: ReservedFile,
-        path: &Path,
+        path: &DiskPath,
         id: u64,
         moved: &Move,
     ) -> Result<(FileInfo, KeyTable), WriteError> {
@@ -79,7 +78,7 @@ impl Destination {
         let ValueSealer { header, cipher } = match &key {
             Some(key) => key.seal_values(id),
             None => {
-                fs::remove_file(path)?;
+                path.remove()?;
                 ValueSealer { header: Vec::new(), cipher: Some(ValueCipher::ephemeral()) }
             }
         };
@@ -102,9 +101,9 @@ impl Destination {
         // file.
         blocks.file.end()?;
         if !basics::planted("values-not-synced") {
-            blocks.file.sync_all()?;
+            blocks.file.file().sync_all()?;
         }
-        RealDisk.sync_dir(&self.folder)?;
+        self.folder.sync_dir()?;
 
         if key.is_some() {
             let bytes = format::companion(&header, &blocks.codec, offset, &table);
@@ -115,7 +114,7 @@ impl Destination {
         let info = FileInfo { id, bytes: blocks.written as u64, key, named: Named::default() };
         let opened = OpenFile::new(
             path.to_owned(),
-            Some(blocks.file.into_file()),
+            Some(Arc::clone(blocks.file.file())),
             blocks.codec,
             self.damage.clone(),
         );
@@ -181,7 +180,7 @@ impl BlockWriter {
         self.written += self.buffer.len();
         self.buffer.clear();
         if self.written - self.synced >= SYNC_EVERY {
-            self.file.sync_data()?;
+            self.file.file().sync()?;
             self.synced = self.written;
         }
         Ok(())

@@ -19,6 +19,7 @@ use server::keys::EngineStore;
 use server::member::MemberError;
 use server::start::{Encrypted, Storage, Supplied, Supplier};
 use state::Revision;
+use storage::DiskPath;
 use storage::checkpoint::CheckpointKeys;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -294,7 +295,7 @@ async fn rotation(spec: &Spec, engine: &Engine, encrypted: &Encrypted) -> Option
         return None;
     }
     let objects = encrypted.objects.clone();
-    let checkpoints = CheckpointKeys::new(spec.checkpoints(), objects.clone());
+    let checkpoints = CheckpointKeys::new(DiskPath::real(spec.checkpoints()), objects.clone());
     let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
     let journal = Arc::clone(&encrypted.journal);
     let storage = rotation::Storage { store, journal, objects, archive: None };

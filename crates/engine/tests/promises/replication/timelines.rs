@@ -12,6 +12,7 @@ use engine::{Database, EngineError, Incarnation, StopReason};
 use journal::Objects;
 use parking_lot::Mutex;
 use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
+use storage::DiskPath;
 use storage::checkpoint::base::Bases;
 use tokio::sync::mpsc;
 
@@ -36,7 +37,8 @@ async fn roll_back_to_one_key(
     earlier.apply(Slot(1), &entry);
 
     let objects = Arc::new(site.cluster.objects.clone());
-    let bases = Bases::new(&site.dir().join("unused"), Some(objects), &Default::default());
+    let bases =
+        Bases::new(&DiskPath::real(site.dir().join("unused")), Some(objects), &Default::default());
     let engine = through.engine.clone();
     let first = state::first_revision(engine.clock().wall(), engine.view().revision()).revision;
     let rolling = move || engine.roll_back(&bases, &earlier, first, || is_wanted);
@@ -338,7 +340,7 @@ async fn a_refused_rollback_leaves_the_base_of_another_alone() {
     std::fs::create_dir(other.parent().unwrap()).unwrap();
     std::fs::write(&other, "").unwrap();
 
-    let bases = Bases::new(&site.dir().join("single"), None, &Default::default());
+    let bases = Bases::new(&DiskPath::real(site.dir().join("single")), None, &Default::default());
     let rolling = move || only.engine.roll_back(&bases, &State::new(), Revision(9), || false);
     assert!(tokio::task::spawn_blocking(rolling).await.unwrap().is_err());
     assert!(other.exists());

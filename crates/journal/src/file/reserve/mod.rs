@@ -26,7 +26,6 @@ use parking_lot::{Mutex, MutexGuard};
 use self::choice::Users;
 use self::pool::Pool;
 use super::disk::{Disk, is_full, lacks_descriptors};
-use super::real::RealDisk;
 use crate::Slot;
 
 /// The reason why a member cannot create the files that more data would need.
@@ -156,17 +155,6 @@ impl Reserve {
     pub fn has_lost_pieces(&self) -> bool {
         let pool = self.0.as_ref().and_then(|inner| inner.pool.try_lock());
         pool.is_some_and(|pool| pool.has_lost_pieces())
-    }
-
-    /// Creates `dir` and its parents durably, on the disk of the reserve.
-    ///
-    /// # Errors
-    /// As [`Disk::create_dir`].
-    pub fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        match &self.0 {
-            Some(inner) => inner.disk.create_dir(dir),
-            None => RealDisk.create_dir(dir),
-        }
     }
 
     /// The segment that the file journal is writing; `None` for other journals.
