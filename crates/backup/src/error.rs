@@ -19,6 +19,16 @@ pub enum Error {
     /// The operator has to change the request or a setting.
     #[error("{0}")]
     Refused(String),
+    /// The archive has another owner. The operator has to name another one, or restore from it.
+    #[error(
+        "the archive is in use by another cluster: name another folder or prefix or, if this \
+         cluster has lost its data, stop it and run `meridian restore` with this URL first"
+    )]
+    Foreign,
+    /// The URL no longer leads to the archive in which the timeline was opened. The archiver opens
+    /// it again.
+    #[error("the archive was emptied, replaced or unmounted")]
+    Replaced,
 }
 
 impl Error {

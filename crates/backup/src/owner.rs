@@ -109,10 +109,10 @@ impl Owner {
     /// True if the archive has this owner, and false if it has none.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it has another.
+    /// [`Error::Foreign`] if it has another.
     pub(crate) async fn is_in(&self, store: &Store) -> Result<bool, Error> {
         match Self::stored(store).await? {
-            Some(found) if found != *self => Err(foreign()),
+            Some(found) if found != *self => Err(Error::Foreign),
             found => Ok(found.is_some()),
         }
     }
@@ -127,7 +127,7 @@ impl Owner {
             return Ok(());
         }
         if Self::listed(store).await.is_some_and(|listed| listed != *self) {
-            return Err(foreign());
+            return Err(Error::Foreign);
         }
 
         // A write to a name that exists counts as a success, so only reading tells who has won.
@@ -228,14 +228,4 @@ async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<
     }
     put(objects, name, value.clone()).await?;
     get(objects, name).await?.ok_or_else(|| Error::Missing(name.to_owned()))
-}
-
-/// The error for an archive with another owner.
-#[must_use]
-pub fn foreign() -> Error {
-    Error::Refused(
-        "the archive is in use by another cluster: name another folder or prefix or, if this \
-         cluster has lost its data, stop it and run `meridian restore` with this URL first"
-            .to_owned(),
-    )
 }

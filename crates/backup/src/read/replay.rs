@@ -47,6 +47,8 @@ pub(crate) struct Replay {
     pub(super) time: Timestamp,
     /// A step back of the clock that was found in the last segment, and not in the names.
     pub(super) hidden_step: Option<ClockStep>,
+    /// The segment at whose damage the replay has stopped.
+    pub(super) damaged_segment: Option<Name>,
     /// The replay fails if the keys of the state take more memory than this after a segment.
     pub(crate) max_key_bytes: u64,
     /// The last applied entry.
@@ -91,6 +93,7 @@ impl Replay {
             state,
             time: checkpoint.end.time,
             hidden_step: None,
+            damaged_segment: None,
             max_key_bytes: u64::MAX,
             at: checkpoint.end.link,
             goal,
@@ -136,12 +139,14 @@ impl Replay {
 
         let mut segments = stream::iter(steps).zip(store.read_all(wanted));
         while let Some((step, payload)) = segments.next().await {
+            let segment = step.segment.name();
             let entries = payload.and_then(|payload| {
-                on_read(step.segment.name(), payload.len() as u64);
+                on_read(segment, payload.len() as u64);
                 self.entries_of(step, payload)
             });
             let entries = entries.map_err(|error| match error {
                 Error::Damaged(text) => {
+                    self.damaged_segment = Some(segment);
                     Error::Damaged(format!("{text}; {}", last_good(self.state.revision())))
                 }
                 other => other,

@@ -75,6 +75,13 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
         replay_timeline(store, timeline, &mut damage, &mut on_read).await?;
     }
 
+    // A segment at which a replay has stopped is reported already, with the last good revision.
+    for Unusable { name, .. } in &damage.0 {
+        if matches!(name.content, Content::Segment { .. }) {
+            unread.remove(name);
+        }
+    }
+
     // What no replay has touched, such as overlapping segments, is still checked on its own.
     let unread = Vec::from_iter(unread);
     let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
@@ -89,12 +96,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let remaining: BTreeSet<Name> = later.names().collect();
     damage.0.retain(|object| remaining.contains(&object.name));
 
-    let mut damaged: BTreeSet<String> =
-        damage.0.iter().map(|object| object.error.to_string()).collect();
-    // A segment at which a replay has stopped is found a second time, without the last good
-    // revision.
-    let all = damaged.clone();
-    damaged.retain(|text| !all.iter().any(|other| other != text && other.starts_with(text)));
+    let damaged = damage.0.iter().map(|object| object.error.to_string()).collect();
 
     // A listing is not atomic, so only what both of them lack is really missing.
     let lacking = lacking(&catalog).and(lacking(&later));
@@ -135,7 +137,8 @@ async fn replay_timeline(
             continue;
         }
         let advanced = replay.advance(store, timeline, last, on_read).await;
-        replayed = damage.check(name, advanced)?.and(next).map(|_| replay.state.digest());
+        let unusable = replay.damaged_segment.unwrap_or(name);
+        replayed = damage.check(unusable, advanced)?.and(next).map(|_| replay.state.digest());
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ fn only_a_restored_cluster_may_share_the_archive() {
         let before = world.archive.list().await;
         let mut other = world.restored(2).await;
         let inherited = std::mem::take(&mut other.local);
-        assert!(matches!(other.bind().await, Err(Error::Refused(_))));
+        assert!(matches!(other.bind().await, Err(Error::Foreign)));
         assert_eq!(world.archive.list().await, before);
         other.local = inherited;
         assert!(other.bind().await.is_ok());

@@ -12,7 +12,7 @@ use super::lineage::{Lineage, Position};
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::heritage::Ends;
-use crate::owner::{self, Owner};
+use crate::owner::Owner;
 use crate::store::Store;
 
 /// An archive, and what a store knows of its own right to it. Clones share their state.
@@ -82,7 +82,7 @@ impl Binding {
     /// Lists the archive if `error` says that it has another owner.
     #[boxed]
     async fn foreign_catalog(&self, error: &Error) -> Option<Catalog> {
-        if *error != owner::foreign() {
+        if *error != Error::Foreign {
             return None;
         }
         self.store.catalog().await.ok()

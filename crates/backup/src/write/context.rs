@@ -306,8 +306,8 @@ impl Context {
     pub(super) async fn confirm(&self) -> Result<(), Error> {
         match self.binding.owner.is_in(&self.binding.store).await {
             Ok(true) => self.confirm_timeline().await,
-            Ok(false) => Err(self.lose(replaced())),
-            Err(foreign @ Error::Refused(_)) => Err(self.lose(foreign)),
+            Ok(false) => Err(self.lose(Error::Replaced)),
+            Err(Error::Foreign) => Err(self.lose(Error::Foreign)),
             Err(error) => Err(error),
         }
     }
@@ -315,11 +315,11 @@ impl Context {
     /// The owner is not enough. A restored cluster that starts before its volume is mounted makes a
     /// second archive with the same owner, in which the same timeline number means another history.
     async fn confirm_timeline(&self) -> Result<(), Error> {
-        let origin = self.standing.lock().origin.ok_or_else(replaced)?;
+        let origin = self.standing.lock().origin.ok_or(Error::Replaced)?;
         if self.binding.store.has_note(Note::Origin(origin)).await? {
             return Ok(());
         }
-        Err(self.lose(replaced()))
+        Err(self.lose(Error::Replaced))
     }
 
     /// Closes the timeline and withdraws the figures. Returns `why`.
@@ -363,7 +363,7 @@ impl Context {
         let mut last = self.last_warning.lock();
         // The reason why a timeline was closed must not hide the remedy, which the attempt to open
         // it again has.
-        if *error == replaced() {
+        if *error == Error::Replaced {
             *last = None;
             tracing::warn!(%error, "opening the archive again");
         } else if last.is_none_or(|last| last.elapsed() >= WARN_INTERVAL) {
@@ -375,8 +375,4 @@ impl Context {
             );
         }
     }
-}
-
-fn replaced() -> Error {
-    Error::Unavailable("the archive was emptied, replaced or unmounted".to_owned())
 }

@@ -286,7 +286,7 @@ async fn bind_archive(
 
     // An empty journal beside an archive that is in use is no new store, but a lost one.
     let is_empty = directory.facts.journal == Some(JournalContents::Empty);
-    if is_empty || error == backup::owner::foreign() {
+    if is_empty || error == backup::Error::Foreign {
         // A store that this start has created has no later self.
         let is_new = directory.decide()? == Start::Create;
         archive::survey_unclaimed(directory, clients, if is_new { None } else { store_id }).await;

@@ -62,6 +62,7 @@ impl From<backup::Error> for HistoryError {
     fn from(error: backup::Error) -> Self {
         match error {
             backup::Error::Refused(why) => Self::Refused(why),
+            backup::Error::Foreign => Self::Refused(error.to_string()),
             error => Self::Failed(format!("the archive cannot be read: {error}")),
         }
     }
