@@ -35,6 +35,8 @@ pub struct Anomaly {
     pub means: String,
     /// The remedy.
     pub advice: String,
+    /// True if `what` has the path of the file at fault, so that the text needs none before it.
+    has_path: bool,
 }
 
 impl Anomaly {
@@ -45,7 +47,13 @@ impl Anomaly {
             what: what.into(),
             means: String::new(),
             advice: String::new(),
+            has_path: false,
         }
+    }
+
+    /// For the error of a reader, which names the file at fault itself.
+    pub(super) fn quoting(severity: Severity, file: &Path, error: impl fmt::Display) -> Self {
+        Self { has_path: true, ..Self::new(severity, file, error.to_string()) }
     }
 
     pub(super) fn means(mut self, means: impl Into<String>) -> Self {
@@ -66,12 +74,11 @@ impl fmt::Display for Anomaly {
             Severity::Harmless => "DAMAGE, nothing lost",
             Severity::Damage => "DAMAGE",
         };
-        let file = self.file.display().to_string();
-        // Errors from the readers already name the file.
-        if self.what.contains(&file) {
+        // The path is empty for an entry whose place is not known.
+        if self.has_path || self.file.as_os_str().is_empty() {
             write!(f, "{severity}: {}", self.what)?;
         } else {
-            write!(f, "{severity}: {file}: {}", self.what)?;
+            write!(f, "{severity}: {}: {}", self.file.display(), self.what)?;
         }
         if !self.means.is_empty() {
             write!(f, "\n    means: {}", self.means)?;

@@ -91,7 +91,7 @@ fn note(path: &Path, bytes: u64, end: u64, state: &State, report: &mut Report) {
 
 fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Anomaly {
     if let Some(base) = base {
-        return Anomaly::new(Severity::Harmless, path, what)
+        return Anomaly::quoting(Severity::Harmless, path, what)
             .means(format!("nothing: a newer checkpoint, of slot {}, is intact", base.slot()))
             .advice("remove it, and check the disk");
     }
@@ -104,11 +104,11 @@ fn damaged(path: &Path, newest: bool, base: Option<&State>, what: &str) -> Anoma
         "keep the directory and check the disk. A server with --archive replaces the file when it \
          starts. Otherwise {REPLACE}"
     );
-    Anomaly::new(Severity::Damage, path, what).means(means).advice(advice)
+    Anomaly::quoting(Severity::Damage, path, what).means(means).advice(advice)
 }
 
 fn mended(path: &Path, what: &str) -> Anomaly {
-    Anomaly::new(Severity::Harmless, path, what)
+    Anomaly::quoting(Severity::Harmless, path, what)
         .means("nothing: its parity has the right bytes")
         .advice("check the disk; the server repairs the file when it starts")
 }

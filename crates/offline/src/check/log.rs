@@ -14,7 +14,7 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
     report.log = survey.log;
     report.sealed.clone_from(&survey.sealed);
     for damage in &survey.misnamed {
-        let found = Anomaly::new(Severity::Damage, &damage.file, damage.to_string());
+        let found = Anomaly::quoting(Severity::Damage, &damage.file, damage);
         report.findings.push(
             found
                 .means("a server does not start: it may be a journal file that was renamed")
@@ -67,7 +67,7 @@ pub(super) fn tail(survey: &Survey) -> Slot {
 /// The anomaly for a damaged segment. Its severity depends on whether a checkpoint covers it.
 fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<Anomaly> {
     let damage = file.damage.as_ref()?;
-    let anomaly = |severity| Anomaly::new(severity, &file.file, damage.to_string());
+    let anomaly = |severity| Anomaly::quoting(severity, &file.file, damage);
     let Some(following) = following else {
         return Some(
             anomaly(Severity::Damage)

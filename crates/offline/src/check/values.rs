@@ -46,7 +46,7 @@ fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Anomaly 
         Some(_) => "an old version",
         None => "its current value",
     };
-    Anomaly::new(Severity::Damage, file, &value.cause)
+    Anomaly::quoting(Severity::Damage, file, &value.cause)
         .means(format!(
             "the server refuses a request that reads key \"{}\" at revision {}, {version}, and \
              serves all others",
@@ -65,13 +65,12 @@ pub(super) fn undecided(
     undecided: &Undecided,
     encryption: &Encryption,
 ) -> Anomaly {
-    let what = undecided.to_string();
     if spare::read(folder, encryption).any(|spare| spare.at == undecided.value.at) {
-        return Anomaly::new(Severity::Harmless, folder, what)
+        return Anomaly::quoting(Severity::Harmless, folder, undecided)
             .means("the entries from that slot on were not replayed; the value has a spare copy")
             .advice("start the server, which writes the copy back, and check again");
     }
-    Anomaly::new(Severity::Damage, folder, what)
+    Anomaly::quoting(Severity::Damage, folder, undecided)
         .means("the server starts with the state before that slot, for serializable reads only")
         .advice("start the server with its --archive; without one, run `meridian salvage DATA-DIR`")
 }
@@ -92,7 +91,7 @@ pub(super) fn note_frail(
         let anomaly = match broken.get(&file) {
             // Whether these values are still needed is known only after the replay.
             Some(fault) if stored.in_file(file).any(|kv| kv.read_value().is_err()) => {
-                Anomaly::new(Severity::Note, &path, fault).means(
+                Anomaly::quoting(Severity::Note, &path, fault).means(
                     "its keys have a copy beside it; values that are lost are named separately",
                 )
             }
