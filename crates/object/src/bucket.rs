@@ -177,9 +177,7 @@ impl Bucket {
                 );
                 Error::new(ErrorKind::Unknown, why)
             }
-            Err(error)
-                if basics::planted("refused-put-counts") && error.message.contains("404") =>
-            {
+            Err(error) if basics::planted("refused-put-counts") && error.not_found.is_some() => {
                 return Ok(false);
             }
             // A store may check the lock of an existing object before the condition.
@@ -241,7 +239,7 @@ impl Bucket {
             let listed = store.list(&prefix).await.map_err(|error| match error.kind {
                 // A prefix without objects has an empty listing. Taking this for one would hide
                 // every backup.
-                ErrorKind::NoKey => misplaced(&error),
+                ErrorKind::NoKey => misplaced(error),
                 _ => error,
             })?;
             Ok(listed.into_iter().filter_map(relative).collect::<Vec<_>>())
@@ -304,12 +302,12 @@ impl Bucket {
         let (task, result) = work.remote_handle();
         self.shared.runtime.spawn(task);
 
-        result.await.map_err(|Error { kind, message }| {
-            let place = match kind {
+        result.await.map_err(|error| {
+            let place = match error.kind {
                 ErrorKind::Cold | ErrorKind::Locked => format!("{}/{key}", self.address()),
                 _ => format!("in {}", self.address()),
             };
-            Error::new(kind, format!("cannot {} {place}: {message}", operation.name()))
+            error.reworded(|message| format!("cannot {} {place}: {message}", operation.name()))
         })
     }
 
@@ -381,15 +379,15 @@ fn failed_write(error: Error, condition: &Condition) -> Error {
     match (error.kind, condition) {
         // S3 answers 404, not 412, if the object whose version is required has been deleted.
         (ErrorKind::NoKey, Condition::Version(_)) => Error { kind: ErrorKind::Condition, ..error },
-        (ErrorKind::NoKey, _) | (ErrorKind::Condition, Condition::Always) => misplaced(&error),
+        (ErrorKind::NoKey, _) | (ErrorKind::Condition, Condition::Always) => misplaced(error),
         _ => error,
     }
 }
 
 /// The failure for a response that would be no failure of another request.
-fn misplaced(error: &Error) -> Error {
+fn misplaced(error: Error) -> Error {
     let why = format!("the store refused the request with an answer that does not fit it: {error}");
-    Error::new(ErrorKind::Invalid, why)
+    Error { kind: ErrorKind::Invalid, message: why, ..error }
 }
 
 /// Warns of the settings under which a bucket loses data or grows without limit.

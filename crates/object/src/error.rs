@@ -42,11 +42,18 @@ pub(crate) enum ErrorKind {
 pub(crate) struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
+    /// If the response was a 404, its code and text in the store's own words.
+    pub(crate) not_found: Option<String>,
 }
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), not_found: None }
+    }
+
+    /// The same failure, with the message that `word` makes of the present one.
+    pub(crate) fn reworded(self, word: impl FnOnce(&str) -> String) -> Self {
+        Self { message: word(&self.message), ..self }
     }
 
     /// Finds the classified response among the causes of a library's error. Without one the outcome
@@ -60,6 +67,8 @@ impl Error {
             let Some(next) = cause.source() else { break };
             cause = next;
         }
+
+        // An `io::Error` hides the error of rustls from `source`, so that is known by its text.
         let message = cause.to_string();
         if message.contains("invalid peer certificate") {
             return Self::new(
@@ -86,7 +95,7 @@ impl Error {
         if self.message == reload {
             return self;
         }
-        Self::new(self.kind, format!("{self}; renewing the credentials failed: {reload}"))
+        self.reworded(|message| format!("{message}; renewing the credentials failed: {reload}"))
     }
 
     pub(crate) const fn is_transient(&self) -> bool {
@@ -104,7 +113,7 @@ impl Error {
 }
 
 impl From<Error> for Failure {
-    fn from(Error { kind, message }: Error) -> Self {
+    fn from(Error { kind, message, .. }: Error) -> Self {
         match kind {
             ErrorKind::Full => Self::NoRoom(message),
             ErrorKind::Throttled => Self::Busy(THROTTLE_PAUSE, message),

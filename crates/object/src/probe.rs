@@ -24,8 +24,8 @@ pub(crate) async fn check(bucket: &Bucket) -> Result<(), Error> {
     for _ in 0..RACES {
         let key = format!("~probe-{:032x}", rand::random::<u128>());
         let winners = check_conditions(&bucket, &key).await;
-        let deleted = bucket.delete(&key).await.map_err(|Error { kind, message }| {
-            Error::new(kind, format!("{message}; {}/{key} is left", bucket.address()))
+        let deleted = bucket.delete(&key).await.map_err(|error| {
+            error.reworded(|message| format!("{message}; {}/{key} is left", bucket.address()))
         });
         if winners? <= 1 {
             return deleted;

@@ -45,9 +45,11 @@ impl Refusal {
 
     /// An error that quotes the response.
     pub(crate) fn error(&self, kind: ErrorKind, remedy: &str) -> Error {
-        let response = format!("{} {} {}", self.status, self.code, self.detail);
-        let response = response.split_whitespace().collect::<Vec<_>>().join(" ");
-        Error::new(kind, format!("{remedy} (HTTP {response})"))
+        let words = format!("{} {}", self.code, self.detail);
+        let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
+        let response = format!("{} {words}", self.status);
+        let message = format!("{remedy} (HTTP {})", response.trim_end());
+        Error { kind, message, not_found: (self.status == 404).then_some(words) }
     }
 
     /// True if the code or the text contains one of these lower-case phrases.

@@ -35,8 +35,8 @@ fn encode(text: &str) -> PercentEncode<'_> {
 /// Google has one error code for a missing object and a missing bucket, so only the text tells them
 /// apart. The emulator's text is "Not Found".
 fn detect_missing_key(error: Error) -> Error {
-    let response = error.message.split_once("(HTTP 404 ").map_or("", |(_, response)| response);
-    let missing = response.contains("No such object") || response.ends_with("Not Found)");
+    let response = error.not_found.as_deref().unwrap_or_default();
+    let missing = response.contains("No such object") || response.ends_with("Not Found");
     if missing { Error::new(ErrorKind::NoKey, "the object does not exist") } else { error }
 }
 

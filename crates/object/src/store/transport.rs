@@ -127,12 +127,13 @@ struct JudgingClient {
 impl HttpService for JudgingClient {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-        self.exchange(&host, request).await.map_err(|Error { kind, message }| {
+        self.exchange(&host, request).await.map_err(|error| {
             let host = match self.peer {
                 Peer::Store => host,
                 Peer::TokenService => format!("cannot obtain credentials from {host}"),
             };
-            HttpError::new(HttpErrorKind::Unknown, Error::new(kind, format!("{host}: {message}")))
+            let error = error.reworded(|message| format!("{host}: {message}"));
+            HttpError::new(HttpErrorKind::Unknown, error)
         })
     }
 }
