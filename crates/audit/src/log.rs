@@ -84,10 +84,8 @@ struct Queue {
     closed: bool,
 }
 
-fn cannot_open(name: &str, error: &io::Error) -> AuditError {
-    AuditError(format!(
-        "cannot open the audit log {name}: {error}; check `output` in --audit-policy"
-    ))
+fn cannot_open(name: &str, source: io::Error) -> AuditError {
+    AuditError::Output { name: name.to_owned(), source }
 }
 
 impl AuditLog {
@@ -117,7 +115,7 @@ impl AuditLog {
             Target::Stdout => "stdout".to_owned(),
             Target::File(path) | Target::Rotating(path, _) => path.display().to_string(),
         };
-        let output = Output::open(target).map_err(|error| cannot_open(&name, &error))?;
+        let output = Output::open(target).map_err(|error| cannot_open(&name, error))?;
         let log = Self::start(output, rules, when_full, ends, failure);
         tracing::info!(output = name, rules = log.rules.0.len(), "audit log enabled");
         Ok(log)
@@ -132,7 +130,7 @@ impl AuditLog {
             return Ok(());
         };
         observe::writable::check(path, observe::writable::MissingFolders::Created)
-            .map_err(|error| cannot_open(&path.display().to_string(), &error))
+            .map_err(|error| cannot_open(&path.display().to_string(), error))
     }
 
     pub(super) fn start(

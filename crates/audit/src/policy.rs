@@ -52,10 +52,8 @@ impl Policy {
     /// # Errors
     /// The file is unreadable or invalid. The message names the line and the remedy.
     pub fn load(path: &Path, methods: &[&'static str]) -> Result<Self, AuditError> {
-        let text =
-            text::read(path).map_err(|error| AuditError(format!("--audit-policy: {error}")))?;
-        Self::parse(&text, methods)
-            .map_err(|error| AuditError(format!("--audit-policy {}, {error}", path.display())))
+        let text = text::read(path).map_err(AuditError::Unreadable)?;
+        Self::parse(&text, methods).map_err(|why| AuditError::Invalid { path: path.into(), why })
     }
 
     /// The policy of one account on a host, where `output` names a directory with a file for each.
@@ -64,13 +62,7 @@ impl Policy {
     /// If the output is stdout, which the accounts could only share.
     pub fn for_account(&self, file_name: &str) -> Result<Self, AuditError> {
         let target = match &self.target {
-            Target::Stdout => {
-                return Err(AuditError(
-                    "--audit-policy: a host writes a file for each account, so its output cannot \
-                     be stdout; set `output` to a directory"
-                        .to_owned(),
-                ));
-            }
+            Target::Stdout => return Err(AuditError::SharedStdout),
             Target::File(dir) => Target::File(dir.join(file_name)),
             Target::Rotating(dir, rotation) => Target::Rotating(dir.join(file_name), *rotation),
         };

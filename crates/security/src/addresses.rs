@@ -4,12 +4,26 @@
 use std::net::{IpAddr, SocketAddr};
 
 use rustls::pki_types::CertificateDer;
-use tls::Certificate;
+use tls::{Certificate, MalformedCertificate};
 
 /// A member's certificate is not valid for the address that it connects from.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct AddressMismatch(String);
+pub enum AddressMismatch {
+    /// Its names cannot be read.
+    #[error(transparent)]
+    Malformed(#[from] MalformedCertificate),
+    /// None of its names is the address, or resolves to it.
+    #[error(
+        "the certificate is valid for {names}, and the member connects from {from}, which is none \
+         of them; see its certificate, or --peer-skip-client-san-verification"
+    )]
+    OtherNames {
+        /// The names in the certificate, as a list for people.
+        names: String,
+        /// The member's address.
+        from: IpAddr,
+    },
+}
 
 /// Checks the leaf certificate's SANs against the remote address. A certificate without SANs
 /// passes.
@@ -21,7 +35,7 @@ pub async fn check(
     from: SocketAddr,
 ) -> Result<(), AddressMismatch> {
     let Some(leaf) = chain.and_then(<[_]>::first) else { return Ok(()) };
-    let leaf = Certificate::parse(leaf).map_err(|why| AddressMismatch(why.to_string()))?;
+    let leaf = Certificate::parse(leaf)?;
     let names = leaf.names();
     let from = from.ip().to_canonical();
     if names.has_no_host() || names.are_valid_for(&from.to_string()) {
@@ -32,10 +46,7 @@ pub async fn check(
             return Ok(());
         }
     }
-    Err(AddressMismatch(format!(
-        "the certificate is valid for {names}, and the member connects from {from}, which is none \
-         of them; see its certificate, or --peer-skip-client-san-verification"
-    )))
+    Err(AddressMismatch::OtherNames { names: names.to_string(), from })
 }
 
 async fn resolves_to(name: &str, from: IpAddr) -> bool {

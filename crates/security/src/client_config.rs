@@ -39,7 +39,7 @@ impl ClientTls {
     pub fn config(&self, names: SettingNames) -> Result<ClientConfig, CredentialsError> {
         let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
+            .map_err(CredentialsError::Defaults)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(self.verifier(names.authorities)?));
         let Some((cert, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
@@ -50,7 +50,7 @@ impl ClientTls {
         Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.key))))
     }
 
-    fn verifier(&self, name: &'static str) -> Result<ServerVerifier, String> {
+    fn verifier(&self, name: &'static str) -> Result<ServerVerifier, CredentialsError> {
         let authorities = match self.authorities.as_ref().map(|path| Source::new(name, path)) {
             _ if self.skip_verify => return Ok(ServerVerifier::trusting_all()),
             Some(source) => material::authorities(&source, &source.read()?, false)?,

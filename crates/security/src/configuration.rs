@@ -10,6 +10,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tls::{Names, ServerVerifier};
 
+use super::error::CredentialsError;
 use super::files::Source;
 use super::material::{self, Authority, Identity};
 use super::revoked::RevocationList;
@@ -53,10 +54,10 @@ impl ConfigBuilder<'_> {
         &self,
         authorities: &[Authority],
         revoked: &Arc<Result<RevocationList, String>>,
-    ) -> Result<Arc<ServerConfig>, String> {
+    ) -> Result<Arc<ServerConfig>, CredentialsError> {
         let builder = ServerConfig::builder_with_provider(Arc::clone(self.provider))
             .with_protocol_versions(&protocol_versions(self.tls.versions))
-            .map_err(|error| format!("--cipher-suites, --tls-max-version: {error}"))?;
+            .map_err(CredentialsError::Suites)?;
         let requires_certificate = self.tls.demands_certificate();
         let builder = if requires_certificate {
             builder.with_client_cert_verifier(Arc::new(self.verifier(authorities, revoked)))
@@ -80,10 +81,10 @@ impl ConfigBuilder<'_> {
     pub(super) fn client_config(
         &self,
         authorities: &[Authority],
-    ) -> Result<Arc<ClientConfig>, String> {
+    ) -> Result<Arc<ClientConfig>, CredentialsError> {
         let builder = ClientConfig::builder_with_provider(Arc::clone(self.provider))
             .with_protocol_versions(&protocol_versions(self.tls.versions))
-            .map_err(|error| format!("--cipher-suites, --tls-max-version: {error}"))?;
+            .map_err(CredentialsError::Suites)?;
         let verifier = if self.tls.self_signed.is_some() {
             ServerVerifier::trusting_all()
         } else {

@@ -95,9 +95,9 @@ impl Credentials {
         let provider = &self.provider;
         let builder = configuration::ConfigBuilder { tls, sources, provider, identity };
         if tls.trusted_ca_file.is_some() || tls.self_signed.is_some() {
-            return Ok(builder.client_config(&loaded.authorities)?);
+            return builder.client_config(&loaded.authorities);
         }
-        Ok(builder.client_config(&sources::system_authorities("--peer-trusted-ca-file")?)?)
+        builder.client_config(&sources::system_authorities("--peer-trusted-ca-file")?)
     }
 
     /// Identifies the trusted CAs by their public keys: a line of hexadecimal digits for each.
@@ -144,7 +144,10 @@ impl Credentials {
                 configuration::ConfigBuilder { tls, sources, provider, identity: &loaded.identity };
             match builder.server_config(&loaded.authorities, &loaded.revoked) {
                 Ok(config) => loaded.config = config,
-                Err(reason) => tracing::error!(reason, "keeping the last TLS configuration"),
+                Err(error) => {
+                    let reason = error.to_string();
+                    tracing::error!(reason, "keeping the last TLS configuration");
+                }
             }
             loaded.next_ca_change = material::next_change(&loaded.authorities, material::now());
         }
@@ -160,7 +163,8 @@ impl Credentials {
                 loaded.identity = identity;
                 true
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 tracing::warn!(reason, "keeping the previous server certificate and key");
                 false
             }
@@ -178,7 +182,8 @@ impl Credentials {
                 loaded.authorities = authorities;
                 true
             }
-            Err(reason) => {
+            Err(error) => {
+                let reason = error.to_string();
                 tracing::warn!(reason, "keeping the previous trusted CAs");
                 false
             }
@@ -199,7 +204,11 @@ fn needs_reload(stamps: &PerFile<Stamp>, read: &PerFile<Contents>) -> bool {
 }
 
 impl Loaded {
-    fn load(tls: &Tls, sources: &Sources, provider: &Arc<CryptoProvider>) -> Result<Self, String> {
+    fn load(
+        tls: &Tls,
+        sources: &Sources,
+        provider: &Arc<CryptoProvider>,
+    ) -> Result<Self, CredentialsError> {
         let (stamps, read) = sources.read();
         let identity = sources.identity(&read)?;
         identity.log(&sources.cert, "loaded the server certificate and key");

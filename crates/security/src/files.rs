@@ -6,6 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use super::error::FileError;
+
 /// Large enough for a long revocation list.
 const MAX_BYTES: u64 = 64 << 20;
 /// A file modified more recently than this can change again and keep its timestamp.
@@ -19,7 +21,7 @@ pub(super) struct Source {
 }
 
 /// The bytes of a file, or the read error.
-pub(super) type Contents = Result<Vec<u8>, String>;
+pub(super) type Contents = Result<Vec<u8>, FileError>;
 
 /// Metadata that identifies a version of a file. Symlinks are followed, so replacing one is a
 /// change.
@@ -70,9 +72,9 @@ impl Source {
         Ok(bytes)
     }
 
-    /// Prefixes an error message with the flag and the path.
-    pub(super) fn error(&self, why: &str) -> String {
-        format!("{self}: {why}")
+    /// The error for a fault of this file.
+    pub(super) fn error(&self, why: &str) -> FileError {
+        FileError { flag: self.flag, path: self.path.clone(), why: why.to_owned() }
     }
 }
 

@@ -33,7 +33,7 @@ pub use client_certificate::ClientCertificate;
 pub use client_config::{ClientTls, SettingNames};
 pub use configuration::{protocol_versions, provider};
 pub use credentials::Credentials;
-pub use error::CredentialsError;
+pub use error::{CredentialsError, FileError};
 pub use passwords::{Password, Passwords};
 pub use peer::Peer;
 pub use reason::HandshakeSources;

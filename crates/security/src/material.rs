@@ -9,6 +9,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use tls::{Certificate, Certificates, Roots, Seconds, format_time};
 
+use super::error::{CredentialsError, FileError};
 use super::files::Source;
 
 /// A certificate chain with its key, and the details that are logged about it.
@@ -74,7 +75,7 @@ pub(super) fn now() -> Seconds {
 pub(super) fn identity(
     (cert, cert_pem): (&Source, &[u8]),
     (key, key_pem): (&Source, &[u8]),
-) -> Result<Identity, String> {
+) -> Result<Identity, CredentialsError> {
     let chain = certificates(cert, cert_pem, tls::certificates)?;
     let leaf = chain.first().ok_or_else(|| cert.error("holds no certificate"))?.clone();
     let leaf = Certificate::parse(&leaf)
@@ -82,7 +83,7 @@ pub(super) fn identity(
     let signing =
         tls::private_key(&decoded(key, key_pem)?).map_err(|why| key.error(&why.to_string()))?;
     if signing.public_key().is_some_and(|public| public.as_ref() != leaf.public_key()) {
-        return Err(format!("{key} is not the key of the certificate in {cert}"));
+        return Err(CredentialsError::Mismatch { key: key.to_string(), cert: cert.to_string() });
     }
     let (not_before, not_after) = leaf.validity();
     Ok(Identity {
@@ -99,7 +100,7 @@ fn certificates(
     source: &Source,
     bytes: &[u8],
     read: fn(&[u8]) -> Result<Certificates, tls::PemError>,
-) -> Result<Vec<CertificateDer<'static>>, String> {
+) -> Result<Vec<CertificateDer<'static>>, FileError> {
     let found = read(&decoded(source, bytes)?).map_err(|why| source.error(&why.to_string()))?;
     for what in found.ignored {
         tracing::warn!(file = %source, what, "ignoring part of the file");
@@ -108,7 +109,7 @@ fn certificates(
 }
 
 /// Editors save PEM with a byte order mark or in UTF-16.
-fn decoded(source: &Source, bytes: &[u8]) -> Result<Vec<u8>, String> {
+fn decoded(source: &Source, bytes: &[u8]) -> Result<Vec<u8>, FileError> {
     text::decode(bytes.to_vec()).map_err(|cause| source.error(&cause.to_string()))
 }
 
@@ -117,7 +118,7 @@ pub(super) fn authorities(
     source: &Source,
     text: &[u8],
     lenient: bool,
-) -> Result<Vec<Authority>, String> {
+) -> Result<Vec<Authority>, FileError> {
     let mut all = Vec::new();
     for (at, certificate) in certificates(source, text, tls::authorities)?.into_iter().enumerate() {
         match authority(&certificate) {

@@ -14,10 +14,12 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P521_SHA512, SanType, date_time_ymd, string::Ia5String,
 };
 
+use super::error::CredentialsError;
+
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Generates the certificate and key unless both files exist.
-pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), String> {
+pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), CredentialsError> {
     if tls.cert_file.exists() && tls.key_file.exists() {
         return Ok(());
     }
@@ -25,10 +27,10 @@ pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), Strin
         Side::Clients | Side::Admin => "--auto-tls",
         Side::Peers { .. } => "--peer-auto-tls",
     };
-    let (cert, key) = generate(options).map_err(|e| format!("{flag} cannot make a key: {e}"))?;
-    let failed = |path: &Path, error: io::Error| {
-        format!("{flag} cannot write {}: {error}; see --data-dir", path.display())
-    };
+    let (cert, key) =
+        generate(options).map_err(|source| CredentialsError::NotGenerated { flag, source })?;
+    let failed =
+        |path: &Path, source| CredentialsError::NotSaved { flag, path: path.to_owned(), source };
     if let Some(folder) = tls.cert_file.parent() {
         RealDisk.create_dir(folder).map_err(|error| failed(folder, error))?;
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use config::{Side, Tls};
 
+use super::error::{CredentialsError, FileError};
 use super::files::{Contents, Source, Stamp};
 use super::material::{self, Authority, Identity};
 use super::revoked::RevocationList;
@@ -65,7 +66,7 @@ impl<T> PerFile<T> {
 
 /// Loads the separate certificate for outgoing connections, if configured. It is unused on the
 /// client side, but etcd refuses to start with an invalid one.
-pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
+pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, CredentialsError> {
     let Some((cert, key)) = &tls.calling else { return Ok(None) };
     let (cert_flag, key_flag) = match tls.side {
         Side::Clients | Side::Admin => ("--client-cert-file", "--client-key-file"),
@@ -78,12 +79,11 @@ pub(super) fn client_identity(tls: &Tls) -> Result<Option<Identity>, String> {
     material::identity((&cert, &cert_pem), (&key, &key_pem)).map(Some)
 }
 
-/// Loads the system's CAs. The error suggests `setting` as the alternative.
-pub(super) fn system_authorities(setting: &str) -> Result<Vec<Authority>, String> {
-    let source = system_bundle("the system's CAs in").ok_or_else(|| {
-        format!("cannot verify the server: the system has no CA bundle: set {setting}")
-    })?;
-    material::authorities(&source, &source.read()?, true)
+/// Loads the system's CAs. The error suggests `flag` as the alternative.
+pub(super) fn system_authorities(flag: &'static str) -> Result<Vec<Authority>, CredentialsError> {
+    let source = system_bundle("the system's CAs in")
+        .ok_or(CredentialsError::NoServerAuthorities { flag })?;
+    Ok(material::authorities(&source, &source.read()?, true)?)
 }
 
 /// The flags that name the files.
@@ -97,25 +97,26 @@ fn flags(tls: &Tls) -> PerFile<&'static str> {
 }
 
 impl Sources {
-    pub(super) fn of(tls: &Tls) -> Result<Self, String> {
+    pub(super) fn of(tls: &Tls) -> Result<Self, CredentialsError> {
         let PerFile { cert, key, authorities, revoked } = flags(tls);
         let authorities = match &tls.trusted_ca_file {
             Some(path) => Some(Source::new(authorities, path)),
             None if tls.client_cert_auth => {
-                let (without, flag) = match tls.side {
+                let (without, demand, flag) = match tls.side {
                     Side::Clients | Side::Admin => (
                         "--client-cert-auth without --trusted-ca-file, the system's CAs in",
+                        "--client-cert-auth",
                         "--trusted-ca-file",
                     ),
                     Side::Peers { .. } => (
                         "--peer-client-cert-auth without --peer-trusted-ca-file, the system's CAs \
                          in",
+                        "--peer-client-cert-auth",
                         "--peer-trusted-ca-file",
                     ),
                 };
-                let missing =
-                    || format!("{without} the usual locations were not found: set {flag}");
-                Some(system_bundle(without).ok_or_else(missing)?)
+                let missing = CredentialsError::NoClientAuthorities { demand, flag };
+                Some(system_bundle(without).ok_or(missing)?)
             }
             None => None,
         };
@@ -159,9 +160,9 @@ impl Sources {
         }
     }
 
-    pub(super) fn identity(&self, read: &PerFile<Contents>) -> Result<Identity, String> {
-        let cert = read.cert.as_ref()?;
-        let key = read.key.as_ref()?;
+    pub(super) fn identity(&self, read: &PerFile<Contents>) -> Result<Identity, CredentialsError> {
+        let cert = read.cert.as_ref().map_err(Clone::clone)?;
+        let key = read.key.as_ref().map_err(Clone::clone)?;
         material::identity((&self.cert, cert), (&self.key, key))
     }
 
@@ -169,11 +170,11 @@ impl Sources {
         &self,
         tls: &Tls,
         read: &PerFile<Contents>,
-    ) -> Result<Vec<Authority>, String> {
+    ) -> Result<Vec<Authority>, FileError> {
         let Some(source) = &self.authorities else { return Ok(Vec::new()) };
         let all = material::authorities(
             source,
-            read.authorities.as_ref()?,
+            read.authorities.as_ref().map_err(Clone::clone)?,
             tls.trusted_ca_file.is_none(),
         )?;
         self.warn_if_outside_validity(&all);
@@ -194,7 +195,8 @@ impl Sources {
             .revoked
             .as_ref()
             .map_err(Clone::clone)
-            .and_then(|bytes| RevocationList::read(bytes).map_err(|why| source.error(&why)));
+            .and_then(|bytes| RevocationList::read(bytes).map_err(|why| source.error(&why)))
+            .map_err(|error| error.to_string());
         match &list {
             Ok(list) => {
                 tracing::info!(file = %source, count = list.len(), "read the revocation list");

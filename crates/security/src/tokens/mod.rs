@@ -39,7 +39,9 @@ impl Tokens {
         Ok(Self(match settings {
             AuthToken::Off => Issuer::Off,
             AuthToken::Simple { ttl } => Issuer::Simple(Box::new(Simple::new(*ttl))),
-            AuthToken::Jwt(options) => Issuer::Jwt(Box::new(Jwt::open(options)?)),
+            AuthToken::Jwt(options) => {
+                Issuer::Jwt(Box::new(Jwt::open(options).map_err(CredentialsError::TokenKeys)?))
+            }
         }))
     }
 
