@@ -177,19 +177,24 @@ fn check_parameter(service: Service, name: &str, value: &str) -> Result<(), Stri
         "auth" if !["managed", "none"].contains(&value) => {
             Err("parameter auth must be 'managed' or 'none'".into())
         }
-        "endpoint" => check_endpoint(value).map(drop),
+        "endpoint" => check_endpoint(value).map(drop).map_err(|error| error.to_string()),
         _ => Ok(()),
     }
 }
 
+/// An endpoint is no plain HTTP URL. It may hold a secret, so it is not kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the endpoint is invalid: expected http(s)://HOST[:PORT][/PATH]")]
+pub struct InvalidEndpoint;
+
 /// Returns a valid endpoint URL without its trailing slash.
-pub fn check_endpoint(endpoint: &str) -> Result<&str, String> {
+pub fn check_endpoint(endpoint: &str) -> Result<&str, InvalidEndpoint> {
     let valid = |uri: http::Uri| {
         matches!(uri.scheme_str(), Some("http" | "https")) && !endpoint.contains(['@', '?', '#'])
     };
     // `object_store` parses the URL with both libraries, and panics if one of them rejects it.
     if !endpoint.parse().is_ok_and(valid) || url::Url::parse(endpoint).is_err() {
-        return Err("the endpoint is invalid: expected http(s)://HOST[:PORT][/PATH]".into());
+        return Err(InvalidEndpoint);
     }
     Ok(endpoint.trim_end_matches('/'))
 }

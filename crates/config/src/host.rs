@@ -120,7 +120,7 @@ fn fill_in_defaults(flags: &mut Flags) -> Result<(), ConfigError> {
     advertise(flags, "listen-client-urls", "advertise-client-urls")?;
 
     let mut name = "default".to_owned();
-    if JournalPlace::parse(&flags.text("journal"))?.is_shared() {
+    if JournalPlace::parse(&flags.text("journal")).map_err(|error| error.to_string())?.is_shared() {
         let url = fill_in_peer_urls(flags)?;
         // The name must differ between hosts and outlast a restart, as this URL does.
         let host = url.host().replace(':', "-");

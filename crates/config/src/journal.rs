@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use address::AddressError;
 use address::bucket::Address as Bucket;
 use address::cosmos::Address as Container;
 use address::postgres::Address as Database;
@@ -26,12 +27,44 @@ const THERE_ARE: &str = "there are file, the embedded journal in --data-dir, \
     postgres://USER@HOST/DATABASE, cosmos://ACCOUNT/DATABASE/CONTAINER, s3://BUCKET/PREFIX, \
     az://CONTAINER/PREFIX and gs://BUCKET/PREFIX";
 
+/// Why a text names no journal. The text may hold a password, so only its scheme is kept.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlaceError {
+    /// `file` is followed by a path.
+    #[error(
+        "{label}file stands in --data-dir: write 'file' alone, and set --data-dir to the directory \
+         you mean"
+    )]
+    FileWithPath {
+        /// How the text was given, such as `--journal=`.
+        label: &'static str,
+    },
+    /// No backend has the scheme.
+    #[error("{label}{scheme} is no journal: {}", THERE_ARE)]
+    UnknownScheme {
+        /// How the text was given.
+        label: &'static str,
+        /// The scheme, or `...` if it is no plain word.
+        scheme: String,
+    },
+    /// The scheme is known, and the rest is no address of that backend.
+    #[error("{label}{scheme}://...: {source}")]
+    Address {
+        /// How the text was given.
+        label: &'static str,
+        /// The scheme.
+        scheme: String,
+        /// What is wrong with the rest.
+        source: AddressError,
+    },
+}
+
 impl JournalPlace {
     /// Reads the value of `--journal`.
     ///
     /// # Errors
     /// If it names no journal, or holds a secret.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, PlaceError> {
         Self::parse_as("--journal=", text)
     }
 
@@ -40,25 +73,23 @@ impl JournalPlace {
     ///
     /// # Errors
     /// As [`JournalPlace::parse`].
-    pub fn parse_as(label: &str, text: &str) -> Result<Self, String> {
+    pub fn parse_as(label: &'static str, text: &str) -> Result<Self, PlaceError> {
         // The place may hold a password: only its scheme is ever shown.
         let scheme = text.split([':', '/']).next().unwrap_or("");
         let place = match scheme {
             "file" if text == "file" => Ok(Self::File),
-            "file" => {
-                return Err(format!(
-                    "{label}file stands in --data-dir: write 'file' alone, and set --data-dir to \
-                     the directory you mean"
-                ));
-            }
+            "file" => return Err(PlaceError::FileWithPath { label }),
             "postgres" | "postgresql" => Database::parse(text).map(Box::new).map(Self::Postgres),
             "cosmos" => Container::parse(text).map(Box::new).map(Self::Cosmos),
             _ if Bucket::SCHEMES.contains(&scheme) => {
                 Bucket::parse(text).map(Box::new).map(Self::Bucket)
             }
-            _ => return Err(format!("{label}{} is no journal: {THERE_ARE}", shown_scheme(scheme))),
+            _ => {
+                let scheme = shown_scheme(scheme).to_owned();
+                return Err(PlaceError::UnknownScheme { label, scheme });
+            }
         };
-        place.map_err(|why| format!("{label}{scheme}://...: {why}"))
+        place.map_err(|source| PlaceError::Address { label, scheme: scheme.to_owned(), source })
     }
 
     /// True if several members can use the journal.
@@ -120,7 +151,7 @@ mod tests {
             ("", "--journal= is no journal"),
             ("file:///s3cret", "--journal=file stands in --data-dir"),
         ] {
-            let why = JournalPlace::parse(text).unwrap_err();
+            let why = JournalPlace::parse(text).unwrap_err().to_string();
             assert!(why.contains(words) && !why.contains("s3cret"), "{text}: {why}");
         }
     }

@@ -61,7 +61,7 @@ pub use help::{
 };
 pub use host::HostSettings;
 pub use identity::Identity;
-pub use journal::JournalPlace;
+pub use journal::{JournalPlace, PlaceError};
 pub use load::load;
 pub use log::{LogFormat, LogLevel, LogOutput, LogSettings};
 pub use members::restored_identity;
@@ -115,7 +115,7 @@ pub struct Config {
     /// TLS between members.
     pub peer_tls: Option<Tls>,
     /// What `peer_tls` would be with a shared journal, to which a file journal may move.
-    pub peer_tls_if_shared: Result<Option<Tls>, String>,
+    pub peer_tls_if_shared: Result<Option<Tls>, ConfigError>,
     /// Listeners for gRPC, and for HTTP if `listen_client_http_urls` is empty.
     pub listen_client_urls: Vec<Listen>,
     /// HTTP-only listeners.

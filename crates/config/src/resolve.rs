@@ -53,7 +53,7 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
     let log = LogSettings::resolve(flags, &mut notices)?;
     let listeners = listeners(flags, from_file, &mut notices)?;
     let min_lease_ttl_seconds = min_lease_ttl(flags)?;
-    let journal = JournalPlace::parse(&flags.text("journal"))?;
+    let journal = JournalPlace::parse(&flags.text("journal")).map_err(|error| error.to_string())?;
     let member = Bootstrap::resolve(flags, &flags.text("name"), journal.is_shared())?;
     check_advertised(flags, from_file)?;
     gates::check(&flags.gates("feature-gates"))?;
@@ -77,7 +77,7 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
     };
 
     let config = Config {
-        peer_tls_if_shared,
+        peer_tls_if_shared: peer_tls_if_shared.map_err(Into::into),
         flags: FlagValues::read(|name| flags.value(name)),
         data_dir: data_dir(flags),
         listen_client_urls: listeners.client,

@@ -29,14 +29,11 @@ pub struct Examination {
 }
 
 impl Examination {
-    /// Asks all endpoints at once. Their failures are findings.
-    ///
-    /// # Errors
-    /// If the certificates of this command cannot be read.
-    pub async fn run(scope: &Scope) -> Result<Self, String> {
-        let client = Client::new(&scope.remote)?;
+    /// Asks all endpoints at once, through a `client` for `scope.remote`. Their failures are
+    /// findings.
+    pub async fn run(client: &Client<'_>, scope: &Scope) -> Self {
         let ask = async |urls: &[Url]| {
-            join_all(urls.iter().map(|url| Attempt::make(&client, scope, url))).await
+            join_all(urls.iter().map(|url| Attempt::make(client, scope, url))).await
         };
 
         let mut attempts = ask(&scope.remote.endpoints).await;
@@ -58,7 +55,7 @@ impl Examination {
                 forget_client_certificate(path, &mut attempts);
             }
         }
-        Ok(Self::of(attempts, own))
+        Self::of(attempts, own)
     }
 
     /// `own` are the findings about this command's certificate.

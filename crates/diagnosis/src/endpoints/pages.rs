@@ -83,9 +83,7 @@ impl Pages {
         if series.count("etcd_server_is_leader") == 1 {
             summary.leader_id = member_id.unwrap_or_default();
         }
-        let is_raised = |alarm: &&str| health.is_some_and(|page| page.body.contains(alarm));
-        summary.alarms =
-            ["NOSPACE", "CORRUPT"].into_iter().filter(is_raised).map(Into::into).collect();
+        summary.alarms = health.map(alarms).unwrap_or_default();
         if product == Product::Meridian {
             let notes = readyz.map_or("", |page| &page.body);
             summary.journal = Some(journal(notes, &series));
@@ -119,6 +117,19 @@ fn figures(series: &Series<'_>, product: Product) -> Summary {
         quota_bytes: series.count("etcd_server_quota_backend_bytes"),
         ..Summary::default()
     }
+}
+
+/// etcd's `/health` has an alarm only within its `reason`, as in `ALARM NOSPACE`.
+fn alarms(health: &Page) -> Vec<String> {
+    let is_raised = |alarm: &&str| health.body.contains(alarm);
+    ["NOSPACE", "CORRUPT"].into_iter().filter(is_raised).map(Into::into).collect()
+}
+
+/// `/readyz` has etcd's format, in which a failed check has no code, only the text of its error.
+/// etcd and every release of Meridian send `etcdserver: no leader`, on which etcd's clients match
+/// too.
+fn lacks_leader(reason: &str) -> bool {
+    reason.contains("no leader")
 }
 
 /// The lines `[i]NAME: TEXT` of `/readyz?verbose` that have one of these names.
@@ -236,7 +247,7 @@ fn symptoms(readyz: Option<&Page>, summary: &Summary) -> Vec<Finding> {
         return out.all;
     };
     for failed in readyz.failed_checks().filter(|failed| failed.name.ends_with("_read")) {
-        if failed.reason.contains("no leader") {
+        if lacks_leader(failed.reason) {
             out.add(Critical, "leader", "The member has no leader, so requests wait.", remedy);
         } else {
             out.add(Critical, "read", format!("A read has failed: {}.", failed.reason), remedy);

@@ -70,7 +70,7 @@ impl Subcommand for MoveFlags {
     type Job = Arguments;
 
     fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
-        JournalPlace::parse_as("--to=", &self.to)?;
+        JournalPlace::parse_as("--to=", &self.to).map_err(|error| error.to_string())?;
         Ok(Arguments { to: self.to, remote: self.remote.resolve(&[], sources)? })
     }
 }

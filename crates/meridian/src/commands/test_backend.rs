@@ -76,7 +76,8 @@ impl Subcommand for TestBackendFlags {
     type Job = Arguments;
 
     fn resolve(self, _: &Sources<'_>) -> Result<Arguments, UsageError> {
-        match JournalPlace::parse_as("the address ", &self.address)? {
+        let place = JournalPlace::parse_as("the address ", &self.address);
+        match place.map_err(|error| error.to_string())? {
             JournalPlace::File => Err("a file journal has no address to try: give that of \
                                        PostgreSQL, Cosmos DB or a bucket"
                 .into()),

@@ -89,7 +89,8 @@ impl Settings {
     /// switched off.
     pub(super) fn check_endpoint(&mut self, name: &str) -> Result<(), String> {
         let Some(endpoint) = self.take(name) else { return Ok(()) };
-        self.set(name, Some(check_endpoint(&endpoint)?));
+        let checked = check_endpoint(&endpoint).map_err(|error| error.to_string())?;
+        self.set(name, Some(checked));
         if endpoint.starts_with("http://") {
             self.fill("allow_http", Some("true"));
             if !self.is_true("allow_http") {

@@ -6,6 +6,7 @@
 //! entry that it has, from which the log continues.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use etcd_db::Surroundings;
@@ -19,7 +20,7 @@ use super::{Progress, StoreError};
 const MAINTAIN_EVERY: u64 = 1000;
 
 /// Translates a request of the log into a command, or into `None` if it does not change the state.
-pub type Translate<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Option<Command>, String>;
+pub type Translate<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Option<Command>, Box<dyn Error>>;
 
 /// An etcd's database and log.
 #[derive(Debug)]

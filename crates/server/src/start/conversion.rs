@@ -93,7 +93,8 @@ fn convert_blocking(
     let etcd = open_sole_member(config)?;
     tracing::info!(dir = %dir.display(), "converting the data directory of an etcd");
     let reading = &mut report("reading the database");
-    let Loaded { state, notes } = etcd.load(&mut etcd_log::command, reading)?;
+    let Loaded { state, notes } =
+        etcd.load(&mut |request| Ok(etcd_log::command(request)?), reading)?;
     notes.iter().for_each(|note| tracing::info!(note, "read the data of etcd"));
 
     let expected = state.sizes().in_use;

@@ -64,7 +64,8 @@ pub(super) fn add_results(
     Some(())
 }
 
-/// A rejected watch has only a text, which is a formatted status if authorization failed.
+/// etcd's protocol gives a rejected watch no code, only a text. If authorization failed, that is a
+/// status as grpc-go formats it.
 fn watch_error(reason: String) -> Status {
     let status = Code::ALL.into_iter().find_map(|code| {
         let message = reason.strip_prefix(&Status::fixed(code, "").to_string())?;

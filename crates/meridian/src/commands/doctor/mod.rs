@@ -65,7 +65,10 @@ impl Job for Arguments {
 
 fn examine(target: &Target) -> Result<Examined, String> {
     let report = match target {
-        Target::Remote(scope) => block_on(Examination::run(scope))?.report,
+        Target::Remote(scope) => block_on(async {
+            let client = remote::Client::new(&scope.remote)?;
+            Ok::<_, String>(Examination::run(&client, scope).await.report)
+        })?,
         Target::Local(config) => block_on(async { Ok(examine_local(config).await) })?,
         Target::Service { admin, account } => return examine_service(admin, account.as_ref()),
     };

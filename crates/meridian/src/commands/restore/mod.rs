@@ -104,7 +104,7 @@ fn restore_local(
         return output.write(contents, Some(destination), lines);
     }
     let (Loaded { state, notes }, identity) =
-        source.load(output.runtime, &mut etcd_log::command, lines)?;
+        source.load(output.runtime, &mut |request| Ok(etcd_log::command(request)?), lines)?;
     notes.iter().for_each(|note| lines.say(note));
     let source = recovery::Source::of(Content::Whole(state));
     output.write(Contents { source, identity, archive: None }, claim(options, encryption)?, lines)

@@ -46,7 +46,11 @@ impl Members {
     }
 
     async fn examine(&self) -> Result<Examination, String> {
-        let first = Examination::run(&self.scope).await;
+        let run = async |scope: &diagnosis::Scope| -> Result<Examination, String> {
+            let client = remote::Client::new(&scope.remote)?;
+            Ok(Examination::run(&client, scope).await)
+        };
+        let first = run(&self.scope).await;
         let Some(plain) = &self.plain_default else { return first };
 
         // An error means that the certificates cannot be read, which a member without TLS does not
@@ -55,7 +59,7 @@ impl Members {
         if first.as_ref().is_ok_and(|first| !first.attempts.iter().all(lacks_tls)) {
             return first;
         }
-        let second = Examination::run(plain).await?;
+        let second = run(plain).await?;
         let needs_tls =
             |attempt: &Attempt| matches!(attempt.result, Err(Failure::NeedsTls | Failure::Closed));
         if second.attempts.iter().all(needs_tls) { first } else { Ok(second) }

@@ -86,7 +86,8 @@ impl Opener {
 
     /// Opens a shared journal.
     pub(super) async fn open(&self, address: &str) -> Result<Backend, StartError> {
-        let place = JournalPlace::parse(address).map_err(StartError::new)?;
+        let place =
+            JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
         Ok(Backend { address: address.to_owned(), ..self.open_place(place).await? })
     }
 

@@ -17,7 +17,8 @@ pub fn after_moves(config: &Config) -> Result<Config, StartError> {
     let Some(moves) = DataDir::at(&config.data_dir).moves()? else { return Ok(config.clone()) };
     match &moves.journal {
         Some(address) if moves.former.contains(&config.journal.to_string()) => {
-            let place = JournalPlace::parse(address).map_err(StartError::new)?;
+            let place =
+                JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
             let moved = with_journal(config, place, moves.cluster_id)?;
             Ok(Config { journal_query: config::query_of(address), ..moved })
         }
@@ -34,7 +35,10 @@ pub(super) fn with_journal(
     let mut moved = config.clone();
     moved.identity.cluster_id = cluster_id;
     if place.is_shared() && !config.journal.is_shared() {
-        moved.peer_tls = config.peer_tls_if_shared.clone().map_err(StartError::new)?;
+        moved.peer_tls = config
+            .peer_tls_if_shared
+            .clone()
+            .map_err(|error| StartError::new(error.to_string()))?;
 
         // A single server founds the cluster with the id that it has, whatever its flags derive.
         let ids = DataDir::at(&config.data_dir).record()?.ids().unwrap_or(config.identity);
@@ -56,7 +60,9 @@ pub(super) fn note_move(
     address: &str,
 ) -> Result<(), StartError> {
     let data_dir = DataDir::at(dir);
-    let to = JournalPlace::parse(address).map_err(StartError::new)?.to_string();
+    let to = JournalPlace::parse(address)
+        .map_err(|error| StartError::new(error.to_string()))?
+        .to_string();
     let mut former = data_dir.moves()?.unwrap_or_default().former;
     let from = from.to_string();
     former.retain(|former| *former != from);

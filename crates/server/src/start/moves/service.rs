@@ -71,7 +71,8 @@ impl Moves {
     ) -> Result<Moved, StartError> {
         let busy = |_| StartError::new("another move is under way: wait for it".to_owned());
         let _turn = self.turn.try_lock().map_err(busy)?;
-        let place = JournalPlace::parse(address).map_err(StartError::new)?;
+        let place =
+            JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
         let source = self.member.storage.switch.current()?;
         Move { member: &self.member, steps, source, address, place }.run().await
     }
