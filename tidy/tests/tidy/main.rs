@@ -2,6 +2,7 @@
 
 mod cycles;
 mod dependencies;
+mod errors;
 mod exits;
 mod flags;
 mod headers;
