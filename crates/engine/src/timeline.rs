@@ -23,6 +23,9 @@ pub enum RollbackError {
     /// Nothing has changed. The text has the cause and the remedy.
     #[error("nothing was rolled back by this command: {0}")]
     Refused(String),
+    /// Nothing has changed, because the cluster's level is too low for a new timeline.
+    #[error("nothing was rolled back by this command: {0}")]
+    HeldBack(String),
     /// Only some of the keys of a partial rollback may have been written, for this reason.
     #[error("not all keys have gone back: {0}")]
     Unfinished(String),
@@ -63,7 +66,7 @@ impl Engine {
     pub fn check_rollback(&self) -> Result<(), RollbackError> {
         let command = Command::Timeline(Timeline { first: Revision::default(), base: None });
         check_command(&command, &self.status().cluster, self.cluster().level()).map_err(|why| {
-            RollbackError::Refused(format!("{why}; upgrade all members, and remove --hold-level"))
+            RollbackError::HeldBack(format!("{why}; upgrade all members, and remove --hold-level"))
         })
     }
 
@@ -142,6 +145,10 @@ impl Engine {
                  the store again with --dry-run"
                     .to_owned(),
             ),
+            Err(error @ EngineError::HeldBack(_)) => {
+                block_on(bases.discard(first));
+                Err(RollbackError::HeldBack(error.to_string()))
+            }
             Err(error) => refuse(error.to_string()),
         }
     }

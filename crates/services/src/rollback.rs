@@ -94,8 +94,7 @@ pub(super) async fn begin(
     let turn =
         turn.map_err(|_| refused("another rollback or preview is under way; wait for it"))?;
     if task.scope.is_none() {
-        // This check refuses only for the cluster's level.
-        server.engine.check_rollback().map_err(|error| status_of(error).at_limit(Limit::Level))?;
+        server.engine.check_rollback().map_err(status_of)?;
     }
 
     // The read is linearizable, because a member that lags would wait for too old a revision.
@@ -413,9 +412,24 @@ fn refused(why: impl std::fmt::Display) -> Status {
 }
 
 fn status_of(error: RollbackError) -> Status {
-    let code = match error {
-        RollbackError::Refused(_) => Code::FailedPrecondition,
-        RollbackError::Unfinished(_) | RollbackError::Unknown { .. } => Code::Unknown,
-    };
-    Status::new(code, error.to_string())
+    let status = |code| Status::new(code, error.to_string());
+    match error {
+        RollbackError::Refused(_) => status(Code::FailedPrecondition),
+        RollbackError::HeldBack(_) => status(Code::FailedPrecondition).at_limit(Limit::Level),
+        RollbackError::Unfinished(_) | RollbackError::Unknown { .. } => status(Code::Unknown),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refusal_for_the_level_names_that_limit() {
+        let held_back = status_of(RollbackError::HeldBack("why".to_owned()));
+        assert_eq!(held_back.code, Code::FailedPrecondition);
+        assert_eq!(held_back.limit, Some(Limit::Level));
+        assert_eq!(refused("why").limit, None);
+        assert_eq!(refused("why").message, held_back.message);
+    }
 }

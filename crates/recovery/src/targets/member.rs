@@ -78,7 +78,7 @@ impl Target for Member {
         };
         let ended = takeover.during(&engine, encryption::unblock(roll_back)).await;
         let ended = ended.unwrap_or_else(|error| Err(RollbackError::Refused(error.to_string())));
-        if let Err(RollbackError::Refused(_)) = ended {
+        if let Err(RollbackError::Refused(_) | RollbackError::HeldBack(_)) = ended {
             takeover.end(&engine).await;
         }
         ended

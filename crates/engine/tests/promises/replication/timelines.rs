@@ -102,6 +102,9 @@ async fn an_interrupted_or_held_back_rollback_changes_nothing() {
     site.cluster.options.level = Level(2);
     let held = site.start_all().await.remove(0);
     assert!(held.engine.check_rollback().unwrap_err().to_string().contains("--hold-level"));
+    let late = roll_back_to_one_key(&site, &held, true).await;
+    assert!(matches!(late, Err(RollbackError::HeldBack(_))), "{late:?}");
+    assert!(!has_object(&site, "store.base.").await);
 }
 
 /// A database whose incarnation a test changes.

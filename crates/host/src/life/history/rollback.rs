@@ -77,8 +77,13 @@ async fn roll_back(
     drop(visit);
     drop(room);
 
-    let Some(preview) = preview.filter(|_| done.is_some() == carry_out) else {
-        return Err(LifeError::internal("the rollback has ended without a result: see the log"));
+    let preview = match preview {
+        Some(preview) if done.is_some() == carry_out => preview,
+        _ => {
+            return Err(LifeError::internal(
+                "the rollback has ended without a result: see the log",
+            ));
+        }
     };
     let not_loaded = match (&done, scope) {
         (Some(done), None) => common::load_anew(claim, account, done.first_revision).await,
