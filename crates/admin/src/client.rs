@@ -100,7 +100,7 @@ impl AdminClient {
         let limits = Limits { connect: DIAL_TIMEOUT, answer: self.timeout };
         let urls = std::slice::from_ref(&self.url);
         let dialer = Dialer::with_names(&self.tls, SETTING_NAMES, limits, urls);
-        let dialer = dialer.map_err(ClientError::Unanswered)?;
+        let dialer = dialer.map_err(|why| ClientError::Unanswered(why.to_string()))?;
         let stream = self.connect(&dialer).await.map_err(|failure| self.explain(&failure))?;
 
         let limit = request.limit().unwrap_or_default().max(self.timeout);

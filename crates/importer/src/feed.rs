@@ -106,8 +106,7 @@ async fn read(
             return Halt::Behind;
         }
         if response.canceled {
-            let why = format!("{url} has cancelled the watch: {}", response.cancel_reason);
-            return if why.contains("permission") { Halt::Refused(why) } else { Halt::Outage(why) };
+            return Halt::of_cancelled_watch(&url, &response.cancel_reason);
         }
 
         // A response ends with a whole revision, unless it is a fragment.

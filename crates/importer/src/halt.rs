@@ -7,22 +7,34 @@ use remote::Failure;
 use wire::grpc::Code;
 
 /// There is one variant for each way in which the importer reacts.
-#[derive(Debug)]
-pub(super) enum Halt {
+#[derive(Debug, thiserror::Error)]
+pub enum Halt {
     /// A connection or a member has failed. The importer connects again, and finds out where it is.
+    #[error("{0}")]
     Outage(String),
     /// The source has compacted revisions that the store still lacks, so it takes another copy.
+    #[error("the source has compacted revisions that the store lacks")]
     Behind,
     /// Another run has begun, or has finished the import.
+    #[error("another run of `meridian import` has taken over")]
     Displaced,
     /// SIGINT or SIGTERM.
+    #[error("interrupted by a signal")]
     Interrupted,
     /// Trying again would not help. The text has the remedy.
+    #[error("{0}")]
     Refused(String),
 }
 
 impl Halt {
-    /// The failure of a call to `whom`.
+    /// The end of a watch that the source has cancelled. etcd gives the reason only as a text.
+    pub(super) fn of_cancelled_watch(whom: &dyn fmt::Display, reason: &str) -> Self {
+        let text = format!("{whom} has cancelled the watch: {reason}");
+        if reason.contains("permission") { Self::Refused(text) } else { Self::Outage(text) }
+    }
+
+    /// The failure of a call to `whom`. etcd and gRPC give one code to several causes, so their
+    /// texts are read too.
     pub(super) fn of_call(whom: &dyn fmt::Display, failure: &Failure) -> Self {
         let text = format!("{whom}: {failure}");
         match failure {
@@ -54,16 +66,5 @@ impl Halt {
 impl From<StoreError> for Halt {
     fn from(error: StoreError) -> Self {
         Self::Refused(error.0)
-    }
-}
-
-impl fmt::Display for Halt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Outage(why) | Self::Refused(why) => f.write_str(why),
-            Self::Behind => f.write_str("the source has compacted revisions that the store lacks"),
-            Self::Displaced => f.write_str("another run of `meridian import` has taken over"),
-            Self::Interrupted => f.write_str("interrupted by a signal"),
-        }
     }
 }

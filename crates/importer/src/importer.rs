@@ -16,6 +16,7 @@ use wire::import::{Intake, PositionResponse};
 use super::cut_over;
 use super::departure::{Departure, find_members};
 use super::driver::{Driver, Link};
+use super::error::{ImportError, WAY_BACK};
 use super::feed::Feed;
 use super::fence::Fence;
 use super::follower::Follower;
@@ -31,11 +32,6 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_
 const CUT_OVER_ATTEMPTS: usize = 8;
 /// The longest wait for the users of a source that may have lost its quorum.
 const USERS_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// How to return to a source of which some members have stopped.
-const WAY_BACK: &str = "To go back, start all members of the source, and run the command with \
-                        --undo-cut-over in place of --cut-over. If the store has taken over their \
-                        addresses, stop its members first, and start them again afterwards";
 
 /// How a run ends without an error.
 pub enum Ending {
@@ -64,7 +60,7 @@ pub(super) struct Importer<'a> {
 }
 
 impl<'a> Importer<'a> {
-    pub(super) fn new(driver: &'a Driver, arguments: &'a Settings) -> Result<Self, String> {
+    pub(super) fn new(driver: &'a Driver, arguments: &'a Settings) -> Result<Self, ImportError> {
         Ok(Self {
             driver,
             arguments,
@@ -78,7 +74,7 @@ impl<'a> Importer<'a> {
         })
     }
 
-    pub(super) fn run(&mut self, lines: &mut Lines<'_>) -> Result<Ending, String> {
+    pub(super) fn run(&mut self, lines: &mut Lines<'_>) -> Result<Ending, ImportError> {
         let is_following = self.arguments.cut_over.is_none();
         self.wait_for_start(lines);
 
@@ -109,8 +105,8 @@ impl<'a> Importer<'a> {
                 Halt::Interrupted | Halt::Displaced if is_following && !self.is_cutting_over => {
                     return Ok(Ending::Left(halt.to_string()));
                 }
-                Halt::Displaced => return Err(halt.to_string()),
-                halt => return Err(self.give_up(&halt)),
+                Halt::Displaced => return Err(halt.into()),
+                halt => return Err(self.give_up(halt)),
             }
         }
     }
@@ -393,7 +389,9 @@ impl<'a> Importer<'a> {
             let anonymous = Remote { endpoints: addresses.clone(), tls, login: None, ..*from };
             let mut departure = Departure {
                 driver: self.driver,
-                prober: &Client::new(&anonymous).map_err(Halt::Refused)?.for_importer(),
+                prober: &Client::new(&anonymous)
+                    .map_err(|why| Halt::Refused(why.to_string()))?
+                    .for_importer(),
                 settings,
                 import_id: target.intake.id,
                 addresses,
@@ -420,27 +418,18 @@ impl<'a> Importer<'a> {
     }
 
     /// Leaves the source as it was before the cut-over, if it can. Returns the error to report.
-    fn give_up(&mut self, cause: &Halt) -> String {
+    fn give_up(&mut self, cause: Halt) -> ImportError {
         if !self.is_cutting_over {
-            return cause.to_string();
+            return cause.into();
         }
         if self.has_source_gone {
-            return format!(
-                "{cause}\nThe source has stopped, and the store may not serve yet: run the same \
-                 command again with --trust-fence"
-            );
+            return ImportError::SourceStopped(cause);
         }
 
         self.driver.resume();
         match self.try_to_undo() {
-            Ok(()) => format!(
-                "{cause}\nThe cut-over is undone. Start any member of the source that has stopped"
-            ),
-            Err(halt) => format!(
-                "{cause}\nThe cut-over could not be undone: {halt}\nThe source may still be \
-                 fenced. To finish, stop all its members and run the same command again with \
-                 --trust-fence. {WAY_BACK}"
-            ),
+            Ok(()) => ImportError::Undone(cause),
+            Err(undoing) => ImportError::NotUndone { cause, undoing },
         }
     }
 

@@ -16,6 +16,7 @@ mod copy;
 mod cut_over;
 mod departure;
 mod driver;
+mod error;
 mod feed;
 mod fence;
 mod follower;
@@ -31,6 +32,8 @@ mod target;
 use observe::progress::Lines;
 
 use self::driver::Driver;
+pub use self::error::ImportError;
+pub use self::halt::Halt;
 pub use self::importer::Ending;
 use self::importer::Importer;
 pub use self::preview::Preview;
@@ -40,8 +43,8 @@ pub use self::settings::{CutOver, Settings};
 ///
 /// # Errors
 /// The text says what state the source is left in, and how to go on.
-pub fn import(settings: &Settings, lines: &mut Lines<'_>) -> Result<Ending, String> {
-    let driver = Driver::new().map_err(|error| format!("cannot start threads: {error}"))?;
+pub fn import(settings: &Settings, lines: &mut Lines<'_>) -> Result<Ending, ImportError> {
+    let driver = Driver::new().map_err(ImportError::Threads)?;
     let ending = Importer::new(&driver, settings).and_then(|mut it| it.run(lines));
 
     // Do not wait for blocked threads, such as a DNS lookup.
@@ -53,10 +56,9 @@ pub fn import(settings: &Settings, lines: &mut Lines<'_>) -> Result<Ending, Stri
 ///
 /// # Errors
 /// If a store does not answer, or the import would be refused at its beginning.
-pub fn preview(settings: &Settings) -> Result<Preview, String> {
-    let driver = Driver::new().map_err(|error| format!("cannot start threads: {error}"))?;
-    let preview = Importer::new(&driver, settings)
-        .and_then(|it| it.preview().map_err(|halt| halt.to_string()));
+pub fn preview(settings: &Settings) -> Result<Preview, ImportError> {
+    let driver = Driver::new().map_err(ImportError::Threads)?;
+    let preview = Importer::new(&driver, settings).and_then(|it| Ok(it.preview()?));
     driver.runtime.shutdown_background();
     preview
 }

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use wire::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
 use wire::grpc::{Code, client, frame};
 
-use super::dial::{Dialer, Limits, Protocol, authority};
+use super::dial::{Dialer, Limits, Protocol, TlsFilesError, authority};
 use super::failure::{Failure, Port};
 use super::identify::identify;
 use super::settings::{Login, Remote};
@@ -44,7 +44,7 @@ pub struct Client<'a> {
 
 impl<'a> Client<'a> {
     /// Fails if an endpoint has TLS and the certificates cannot be read.
-    pub fn new(remote: &'a Remote) -> Result<Self, String> {
+    pub fn new(remote: &'a Remote) -> Result<Self, TlsFilesError> {
         let answer = SILENCE.max(remote.dial_timeout).min(remote.command_timeout);
         let limits = Limits { connect: remote.dial_timeout, answer };
         let dialer = Dialer::new(&remote.tls, limits, &remote.endpoints)?;

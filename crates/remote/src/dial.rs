@@ -8,7 +8,7 @@ use basics::without_error_numbers;
 use config::Url;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, ClientConfig};
-use security::{ClientTls, SettingNames};
+use security::{ClientTls, CredentialsError, SettingNames};
 use tokio::net::{TcpStream, UnixStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -37,19 +37,34 @@ pub enum Protocol {
     Http1,
 }
 
+/// The certificates, or the key, with which a command would connect cannot be used.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", without_error_numbers(&.0.to_string()))]
+pub struct TlsFilesError(Arc<CredentialsError>);
+
+impl From<TlsFilesError> for String {
+    fn from(error: TlsFilesError) -> Self {
+        error.to_string()
+    }
+}
+
 /// The settings with which all endpoints are dialled.
 pub struct Dialer<'a> {
     settings: &'a ClientTls,
     names: SettingNames,
     /// Made when the first endpoint needs it, because the system's CAs take time to read, and a
     /// container may have none.
-    tls: OnceLock<Result<ClientConfig, String>>,
+    tls: OnceLock<Result<ClientConfig, TlsFilesError>>,
     pub(super) limits: Limits,
 }
 
 impl<'a> Dialer<'a> {
     /// Fails if one of `endpoints` has TLS and the files of `settings` cannot be used.
-    pub fn new(settings: &'a ClientTls, limits: Limits, endpoints: &[Url]) -> Result<Self, String> {
+    pub fn new(
+        settings: &'a ClientTls,
+        limits: Limits,
+        endpoints: &[Url],
+    ) -> Result<Self, TlsFilesError> {
         let names = SettingNames {
             authorities: "--cacert or ETCDCTL_CACERT",
             certificate: "--cert or ETCDCTL_CERT",
@@ -64,7 +79,7 @@ impl<'a> Dialer<'a> {
         names: SettingNames,
         limits: Limits,
         endpoints: &[Url],
-    ) -> Result<Self, String> {
+    ) -> Result<Self, TlsFilesError> {
         let dialer = Self { settings, names, tls: OnceLock::new(), limits };
         if endpoints.iter().any(|url| url.scheme().is_secure()) {
             dialer.tls()?;
@@ -72,10 +87,8 @@ impl<'a> Dialer<'a> {
         Ok(dialer)
     }
 
-    fn tls(&self) -> Result<ClientConfig, String> {
-        let read = || {
-            self.settings.config(self.names).map_err(|why| without_error_numbers(&why.to_string()))
-        };
+    fn tls(&self) -> Result<ClientConfig, TlsFilesError> {
+        let read = || self.settings.config(self.names).map_err(|why| TlsFilesError(Arc::new(why)));
         self.tls.get_or_init(read).clone()
     }
 
@@ -105,7 +118,7 @@ impl<'a> Dialer<'a> {
             return Ok(stream);
         }
 
-        let mut config = self.tls().map_err(Failure::Transport)?;
+        let mut config = self.tls().map_err(|why| Failure::Transport(why.to_string()))?;
         if matches!(protocol, Protocol::Grpc) {
             config.alpn_protocols = vec![b"h2".to_vec()];
         }

@@ -8,10 +8,6 @@ use basics::{without_controls, without_error_numbers};
 use tls::{Cause, VerifyError};
 use wire::grpc::{Code, client};
 
-const NO_USER: &str = "user name is empty";
-const UNKNOWN_USER: &str = "user name not found";
-const WRONG_PASSWORD: &str = "authentication failed";
-
 /// The reason why a request has no response. It is displayed as its problem and its remedy, which
 /// say "this address", so print the endpoint before it.
 #[derive(Debug)]
@@ -63,6 +59,18 @@ pub enum Refusal {
     Other,
 }
 
+/// A refusal of the caller that shares its status code with others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AuthRefusal {
+    NoUser,
+    UnknownUser,
+    WrongPassword,
+    /// The users have changed since the token was made.
+    OldToken,
+    /// `meridian move` from another machine, while authentication is off.
+    AnonymousMove,
+}
+
 /// What answers at an address that does not serve the client API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
@@ -86,26 +94,38 @@ impl Failure {
         Self::Transport(without_error_numbers(&text))
     }
 
+    /// Reads the text of a status, which is all that tells these refusals apart in etcd's protocol
+    /// and in the earlier releases of Meridian.
+    pub(super) fn auth_refusal(&self) -> Option<AuthRefusal> {
+        let Self::Status(_, why) = self else { return None };
+        let known = [
+            ("user name is empty", AuthRefusal::NoUser),
+            ("user name not found", AuthRefusal::UnknownUser),
+            ("authentication failed", AuthRefusal::WrongPassword),
+            ("revision of auth store", AuthRefusal::OldToken),
+            ("meridian: a move needs", AuthRefusal::AnonymousMove),
+        ];
+        known.into_iter().find_map(|(words, refusal)| why.contains(words).then_some(refusal))
+    }
+
     /// True if the member wants another user than the one who called, or any user at all.
     pub fn needs_login(&self) -> bool {
-        match self {
-            // This refusal comes only while authentication is off, and has its own remedy.
-            Self::Status(_, why) if why.starts_with("meridian: a move needs") => false,
-            Self::Status(Code::PermissionDenied | Code::Unauthenticated, _) => true,
-            Self::Status(Code::FailedPrecondition, why) => why.contains(UNKNOWN_USER),
-            // etcd gives this code to a missing user and to a wrong password.
-            Self::Status(Code::InvalidArgument, why) => {
-                [NO_USER, WRONG_PASSWORD, "revision of auth store"]
-                    .iter()
-                    .any(|words| why.contains(words))
-            }
+        use AuthRefusal::{AnonymousMove, NoUser, OldToken, UnknownUser, WrongPassword};
+
+        let Self::Status(code, _) = self else { return false };
+        match (code, self.auth_refusal()) {
+            // This refusal has its own remedy.
+            (_, Some(AnonymousMove)) => false,
+            (Code::PermissionDenied | Code::Unauthenticated, _)
+            | (Code::FailedPrecondition, Some(UnknownUser))
+            | (Code::InvalidArgument, Some(NoUser | WrongPassword | OldToken)) => true,
             _ => false,
         }
     }
 
     /// True if credentials were given, and the member has not accepted them for the call.
     pub fn refuses_credentials(&self) -> bool {
-        self.needs_login() && !matches!(self, Self::Status(_, why) if why.contains(NO_USER))
+        self.needs_login() && self.auth_refusal() != Some(AuthRefusal::NoUser)
     }
 
     /// What is wrong, as a sentence.
@@ -132,7 +152,7 @@ impl Failure {
             Self::Late(limit) => format!("The member has not finished the call within {limit:?}."),
             Self::NoLogin(why) => format!("The member could not check the password: {why}."),
             Self::Transport(why) => format!("The connection failed: {why}."),
-            Self::Status(_, why) if why.contains(UNKNOWN_USER) => {
+            Self::Status(..) if self.auth_refusal() == Some(AuthRefusal::UnknownUser) => {
                 "Authentication is enabled, and the name in the certificate or token is no user."
                     .into()
             }
@@ -194,7 +214,7 @@ impl Failure {
                  `meridian doctor --local SERVER_FLAGS` on the member's machine needs no login, \
                  and shows the database's error."
             }
-            Self::Status(_, why) if why.contains(WRONG_PASSWORD) => {
+            Self::Status(..) if self.auth_refusal() == Some(AuthRefusal::WrongPassword) => {
                 "Correct --user or its password, which may come from ETCDCTL_USER and \
                  ETCDCTL_PASSWORD."
             }

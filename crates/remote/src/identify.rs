@@ -25,11 +25,8 @@ pub async fn identify(dialer: &Dialer<'_>, url: &Url) -> Failure {
     if page.body == "ok\n" || page.failed_checks().next().is_some() {
         return Failure::WrongPort(Port::Pages);
     }
-    if page.body.contains("serves the dashboard") {
-        return Failure::WrongPort(Port::Dashboard);
-    }
-    if page.body.contains("the admin API of Meridian") {
-        return Failure::WrongPort(Port::Admin);
+    if let Some(port) = port_named_by(&page) {
+        return Failure::WrongPort(port);
     }
 
     // Older releases of etcd have no /readyz, but /health. A peer port has only /version.
@@ -42,4 +39,12 @@ pub async fn identify(dialer: &Dialer<'_>, url: &Url) -> Failure {
     } else {
         Port::Foreign
     })
+}
+
+/// The port that a page of status 404 says it is from. The server may be of any release, and these
+/// words are all by which the older ones give themselves away.
+fn port_named_by(page: &Page) -> Option<Port> {
+    [("serves the dashboard", Port::Dashboard), ("the admin API of Meridian", Port::Admin)]
+        .into_iter()
+        .find_map(|(words, port)| page.body.contains(words).then_some(port))
 }

@@ -26,7 +26,8 @@ pub struct FailedCheck<'a> {
 }
 
 impl Page {
-    /// Fails if the response says that no page is served under this host name.
+    /// Fails if the response says that no page is served under this host name. etcd says that
+    /// only in its text, because a proxy may send the same status for other reasons.
     pub(super) fn of(response: &Response<Bytes>) -> Result<Self, Failure> {
         let status = response.status().as_u16();
         let body = String::from_utf8_lossy(response.body()).into_owned();

@@ -123,16 +123,17 @@ impl Arguments {
 
             match follow(&runtime, responses, &mut lines) {
                 Ok(moved) => return Ok(moved),
-                Err(Failure::Status(_, why)) if why.starts_with(NOT_LEADER) => {
+                Err(Failure::Status(Code::FailedPrecondition, why)) => {
+                    let Some(leader) = redirection(&why) else { return Err(why) };
+
                     // The lead may have gone to a member that was asked before, also in the
                     // middle of a move, which then begins again.
                     if redirections < MAX_REDIRECTIONS {
                         redirections += 1;
-                        urls.extend(leader_urls(&why));
+                        urls.extend(leader);
                     }
                     failures.push(format!("{url}: {why}"));
                 }
-                Err(Failure::Status(Code::FailedPrecondition, why)) => return Err(why),
                 Err(
                     failure @ Failure::Status(
                         Code::PermissionDenied | Code::Unauthenticated | Code::InvalidArgument,
@@ -153,10 +154,13 @@ impl Arguments {
     }
 }
 
-/// The URLs in square brackets at the end of a follower's refusal.
-fn leader_urls(refusal: &str) -> impl Iterator<Item = Url> {
-    let list = refusal.split_once('[').and_then(|(_, rest)| rest.rsplit_once(']'));
-    list.map_or("", |(list, _)| list).split(',').filter_map(|url| Url::parse(url).ok())
+/// The leader's URLs as far as a follower knows them, or `None` for any other refusal. Members of
+/// every release send them in the text of the status, in square brackets.
+fn redirection(refusal: &str) -> Option<Vec<Url>> {
+    let rest = refusal.strip_prefix(NOT_LEADER)?;
+    let list = rest.split_once('[').and_then(|(_, rest)| rest.rsplit_once(']'));
+    let urls = list.map_or("", |(list, _)| list).split(',');
+    Some(urls.filter_map(|url| Url::parse(url).ok()).collect())
 }
 
 /// Shows the steps of the move until it has ended.

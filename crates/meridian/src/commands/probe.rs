@@ -5,7 +5,7 @@ use std::time::Duration;
 use basics::without_controls;
 use clap::Arg;
 use config::Url;
-use remote::{Dialer, Failure, Limits, Page, Port, Remote, block_on, identify};
+use remote::{ProbeError, Remote, block_on, probe};
 use serde_json::json;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
@@ -15,9 +15,6 @@ use super::remote_flags::RemoteFlags;
 /// The page of a URL without a path.
 const DEFAULT_PATH: &str = "/readyz";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time limit of the requests that only look for the reason of a failure.
-const EXPLAINING: Duration = Duration::from_secs(1);
-const ASK_STATUS: &str = "`meridian status` shows the cause and the remedy.";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -104,30 +101,22 @@ fn split(page: &str) -> (&str, &str) {
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
         let url = &self.url;
-        let mut json = json!({ "url": url, "status": null, "body": null });
-
-        let body = block_on(async {
-            let page = self.fetch().await?;
-            json["status"] = page.status.into();
-            json["body"] = page.body.as_str().into();
-            if page.is_ok() {
-                return Ok(page.body);
-            }
-
-            // Scripts look for the status, and for the lines of the checks that have failed.
-            let reason = self.explain(&page).await?;
-            let lines: Vec<_> = page.body.trim().lines().map(without_controls).collect();
-            Err(format!("{reason}\nThe page, with status {}:\n{}", page.status, lines.join("\n")))
+        let result = block_on(probe(&self.remote, &self.endpoint, &self.path));
+        let page = result.as_ref().map_or_else(ProbeError::page, Some);
+        let mut json = json!({
+            "url": url,
+            "status": page.map(|page| page.status),
+            "body": page.map(|page| &page.body),
         });
 
-        match body {
-            Ok(body) => {
-                console.result(&body, &json);
+        match &result {
+            Ok(page) => {
+                console.result(&page.body, &json);
                 0
             }
-            Err(why) => {
+            Err(error) => {
                 // A runtime shows this as the reason why the container is unhealthy.
-                let message = format!("{url}: {why}");
+                let message = format!("{url}: {}", describe(error));
                 drop(writeln!(console.err, "{message}"));
                 json["error"] = message.into();
                 console.result("", &json);
@@ -137,47 +126,9 @@ impl Job for Arguments {
     }
 }
 
-impl Arguments {
-    fn dialer(&self, answer: Duration) -> Result<Dialer<'_>, String> {
-        let limits = Limits { connect: self.remote.dial_timeout, answer };
-        Dialer::new(&self.remote.tls, limits, &self.remote.endpoints)
-    }
-
-    async fn fetch(&self) -> Result<Page, String> {
-        let dialer = self.dialer(self.remote.command_timeout)?;
-        let failure = match dialer.page(&self.endpoint, &self.path).await {
-            Ok(page) => return Ok(page),
-            Err(failure) => failure,
-        };
-
-        // A check that reads waits for the journal, and so is silent while the database hangs.
-        if let Failure::Silent(limit) = failure
-            && self.dialer(EXPLAINING)?.page(&self.endpoint, "/livez").await.is_ok()
-        {
-            return Err(format!(
-                "The member is alive, but has not finished this page within {limit:?}. {ASK_STATUS}"
-            ));
-        }
-        Err(failure.to_string())
-    }
-
-    /// Says what a status other than 200 means.
-    async fn explain(&self, page: &Page) -> Result<String, String> {
-        if let Some(step) = page.starting_step() {
-            return Ok(Failure::Starting(step.to_owned()).to_string());
-        }
-        if page.failed_checks().next().is_some() || page.body.contains(r#""health":"false""#) {
-            return Ok(format!("The member fails this check. {ASK_STATUS}"));
-        }
-
-        Ok(match identify(&self.dialer(EXPLAINING)?, &self.endpoint).await {
-            failure @ Failure::WrongPort(Port::Peers | Port::Dashboard | Port::Foreign) => {
-                failure.to_string()
-            }
-            _ => {
-                "The server does not give this page. Ask for /readyz, /livez, /health or /metrics."
-                    .to_owned()
-            }
-        })
-    }
+/// Scripts look for the status, and for the lines of the checks that have failed.
+fn describe(error: &ProbeError) -> String {
+    let Some(page) = error.page() else { return error.to_string() };
+    let lines: Vec<_> = page.body.trim().lines().map(without_controls).collect();
+    format!("{error}\nThe page, with status {}:\n{}", page.status, lines.join("\n"))
 }

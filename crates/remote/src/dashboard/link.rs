@@ -19,7 +19,7 @@ use wire::grpc::{Code, Status};
 
 use super::page::Page;
 use crate::client::{Channel, Client};
-use crate::failure::Failure;
+use crate::failure::{AuthRefusal, Failure};
 use crate::settings::Remote;
 
 const PAGE: &str = "meridian.dashboard.v1.Dashboard/Page";
@@ -158,7 +158,7 @@ async fn connect(
     endpoints: &mut VecDeque<Url>,
 ) -> Result<(Channel, Page), NoMember> {
     // This reads the certificates, which may have been renewed since the last time.
-    let client = Client::new(remote).map_err(|why| NoMember(vec![why]))?;
+    let client = Client::new(remote).map_err(|why| NoMember(vec![why.to_string()]))?;
 
     let mut reasons = Vec::new();
     for _ in 0..endpoints.len() {
@@ -228,7 +228,7 @@ fn is_token_stale(code: Code, message: &str) -> bool {
 fn explain(endpoint: &str, failure: &Failure) -> String {
     match failure {
         Failure::Status(Code::Unimplemented, _) => format!("{endpoint}: {NO_SERVICE}"),
-        Failure::Status(_, why) if why.contains("authentication failed") => {
+        _ if failure.auth_refusal() == Some(AuthRefusal::WrongPassword) => {
             format!("{endpoint}: {} Check the name and the password.", failure.problem())
         }
         // The usual remedy asks for the root role, which the dashboard does not need.

@@ -69,7 +69,7 @@ fn examine(target: &Target) -> Result<Examined, String> {
             let client = remote::Client::new(&scope.remote)?;
             Ok::<_, String>(Examination::run(&client, scope).await.report)
         })?,
-        Target::Local(config) => block_on(async { Ok(examine_local(config).await) })?,
+        Target::Local(config) => block_on(async { Ok::<_, String>(examine_local(config).await) })?,
         Target::Service { admin, account } => return examine_service(admin, account.as_ref()),
     };
     Ok(Examined { report, of_service: None })

@@ -43,7 +43,7 @@ struct Planned {
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
         let result = match self.is_dry_run {
-            true => importer::preview(&self.settings).map(describe),
+            true => importer::preview(&self.settings).map(describe).map_err(|why| why.to_string()),
             false => import(self, console),
         };
         match result {
@@ -61,7 +61,8 @@ impl Job for Arguments {
 
 fn import(arguments: &Arguments, console: &mut Console<'_>) -> Result<(String, Document), String> {
     let mut lines = progress::open("import", console.err, &arguments.dashboard)?;
-    Ok(match importer::import(&arguments.settings, &mut lines)? {
+    let ending = importer::import(&arguments.settings, &mut lines);
+    Ok(match ending.map_err(|why| why.to_string())? {
         Ending::Serves(revision) => (
             format!("the import is complete: the store serves, at revision {revision}"),
             Document { serves: true, revision: Some(revision.0), planned: None },

@@ -67,7 +67,8 @@ fn rollback(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document
             connection: arguments.remote.flags(),
             scope: arguments.choice.scope.as_ref(),
         },
-        client: Client::new(&arguments.remote).map_err(RollbackError::NotDone)?,
+        client: Client::new(&arguments.remote)
+            .map_err(|why| RollbackError::NotDone(why.to_string()))?,
         lines: progress::open("rollback", console.err, &[]).map_err(RollbackError::NotDone)?,
         format: console.format,
         out: console.out,
