@@ -40,7 +40,8 @@ pub(crate) async fn keep_checking(context: &Context) -> Infallible {
         let round_trip = context.journal_distance().unwrap_or_default();
         (READ_LIMIT + READ_ROUND_TRIPS * round_trip).min(LONGEST_READ_LIMIT)
     };
-    let write = async || context.parts.members.check_disk().await;
+    let write =
+        async || context.parts.members.check_disk().await.map_err(|error| error.to_string());
 
     tokio::select! {
         biased;

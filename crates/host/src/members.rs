@@ -4,7 +4,7 @@ use std::future::pending;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use server::hosted::{Site, StoreName, Tenant};
+use server::hosted::{DiskError, Site, StoreName, Tenant};
 use server::member::{Member, MemberError, Stopped};
 use tokio::sync::oneshot;
 
@@ -30,7 +30,7 @@ pub trait Members: Send + Sync + 'static {
     }
 
     /// See [`Site::check_disk`].
-    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>>;
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>>;
 }
 
 impl Members for Site {
@@ -54,7 +54,7 @@ impl Members for Site {
         Site::keeps_lost_entries(self, store)
     }
 
-    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>> {
         Site::check_disk(self).boxed()
     }
 }

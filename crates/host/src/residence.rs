@@ -250,7 +250,7 @@ impl Residence {
         let stopped = run_beside(member, serve).await;
         *self.entry.peer_door.lock() = None;
 
-        match (ending, stopped.map_err(|error| failure(error, &account))?) {
+        match (ending, stopped.map_err(|error| failure(error, account.name().as_str()))?) {
             (Some(ending), _) => ending,
             (None, Stopped::Removed) => Err(Obstacle::Failed("its member was removed".to_owned())),
             (None, _) => Ok(Departure::Restart),
@@ -311,7 +311,7 @@ impl Residence {
                 drop(seat);
                 Err(Obstacle::NotAdmitted(admission.decline(reached).await))
             }
-            Some((Err(error), orders)) => Err(failure(error, &orders.account)),
+            Some((Err(error), orders)) => Err(failure(error, orders.account.name().as_str())),
         }
     }
 
@@ -558,15 +558,38 @@ async fn give_up_lead(engine: &Engine) {
 }
 
 /// A single server's remedies name flags and commands that a host does not have.
-fn failure(error: MemberError, account: &Account) -> Obstacle {
-    let restore = format!("`meridian account restore {}`", account.name());
+fn failure(error: MemberError, account: &str) -> Obstacle {
+    let restore = format!("`meridian account restore {account}`");
     Obstacle::Failed(match error {
         MemberError::Diverged(why) => format!(
             "{why}. If the database that has these entries cannot be recovered, run {restore}"
         ),
-        MemberError::Refused(why) if why.is_damage => {
+        MemberError::Refused(why) if why.is_damage() => {
             format!("{why}. On a host, {restore} brings damaged data back from the archive")
         }
         error => error.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use state::{Level, Slot};
+    use storage::entries::{RESTORING, decode};
+
+    use super::*;
+
+    fn suggests_restore(entry: &'static [u8]) -> bool {
+        let error = decode(Slot(7), &Bytes::from_static(entry), Level::NEWEST).unwrap_err();
+        matches!(
+            failure(error.into(), "shop"),
+            Obstacle::Failed(text) if text.contains("`meridian account restore shop`")
+        )
+    }
+
+    #[test]
+    fn a_restore_is_suggested_for_a_damaged_entry_and_not_for_every_refused_one() {
+        assert!(suggests_restore(b"not an entry"));
+        assert!(!suggests_restore(RESTORING));
+    }
 }

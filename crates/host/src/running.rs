@@ -73,7 +73,7 @@ impl Running {
             links: bind(peer_urls, Traffic::Peers, incoming_links)?,
         };
         let files = config.tls.as_ref().map(security::Credentials::open).transpose();
-        let files = files.map_err(|error| MemberError::refused(error.to_string()))?;
+        let files = files.map_err(MemberError::refused)?;
 
         let site = Arc::new(Site::open(config, &settings.service).await?);
         let links = Links::new(&config.flags.name).map_err(MemberError::refused)?;

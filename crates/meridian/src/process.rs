@@ -43,7 +43,7 @@ pub(crate) fn supervise(program: impl Program, notices: Vec<Notice>) -> ExitCode
     let terminals = match observe::logs::install(&program.config().log) {
         Ok(terminals) => terminals,
         Err(error) => {
-            drop(writeln!(std::io::stderr(), "{}", StartError::of_log(&error)));
+            drop(writeln!(std::io::stderr(), "{}", StartError::Log(error)));
             return ExitCode::FAILURE;
         }
     };
@@ -192,7 +192,7 @@ mod tests {
         assert_has_last_word(|| failed(cause));
         assert_has_last_word(|| conclude(Ok(cause)));
         for error in [
-            StartError::of_log(&std::io::Error::other(cause)).into(),
+            StartError::Log(std::io::Error::other(cause)).into(),
             MemberError::Failed(StoreFailure::Disk(cause.to_owned())),
             MemberError::Failed(StoreFailure::of_panic("a task", &cause)),
         ] {

@@ -19,11 +19,40 @@ const MIN_TTL: i64 = 2;
 /// The methods of the v2 API.
 const V2_METHODS: [&str; 7] = ["GET", "PUT", "POST", "DELETE", "QGET", "SYNC", "HEAD"];
 
+/// Why a request cannot be translated. The message goes on from the entry that has it.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// It is no message of etcd's protocol.
+    #[error("it cannot be read: {0}")]
+    Undecodable(#[from] prost::DecodeError),
+    /// etcd would have refused it before it wrote it.
+    #[error("it is none that an etcd accepts: {0:?}")]
+    Unacceptable(Refusal),
+    /// A later etcd has written it.
+    #[error("it is of a kind that no etcd up to 3.8 writes")]
+    Unknown,
+    /// It has the password of this user in clear text.
+    #[error(
+        "it gives user {0} a password that is not hashed yet, as etcd 3.4 does: start that etcd \
+         once more and stop it in order, which brings its database up to date"
+    )]
+    Unhashed(String),
+    /// The password hash of this user is not Base64.
+    #[error("the hash of user {0}'s password cannot be read")]
+    InvalidHash(String),
+}
+
+impl From<RequestError> for String {
+    fn from(error: RequestError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Translates a request; `None` if it does not change the state.
 ///
 /// # Errors
 /// The request is invalid or unknown.
-pub fn command(request: &[u8]) -> Result<Option<Command>, String> {
+pub fn command(request: &[u8]) -> Result<Option<Command>, RequestError> {
     if request.is_empty() {
         return Ok(None);
     }
@@ -32,12 +61,12 @@ pub fn command(request: &[u8]) -> Result<Option<Command>, String> {
     {
         return Ok(None);
     }
-    let request = Request::decode(bytes).map_err(|error| format!("it cannot be read: {error}"))?;
+    let request = Request::decode(bytes)?;
     if is_ignored(&request) {
         return Ok(None);
     }
     let sender = request.header.as_ref().and_then(sender);
-    if let Some(command) = key_command(&request).map_err(unacceptable)? {
+    if let Some(command) = key_command(&request).map_err(RequestError::Unacceptable)? {
         return Ok(Some(with_sender(command, sender)));
     }
     if let Some(command) = server_command(&request) {
@@ -46,12 +75,8 @@ pub fn command(request: &[u8]) -> Result<Option<Command>, String> {
     }
     match auth_change(request)? {
         Some(change) => Ok(Some(with_sender(Command::Auth(change), sender))),
-        None => Err("it is of a kind that no etcd up to 3.8 writes".to_owned()),
+        None => Err(RequestError::Unknown),
     }
-}
-
-fn unacceptable(refusal: Refusal) -> String {
-    format!("it is none that an etcd accepts: {refusal:?}")
 }
 
 fn with_sender(command: Command, sender: Option<Identity>) -> Command {
@@ -127,7 +152,7 @@ fn alarm(request: &pb::AlarmRequest) -> Option<Command> {
     translate::alarm_type(request.alarm).map(|alarm| Command::Alarm { action, member, alarm })
 }
 
-fn auth_change(request: Request) -> Result<Option<AuthChange>, String> {
+fn auth_change(request: Request) -> Result<Option<AuthChange>, RequestError> {
     let named = |name: String| Arc::<str>::from(name);
     Ok(Some(if request.auth_enable.is_some() {
         AuthChange::Enable
@@ -160,7 +185,7 @@ fn auth_change(request: Request) -> Result<Option<AuthChange>, String> {
     }))
 }
 
-fn user_add(user: NewUser) -> Result<AuthChange, String> {
+fn user_add(user: NewUser) -> Result<AuthChange, RequestError> {
     let no_password = user.options.is_some_and(|options| options.no_password);
     let password = match no_password {
         true => PasswordHash::default(),
@@ -169,23 +194,20 @@ fn user_add(user: NewUser) -> Result<AuthChange, String> {
     Ok(AuthChange::UserAdd { name: Arc::from(user.name), password, no_password })
 }
 
-fn user_change_password(change: NewPassword) -> Result<AuthChange, String> {
+fn user_change_password(change: NewPassword) -> Result<AuthChange, RequestError> {
     let password = hash(&change.name, &change.password, &change.hashed_password)?;
     Ok(AuthChange::UserChangePassword { name: Arc::from(change.name), password })
 }
 
 /// etcd 3.4 writes passwords themselves, and hashes them when they are applied.
-fn hash(user: &str, password: &str, hashed: &str) -> Result<PasswordHash, String> {
+fn hash(user: &str, password: &str, hashed: &str) -> Result<PasswordHash, RequestError> {
     if hashed.is_empty() && !password.is_empty() {
-        return Err(format!(
-            "it gives user {user} a password that is not hashed yet, as etcd 3.4 does: start that \
-             etcd once more and stop it in order, which brings its database up to date"
-        ));
+        return Err(RequestError::Unhashed(user.to_owned()));
     }
     BASE64
         .decode(hashed)
         .map(|bytes| PasswordHash(Bytes::from(bytes)))
-        .map_err(|_| format!("the hash of user {user}'s password cannot be read"))
+        .map_err(|_| RequestError::InvalidHash(user.to_owned()))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub mod hosted;
 pub mod http;
 pub mod keys;
 pub mod member;
+mod move_error;
 pub mod resolver;
 pub mod restore;
 pub mod serve;

@@ -310,7 +310,7 @@ impl Member {
         if let Some(lock) = extras.lock {
             lock.release().await;
         }
-        served.map_err(|error| MemberError::refused(error.to_string()))?;
+        served.map_err(MemberError::refused)?;
         outcome
     }
 }

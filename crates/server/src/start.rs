@@ -60,6 +60,7 @@ pub use self::supplier::{Supplied, Supplier};
 use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, Committer, Member, MemberError};
+pub use crate::move_error::MoveError;
 use crate::serve::Lobby;
 pub use crate::start_error::StartError;
 
@@ -198,9 +199,8 @@ async fn load_keys<'a>(
     }
     lobby.waits_for(WaitsFor::Keys);
     let path = config.flags.encryption_config.clone();
-    let loaded =
-        unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
-    Ok(keys.insert(loaded.map_err(|error| error.to_string()).flatten().map_err(StartError::new)?))
+    let loaded = unblock(move || keys::load(path.as_deref())).await.map_err(StartError::part)?;
+    Ok(keys.insert(loaded.map_err(StartError::part)?))
 }
 
 /// Steps that write to disk come last, so that a wrong setting leaves no files behind. A step that
@@ -239,7 +239,7 @@ async fn assemble(
     let client_credentials = sockets.finish(peer_credentials.as_ref(), lobby)?;
 
     let commit_thread = CommitThread::start()
-        .map_err(|error| StartError::new(format!("cannot start the commit thread: {error}")))?;
+        .map_err(|cause| StartError::Thread { thread: "the commit thread", cause })?;
     let assembly = Assembly {
         keys,
         disk,
@@ -277,7 +277,7 @@ async fn decide_start(
 pub(crate) fn check_request_limit(config: &Config) -> Result<(), StartError> {
     let max = if config.journal.is_shared() { MAX_SHARED_REQUEST_BYTES } else { MAX_REQUEST_BYTES };
     if config.max_request_bytes.0 > max {
-        return Err(StartError::new(format!(
+        return Err(StartError::Flags(format!(
             "--max-request-bytes {} does not fit a journal entry; the maximum is {max}",
             config.max_request_bytes.0
         )));
@@ -314,8 +314,7 @@ fn texts(urls: &[Url]) -> Vec<String> {
 
 /// Reads the token keys. Runs first, so that a bad key leaves no files behind.
 fn authentication(config: &Config) -> Result<Authentication, StartError> {
-    let tokens =
-        Tokens::open(&config.auth_token).map_err(|error| StartError::new(error.to_string()))?;
+    let tokens = Tokens::open(&config.auth_token).map_err(StartError::part)?;
     let certificates = config.tls.as_ref().is_some_and(|tls| tls.client_cert_auth);
     Ok(Authentication { tokens, passwords: Passwords::new(config.bcrypt_cost), certificates })
 }

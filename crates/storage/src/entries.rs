@@ -24,14 +24,11 @@ pub fn decode(slot: Slot, body: &Bytes, own_level: Level) -> Result<Entry, OpenE
         return Err(OpenError::Entry(why.to_owned()));
     }
 
-    let entry = Entry::decode(body).map_err(|error| {
-        let remedy = match error {
-            DecodeError::Newer { .. } => format!("; {NEWER}"),
-            DecodeError::Damaged { .. } => String::new(),
-        };
-        OpenError::Entry(format!(
-            "the journal's entry at slot {slot} cannot be understood: {error}{remedy}"
-        ))
+    let entry = Entry::decode(body).map_err(|cause| match cause {
+        DecodeError::Damaged { .. } => OpenError::DamagedEntry { slot, cause },
+        DecodeError::Newer { .. } => OpenError::Entry(format!(
+            "the journal's entry at slot {slot} cannot be understood: {cause}; {NEWER}"
+        )),
     })?;
 
     // The whole entry is checked before any of it is applied. A member that skipped a command would

@@ -40,7 +40,15 @@ pub enum OpenError {
     /// A checkpoint was written by a newer version.
     #[error("{0}")]
     Newer(String),
-    /// An entry of the journal cannot be understood or does not follow.
+    /// An entry of the journal is damaged, so that no release can decode it.
+    #[error("the journal's entry at slot {slot} cannot be understood: {cause}")]
+    DamagedEntry {
+        /// Where it is.
+        slot: state::Slot,
+        /// What is wrong with it.
+        cause: state::DecodeError,
+    },
+    /// An entry of the journal is too new for this member, does not follow, or keeps it out.
     #[error("{0}")]
     Entry(String),
     /// The entry at this slot has begun a timeline with a base, which only a member's recovery

@@ -5,7 +5,7 @@ use wire::raftpb::{Named, Nothing, Permission as Granted, UserOptions, UserRole}
 
 use super::*;
 
-fn of(request: &Request) -> Result<Option<Command>, String> {
+fn of(request: &Request) -> Result<Option<Command>, RequestError> {
     command(&request.encode_to_vec())
 }
 
@@ -73,9 +73,9 @@ fn requests_of_the_old_api_and_about_members_are_passed_over() {
 #[test]
 fn a_kind_that_is_not_known_is_refused() {
     // Field 20, a message.
-    let error = command(b"\xa2\x01\x00").expect_err("not known");
+    let error = command(b"\xa2\x01\x00").expect_err("not known").to_string();
     assert!(error.contains("of a kind that no etcd"), "{error}");
-    assert!(command(b"\x22\xff").expect_err("broken off").contains("cannot be read"));
+    assert!(command(b"\x22\xff").expect_err("broken off").to_string().contains("cannot be read"));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_password_that_is_not_hashed_is_refused_with_the_way_out() {
     let user =
         NewUser { name: "u".to_owned(), password: "secret".to_owned(), ..Default::default() };
     let error = of(&Request { auth_user_add: Some(user), ..Default::default() });
-    let error = error.expect_err("not hashed");
+    let error = error.expect_err("not hashed").to_string();
     assert!(error.contains("user u") && error.contains("etcd 3.4"), "{error}");
     assert!(!error.contains("secret"));
 }

@@ -42,5 +42,5 @@ impl Trails {
 }
 
 fn failed(error: AuditError) -> StartError {
-    StartError::new(error.to_string())
+    StartError::part(error)
 }

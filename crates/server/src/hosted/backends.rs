@@ -60,5 +60,5 @@ impl Site {
 
 /// The error of an erasure that has failed at `what`.
 pub fn cannot_erase(what: impl Display, why: impl Display) -> StartError {
-    StartError::new(format!("cannot erase {what}: {why}"))
+    StartError::Erase { what: what.to_string(), cause: why.to_string() }
 }

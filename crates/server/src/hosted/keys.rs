@@ -33,17 +33,19 @@ impl Keys {
         match self {
             Self::None => Ok(Encryption::default()),
             Self::OfService => Ok(of_service.clone()),
-            Self::Own { secret, .. } if secret.len() != KEY_BYTES => Err(StartError::new(format!(
-                "the key in the account's record is damaged, because it does not have {KEY_BYTES} \
-                 bytes: bring back a state of the catalogue that has the key"
-            ))),
+            Self::Own { secret, .. } if secret.len() != KEY_BYTES => {
+                Err(StartError::part(format!(
+                    "the key in the account's record is damaged, because it does not have \
+                     {KEY_BYTES} bytes: bring back a state of the catalogue that has the key"
+                )))
+            }
             Self::Own { secret, reads_plaintext } => {
                 let mut providers = vec![Provider::of_account(secret)];
                 if *reads_plaintext {
                     providers.push(Provider::Identity);
                 }
                 Encryption::new(providers).map_err(|error| {
-                    StartError::new(format!("cannot use the account's key: {error}"))
+                    StartError::part(format!("cannot use the account's key: {error}"))
                 })
             }
         }

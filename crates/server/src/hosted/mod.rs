@@ -18,7 +18,7 @@ mod threads;
 pub use self::backends::cannot_erase;
 pub use self::directory::{is_foreign, remove as remove_store_folder};
 pub use self::keys::Keys;
-pub use self::site::Site;
+pub use self::site::{DiskError, Site};
 pub use self::tenant::{Founding, StoreName, Tenant};
 pub use crate::serve::Door;
 pub use crate::start::journal::Opened;

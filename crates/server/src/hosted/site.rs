@@ -1,5 +1,6 @@
 //! What the members of one host share, and the start of one of them.
 
+use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -81,9 +82,8 @@ impl Site {
         HostDirectory::examine(config, service)?;
 
         let path = config.flags.encryption_config.clone();
-        let loaded =
-            unblock(move || keys::load(path.as_deref()).map_err(|error| error.to_string())).await;
-        let keys = loaded.map_err(|error| error.to_string()).flatten().map_err(StartError::new)?;
+        let loaded = unblock(move || keys::load(path.as_deref())).await;
+        let keys = loaded.map_err(StartError::part)?.map_err(StartError::part)?;
         let pool = match &config.journal {
             JournalPlace::Postgres(address) => Some(start::postgres::pool(config, address).await?),
             _ => None,
@@ -101,11 +101,11 @@ impl Site {
             trails,
             passwords: Passwords::new(config.bcrypt_cost),
             reserve: Reserve::for_many(Arc::new(RealDisk), &config.data_dir),
-            archive_threads: archive_threads.map_err(|error| no_thread(&error))?,
+            archive_threads: archive_threads.map_err(no_thread)?,
             clearance: Clearance::default(),
             catalogue_archive: Mutex::default(),
             readers: Readers::new(start::values::options(config).memory_limit),
-            commit_threads: CommitThreads::start().map_err(|error| no_thread(&error))?,
+            commit_threads: CommitThreads::start().map_err(no_thread)?,
         })))
     }
 
@@ -135,7 +135,7 @@ impl Site {
                 })));
             });
         });
-        started.await.unwrap_or_else(|_| Err(MemberError::refused("the host stops".to_owned())))
+        started.await.unwrap_or_else(|_| Err(MemberError::refused("the host stops")))
     }
 
     async fn assemble(&self, tenant: &Tenant) -> Result<Member, MemberError> {
@@ -203,8 +203,7 @@ impl Site {
         let config = &self.config(tenant)?;
         let keys = &tenant.keys.encryption(self.service_keys())?;
         let authentication = Authentication {
-            tokens: Tokens::open(&config.auth_token)
-                .map_err(|error| StartError::new(error.to_string()))?,
+            tokens: Tokens::open(&config.auth_token).map_err(StartError::part)?,
             passwords: self.0.passwords.with_own_queue(),
             certificates: true,
         };
@@ -245,7 +244,7 @@ impl Site {
         // is compared with its archive at each load.
         let (committer, clearance) = match tenant.store {
             StoreName::Catalogue => {
-                let thread = CommitThread::start().map_err(|error| no_thread(&error))?;
+                let thread = CommitThread::start().map_err(no_thread)?;
                 (Committer::Own(thread), self.0.clearance.clone())
             }
             StoreName::Account(_) => {
@@ -295,7 +294,7 @@ impl Site {
         if has_checkpoints && !self.is_whole_in_backend(store).await? {
             let why =
                 "it may be the only copy, because the backend lacks a checkpoint of the store";
-            return Err(MemberError::refused(why.to_owned()));
+            return Err(MemberError::refused(why));
         }
         self.remove_folder(store).await
     }
@@ -330,7 +329,7 @@ impl Site {
         let opened = self.open_journal(StoreName::Catalogue).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         let urls = backup::owner::bound_urls(&*objects).await;
-        let urls = urls.map_err(|error| MemberError::refused(error.to_string()))?;
+        let urls = urls.map_err(MemberError::refused)?;
         Ok(urls.iter().any(|url| url.starts_with("file:")))
     }
 
@@ -399,7 +398,7 @@ impl Site {
         let folder = self.0.directory.folder(store);
         let removed = spawn_blocking(move || directory::remove(&folder)).await;
         Ok(removed
-            .map_err(|error| StartError::new(format!("cannot remove a folder: {error}")))??)
+            .map_err(|error| StartError::part(format!("cannot remove a folder: {error}")))??)
     }
 
     /// The clients through which a store reaches Cosmos DB or its prefixes of buckets.
@@ -439,14 +438,13 @@ impl Site {
     ///
     /// # Errors
     /// What is wrong with the disk.
-    pub async fn check_disk(&self) -> Result<(), String> {
+    pub async fn check_disk(&self) -> Result<(), DiskError> {
         let site = self.clone();
         let check = move || {
             if site.0.reserve.looks_full() {
-                return Err("its disk is full".to_owned());
+                return Err(DiskError::Full);
             }
-            let written = site.0.directory.try_writing();
-            written.map_err(|error| format!("its data directory takes no write: {error}"))
+            site.0.directory.try_writing().map_err(DiskError::NoWrite)
         };
         spawn_blocking(check).await.unwrap_or(Ok(()))
     }
@@ -458,12 +456,23 @@ impl Site {
     }
 }
 
+/// What is wrong with the disk of a host.
+#[derive(Debug, thiserror::Error)]
+pub enum DiskError {
+    /// It has no room.
+    #[error("its disk is full")]
+    Full,
+    /// A write has failed.
+    #[error("its data directory takes no write: {0}")]
+    NoWrite(io::Error),
+}
+
 /// A simple token is valid only in the store that has its digest. A signed one names a user and no
 /// store, so that of one account's root would be root's in all of them.
 fn check_tokens(config: &Config) -> Result<(), StartError> {
     match config.auth_token {
         AuthToken::Off | AuthToken::Simple { .. } => Ok(()),
-        AuthToken::Jwt(_) => Err(StartError::new(
+        AuthToken::Jwt(_) => Err(StartError::Flags(
             "a host cannot use --auth-token jwt, because a token of one account would open every \
              other: remove the flag"
                 .to_owned(),
@@ -471,6 +480,6 @@ fn check_tokens(config: &Config) -> Result<(), StartError> {
     }
 }
 
-fn no_thread(error: &std::io::Error) -> StartError {
-    StartError::new(format!("cannot start a thread: {error}"))
+const fn no_thread(cause: io::Error) -> StartError {
+    StartError::Thread { thread: "a thread", cause }
 }

@@ -98,7 +98,7 @@ impl Tenant {
     pub(super) fn adjust(&self, config: &mut Config) -> Result<(), StartError> {
         let urls = self.client_urls.iter().map(|url| {
             Url::parse(url)
-                .map_err(|error| StartError::new(format!("the client URL {url:?}: {error}")))
+                .map_err(|error| StartError::Flags(format!("the client URL {url:?}: {error}")))
         });
         config.flags.advertise_client_urls = urls.collect::<Result<_, _>>()?;
         config.quota_backend_bytes = self.quota.map(ByteSize);

@@ -71,6 +71,7 @@ impl RotationTask {
         // A pipe, as from the shell's `<(...)`, can be read only once.
         let read = move || (path.is_file() || !path.exists()).then(|| file::read(&path));
         let Ok(Some(config)) = tokio::task::spawn_blocking(read).await else { return false };
+        let config = config.map_err(|error| error.to_string());
         if config == self.config {
             return false;
         }

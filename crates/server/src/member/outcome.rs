@@ -4,7 +4,7 @@ use engine::{Engine, StopReason};
 use journal::{JournalError, StoreFailure};
 use storage::OpenError;
 
-use crate::start_error::StartError;
+use crate::start_error::{Cause, StartError};
 
 /// Exit code: the journal lacks entries that this member has applied, or that the archive has. A
 /// restart does not help.
@@ -65,10 +65,9 @@ pub enum MemberError {
 }
 
 impl MemberError {
-    /// A refusal of which only the message is known.
-    #[must_use]
-    pub const fn refused(why: String) -> Self {
-        Self::Refused(StartError::new(why))
+    /// A refusal because a part of the member has failed.
+    pub fn refused(cause: impl Into<Cause>) -> Self {
+        Self::Refused(StartError::part(cause))
     }
 
     /// The exit code of a process that ran only this member.

@@ -280,5 +280,5 @@ fn options(config: &Config, settings: &ArchiveSettings) -> Options {
 }
 
 pub(super) fn failed(settings: &ArchiveSettings, error: &Error) -> StartError {
-    StartError::new(format!("--archive={}: {error}", settings.url))
+    StartError::of_archive(&settings.url, error)
 }

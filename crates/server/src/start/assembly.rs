@@ -182,9 +182,8 @@ async fn hand_over(
     if let (Some(archiver), Some(archive)) = (archiver.map(Arc::new), archive) {
         member.serving.services.archiver.get_or_init(|| Arc::downgrade(&archiver));
         let scratch = config.data_dir.clone();
-        let thread = ArchiverThread::spawn(archiver, scratch, engine.failure(), threads).map_err(
-            |error| StartError::new(format!("cannot start the archiver thread: {error}")),
-        )?;
+        let thread = ArchiverThread::spawn(archiver, scratch, engine.failure(), threads)
+            .map_err(|cause| StartError::Thread { thread: "the archiver thread", cause })?;
         let remedies = archive.remedies.clone();
         member.extras.archiver = Some(thread.explaining(move |refusal| remedies.explain(refusal)));
         member.extras.binding = Some(archive.binding.clone());

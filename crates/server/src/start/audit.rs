@@ -11,7 +11,7 @@ use super::StartError;
 pub(crate) fn policy(config: &Config) -> Result<Option<Policy>, StartError> {
     let Some(path) = &config.flags.audit_policy else { return Ok(None) };
     let methods: Vec<_> = Method::ALL.iter().map(|method| method.audit_name()).collect();
-    Policy::load(path, &methods).map(Some).map_err(|error| StartError::new(error.to_string()))
+    Policy::load(path, &methods).map(Some).map_err(StartError::part)
 }
 
 /// Called after the data directory is opened, because the log may be inside it.
@@ -22,5 +22,5 @@ pub(crate) fn open(
     policy
         .map(|policy| AuditLog::open(policy, failure.clone()))
         .transpose()
-        .map_err(|error| StartError::new(error.to_string()))
+        .map_err(StartError::part)
 }

@@ -53,7 +53,7 @@ impl Authorities {
             return Ok(());
         }
 
-        Err(StartError::new(format!(
+        Err(StartError::Flags(format!(
             "--journal already holds a cluster with the token {:?}, whose members trust another CA \
              than --peer-trusted-ca-file, and this member's flags describe a new cluster, as those \
              of `kubeadm init` do. For a new cluster, choose another --initial-cluster-token (in a \

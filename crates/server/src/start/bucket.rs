@@ -23,7 +23,7 @@ pub(super) async fn open(
     if must_exist && !DataDir::at(&config.data_dir).has_role() {
         let exists = BucketJournal::exists(address).await;
         if !exists.map_err(|error| StartError::of_journal(address, error))? {
-            return Err(StartError::new(remedy::nothing_to_join(config)));
+            return Err(StartError::Flags(remedy::nothing_to_join(config)));
         }
     }
 
@@ -32,9 +32,10 @@ pub(super) async fn open(
         Some(prefix) => prefix.journal(&cluster, context.failure).await,
         None => BucketJournal::open_for(address, &cluster, context.failure).await,
     };
-    let journal = opened.map_err(|error| StartError {
+    let journal = opened.map_err(|error| StartError::Journal {
+        address: address.to_string(),
+        cause: error.to_string(),
         is_damage: matches!(error, journal::JournalError::Damaged(_)),
-        ..StartError::of_journal(address, &error)
     })?;
     tracing::info!(store = journal.store_name(), "opened the journal");
     let journal = Arc::new(journal);

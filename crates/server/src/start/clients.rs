@@ -49,7 +49,7 @@ impl Clients {
         }
 
         if let Some(ArchiveUrl::Bucket(address)) = config.archive.as_ref().map(|it| &it.url) {
-            let failed = |why| StartError::new(format!("--archive={address}: {why}"));
+            let failed = |why| StartError::of_archive(address, why);
             clients.archive = Some(Prefix::open(address).map_err(failed)?);
         }
         Ok(clients)

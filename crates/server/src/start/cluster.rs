@@ -26,7 +26,7 @@ use super::{StartError, texts};
 /// Loads the peer TLS files, if peer TLS is configured.
 pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, StartError> {
     let opened = config.peer_tls.as_ref().map(Credentials::open).transpose();
-    Ok(opened.map_err(|error| StartError::new(error.to_string()))?.map(Arc::new))
+    Ok(opened.map_err(StartError::part)?.map(Arc::new))
 }
 
 /// This process as the member of each data directory. It outlives a start, because a member that

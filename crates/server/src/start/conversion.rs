@@ -73,7 +73,7 @@ pub(super) async fn convert(
     let keys = keys.clone();
     let runtime = Handle::current();
     let converted = unblock(move || convert_blocking(&config, &keys, archive, &runtime)).await;
-    Ok(converted.map_err(|error| StartError::new(error.to_string()))??)
+    Ok(converted.map_err(StartError::part)??)
 }
 
 fn convert_blocking(

@@ -27,9 +27,10 @@ pub(super) async fn open(
         Some(client) => client.journal(options, context.clients.charges()).await,
         None => CosmosJournal::open(address.clone(), options).await,
     };
-    let journal = journal.map_err(|why| StartError {
+    let journal = journal.map_err(|why| StartError::Journal {
+        address: address.to_string(),
+        cause: why.to_string(),
         is_damage: why.kind == cosmos_journal::FailureKind::Damaged,
-        ..StartError::of_journal(address, &why)
     })?;
     let guarantee = journal.guarantee();
     let throughput = journal.throughput();

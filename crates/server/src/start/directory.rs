@@ -77,7 +77,7 @@ impl<'a> Directory<'a> {
             _ => cause,
         };
         let is_damage = matches!(refusal, Refusal::Damaged(_));
-        StartError { is_damage, ..StartError::new(message) }.into()
+        StartError::Directory { explanation: message, is_damage }.into()
     }
 
     /// True if a restore would put an older state in the place of the one that is here.

@@ -105,8 +105,7 @@ impl<'a> Sockets<'a> {
 
     fn load_credentials(&mut self) -> Result<(), StartError> {
         if let (None, Some(tls)) = (&self.credentials, &self.config.tls) {
-            let opened =
-                Credentials::open(tls).map_err(|error| StartError::new(error.to_string()))?;
+            let opened = Credentials::open(tls).map_err(StartError::part)?;
             self.credentials = Some(Arc::new(opened));
         }
         Ok(())
@@ -241,7 +240,7 @@ fn address_conflict(listen: &Listen, traffic: Traffic) -> StartError {
         Traffic::Dashboard => "--listen-dashboard-urls and another listener",
         _ => "both --listen-peer-urls and --listen-client-urls",
     };
-    StartError::new(format!("cannot bind {flag} on the same url {}", listen.url.as_str()))
+    StartError::Flags(format!("cannot bind {flag} on the same url {}", listen.url.as_str()))
 }
 
 fn encryption(
@@ -252,7 +251,7 @@ fn encryption(
         (false, _, _) => Ok(Encryption::Plaintext),
         (true, false, Some(credentials)) => Ok(Encryption::Tls(Arc::clone(credentials))),
         (true, true, Some(credentials)) => Ok(Encryption::Either(Arc::clone(credentials))),
-        (true, _, None) => Err(StartError::new(format!(
+        (true, _, None) => Err(StartError::Flags(format!(
             "TLS key/cert (--cert-file, --key-file) must be provided for client url {} with HTTPS \
              scheme",
             endpoint.listen.url.as_str()
@@ -309,10 +308,7 @@ fn bind_address(config: &Config, address: &ListenAddress) -> io::Result<Socket> 
 }
 
 fn cannot_listen(listen: &Listen, error: &io::Error) -> StartError {
-    StartError::new(format!(
-        "cannot listen on {}: {error}; stop the process that uses it, or choose another address",
-        listen.url.as_str()
-    ))
+    StartError::Listen { url: listen.url.as_str().to_owned(), cause: error.to_string() }
 }
 
 fn bind_tcp(config: &Config, address: SocketAddr) -> io::Result<Socket> {

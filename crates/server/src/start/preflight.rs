@@ -56,8 +56,8 @@ pub async fn preflight(config: &Config) -> Result<(), StartError> {
     let checks = spawn_blocking(move || runtime.block_on(check(&config, stored)));
     match timeout(FILES_TIMEOUT, checks).await {
         Ok(Ok(checked)) => checked,
-        Ok(Err(error)) => Err(StartError::new(format!("the checks of the start failed: {error}"))),
-        Err(_) => Err(StartError::new(format!(
+        Ok(Err(error)) => Err(StartError::part(format!("the checks of the start failed: {error}"))),
+        Err(_) => Err(StartError::part(format!(
             "a file that the flags name gave no response within {FILES_TIMEOUT:?}: check the \
              mounts with `findmnt` and `dmesg`"
         ))),
@@ -65,29 +65,29 @@ pub async fn preflight(config: &Config) -> Result<(), StartError> {
 }
 
 async fn check(config: &Config, stored: Option<Stored>) -> Result<(), StartError> {
-    observe::logs::check(&config.log).map_err(|error| StartError::of_log(&error))?;
+    observe::logs::check(&config.log).map_err(StartError::Log)?;
     check_request_limit(config)?;
     authentication(config)?;
     let audit_policy = audit::policy(config)?;
     listen::foresee(config)?;
     check_credentials(config.tls.as_ref())?;
     if let Some(path) = &config.flags.encryption_config {
-        keys::check(path).map_err(|error| StartError::new(error.to_string()))?;
+        keys::check(path).map_err(StartError::part)?;
     }
 
     let mut directory = Directory::survey(config, None)?;
     directory.facts.journal = stored.as_ref().map(|stored| stored.contents);
     let decided = decide_start(&mut directory, Look::ReadOnly, &|_| {}).await;
     let (start, _) = decided.map_err(|error| match error {
-        MemberError::Diverged(why) => StartError::new(why),
-        error => StartError::new(error.to_string()),
+        MemberError::Diverged(why) => StartError::part(why),
+        error => StartError::part(error),
     })?;
     if start == Start::Convert {
         conversion::foresee(config)?;
     }
     check_credentials(config.peer_tls.as_ref())?;
     if let Some(policy) = &audit_policy {
-        AuditLog::check(policy).map_err(|error| StartError::new(error.to_string()))?;
+        AuditLog::check(policy).map_err(StartError::part)?;
     }
 
     let Some(stored) = stored else { return Ok(()) };
@@ -107,7 +107,7 @@ async fn check(config: &Config, stored: Option<Stored>) -> Result<(), StartError
 fn check_credentials(tls: Option<&Tls>) -> Result<(), StartError> {
     match tls {
         Some(tls) if tls.self_signed.is_none() => {
-            Credentials::open(tls).map(drop).map_err(|error| StartError::new(error.to_string()))
+            Credentials::open(tls).map(drop).map_err(StartError::part)
         }
         _ => Ok(()),
     }

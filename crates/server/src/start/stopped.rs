@@ -80,7 +80,7 @@ impl StoppedMember<PlannedRepair> {
         // know the store. They go back before the timeline begins, because a finished repair cannot
         // be repeated.
         let not_begun = |error: backup::Error| {
-            StartError::new(format!("no timeline has begun: {error}; run the command again"))
+            StartError::part(format!("no timeline has begun: {error}; run the command again"))
         };
         if let Some(id) = store_id {
             id.assign(&*objects).await.map_err(|error| not_begun(error.into()))?;
@@ -92,7 +92,7 @@ impl StoppedMember<PlannedRepair> {
 
         if unfinished_move.is_some() {
             moves::release(&*objects).await.map_err(|error| {
-                StartError::new(format!(
+                StartError::part(format!(
                     "the timeline has begun, but members cannot start yet: {error}; run the \
                      command again with --keep=database"
                 ))
@@ -114,7 +114,7 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     if !config.journal.is_shared() {
         let why =
             "repair is for members that share a journal in a database: name it with --journal";
-        return Err(StartError::new(why.to_owned()));
+        return Err(StartError::flags(why));
     }
     let data_dir = DataDir::at(&config.data_dir);
     let mut facts = data_dir.survey()?;
@@ -122,8 +122,7 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
     data_dir.create()?;
     let lock = data_dir.lock()?;
-    let keys = keys::load(config.flags.encryption_config.as_deref())
-        .map_err(|error| StartError::new(error.to_string()))?;
+    let keys = keys::load(config.flags.encryption_config.as_deref()).map_err(StartError::part)?;
 
     let store = if is_dry_run && super::journal_exists(config).await? == Some(false) {
         shared(Arc::new(MemoryJournal::default()), Arc::new(MemoryObjects::default()), None, &keys)
@@ -131,7 +130,7 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
         open_unsealed(config, &keys).await?
     };
     let contents = JournalContents::of(&*store.journal, &*store.objects).await;
-    facts.journal = Some(contents.map_err(|error| StartError::new(error.to_string()))?);
+    facts.journal = Some(contents.map_err(StartError::part)?);
     decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
 
     let objects = Arc::clone(&store.objects);
@@ -139,7 +138,7 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     let archive_owner = archive_owner(&data_dir, &facts.record).await;
     let unfinished_move = moves::unfinished_move(&*objects).await?;
     let repair = Repair::open(store, &data_dir.checkpoints()).await;
-    let repair = repair.map_err(|why| StartError::new(why.to_string()))?;
+    let repair = repair.map_err(StartError::part)?;
     let around = Around { objects, store_id, archive_owner, unfinished_move, lock };
     Ok(StoppedMember { repair, around })
 }
@@ -161,7 +160,7 @@ async fn archive_owner(data_dir: &DataDir, record: &Record) -> Option<Owner> {
 pub async fn shared_store(config: &Config, keys: &Encryption) -> Result<SharedStore, StartError> {
     let store = open_unsealed(config, keys).await?;
     match moves::unfinished_move(&*store.objects).await? {
-        Some(previous) => Err(StartError::new(format!(
+        Some(previous) => Err(StartError::Flags(format!(
             "--journal is the target of a move from {previous}, which has not finished: name the \
              journal that `meridian status` shows, or an empty one"
         ))),
@@ -175,7 +174,7 @@ async fn check_unsealed(journal: &dyn Journal) -> Result<(), StartError> {
     // The seal has the address with its parameters, which may be secret.
     let place = JournalPlace::parse(&successor.0)
         .map_or_else(|_| "a member's file".to_owned(), |place| place.to_string());
-    Err(StartError::new(format!(
+    Err(StartError::Flags(format!(
         "--journal is sealed, because the store has moved to {place}: run the command for that \
          journal"
     )))

@@ -15,7 +15,7 @@ use host::Members;
 use observe::metrics::Settings as MetricsSettings;
 use parking_lot::Mutex;
 use peers::{Dialer, PeerClient};
-use server::hosted::{Founding, StoreName, Tenant};
+use server::hosted::{DiskError, Founding, StoreName, Tenant};
 use server::http::Access;
 use server::member::{Member, MemberError, Setup};
 use services::{Authentication, Identity, Limits, Services};
@@ -176,9 +176,9 @@ impl Members for Site {
         ready(Ok(())).boxed()
     }
 
-    fn check_disk(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>> {
         let works = self.spec.net.0.lock().now >= self.bad_disk_until.load(Relaxed);
-        ready(if works { Ok(()) } else { Err("its disk is full".to_owned()) }).boxed()
+        ready(if works { Ok(()) } else { Err(DiskError::Full) }).boxed()
     }
 
     fn local_stores(&self) -> Vec<StoreName> {

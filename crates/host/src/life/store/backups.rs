@@ -22,7 +22,7 @@ pub(crate) async fn ends_with(
     store: StoreName,
     entries: &[Link],
 ) -> Result<bool, MemberError> {
-    let failed = |error: &dyn std::fmt::Display| StartError::new(error.to_string());
+    let failed = |error: &dyn std::fmt::Display| StartError::part(error.to_string());
     let config = site.store_config(store);
     let found = if config.journal.is_shared() {
         journal_ends_with(&*site.open_journal(store).await?.journal, entries).await

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::start::journal::{Context, Opened, file_from};
-use crate::start::{StartError, backend};
+use crate::start::{MoveError, StartError, backend};
 
 /// A backend would wait a minute for a database that does not answer.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,25 +76,21 @@ impl Opener {
             return self.open(&successor.0).await;
         };
         if *successor != self.successor(FILE) || !self.data_dir().has_segments() {
-            return Err(StartError::new(format!(
-                "the store has moved into the data directory of member {owner}, which is its only \
-                 member now"
-            )));
+            return Err(MoveError::MovedIntoFile { owner: owner.to_owned() }.into());
         }
         self.open_file(Slot(1)).await
     }
 
     /// Opens a shared journal.
     pub(super) async fn open(&self, address: &str) -> Result<Backend, StartError> {
-        let place =
-            JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
+        let place = JournalPlace::parse(address).map_err(StartError::flags)?;
         Ok(Backend { address: address.to_owned(), ..self.open_place(place).await? })
     }
 
     pub(super) async fn open_place(&self, place: JournalPlace) -> Result<Backend, StartError> {
         let config = Config { journal: place.clone(), ..self.config.clone() };
         let opening = timeout(OPEN_TIMEOUT, backend::open(&config, self.context.clone()));
-        let silent = |_| StartError::new(format!("{place} did not answer within {OPEN_TIMEOUT:?}"));
+        let silent = |_| MoveError::Silent { place: place.to_string(), limit: OPEN_TIMEOUT };
         let opened = opening.await.map_err(silent)??;
         Ok(Backend::new(place, opened))
     }
@@ -109,7 +105,7 @@ impl Opener {
         let config = self.config.clone();
         let context = self.context.clone();
         let opened = unblock(move || file_from(first, &config, context)).await;
-        let opened = opened.map_err(|error| StartError::new(error.to_string()))??;
+        let opened = opened.map_err(StartError::part)??;
         Ok(Backend { address: FILE.to_owned(), ..Backend::new(JournalPlace::File, opened) })
     }
 }

@@ -8,7 +8,7 @@ use backup::owner::LOCAL_PREFIX;
 use bytes::Bytes;
 use config::JournalPlace;
 use engine::replication::Role;
-use engine::{EngineError, StoreId, incarnation};
+use engine::{StoreId, incarnation};
 use futures::future::join_all;
 use journal::{JournalError, Objects, Slot};
 use observe::jobs::Unit;
@@ -19,13 +19,13 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use wire::grpc::Status;
 use wire::moves::move_response::Step;
-use wire::moves::{Moved, NOT_LEADER, Progress};
+use wire::moves::{Moved, Progress};
 
 use super::backend::Backend;
 use super::member::MovingMember;
 use super::switch::Gate;
 use super::{marks, mirror};
-use crate::start::{StartError, check_request_limit};
+use crate::start::{MoveError, StartError, check_request_limit};
 
 /// The entries by which the journal may be ahead of its copy. Writes are slowed to the target's
 /// pace, or a slower backend would never catch up. They then form larger entries, as they will
@@ -54,10 +54,6 @@ pub(super) struct Move<'a> {
     pub(super) place: JournalPlace,
 }
 
-fn engine_error(error: EngineError) -> StartError {
-    StartError::new(error.to_string())
-}
-
 impl Move<'_> {
     pub(super) async fn run(&self) -> Result<Moved, StartError> {
         self.check()?;
@@ -65,36 +61,25 @@ impl Move<'_> {
         // Only what comes before the seal is cancelled when the operator leaves.
         let prepared = tokio::select! {
             prepared = self.prepare() => prepared,
-            () = self.steps.closed() => Err(StartError::new("the move was cancelled".to_owned())),
+            () = self.steps.closed() => Err(MoveError::Cancelled.into()),
         };
         let (target, gate) = match prepared {
             Ok(prepared) => prepared,
             Err(error) => {
                 self.withdraw().await;
-                return Err(StartError::new(format!(
-                    "{error}. The store stays in {}",
-                    self.source.place
-                )));
+                let place = self.source.place.to_string();
+                return Err(StartError::MoveWithdrawn { cause: Box::new(error), place });
             }
         };
 
         let paused = Instant::now();
         let sealed = self.seal(target, gate).await;
         let pause = paused.elapsed();
-        sealed.map_err(|error| {
-            StartError::new(format!(
-                "{error}. The old journal may be sealed, and the members then finish the move as \
-                 soon as they reach both journals. `meridian status` shows which one they use"
-            ))
-        })?;
+        sealed.map_err(MoveError::Seal)?;
 
         let mut settled = self.member.settled.subscribe();
         if timeout(SETTLE_TIMEOUT, settled.wait_for(|place| *place == self.place)).await.is_err() {
-            return Err(StartError::new(format!(
-                "the store writes to {}, but this member has not completed the move. Its log says \
-                 why. Keep the old journal until it has",
-                self.place
-            )));
+            return Err(MoveError::Unsettled { place: self.place.to_string() }.into());
         }
         Ok(Moved {
             from: self.source.place.to_string(),
@@ -108,12 +93,10 @@ impl Move<'_> {
     fn check(&self) -> Result<(), StartError> {
         self.check_leader()?;
         if *self.member.settled.borrow() != self.source.place {
-            return Err(StartError::new(
-                "the last move is still being completed: see the log".to_owned(),
-            ));
+            return Err(MoveError::LastIncomplete.into());
         }
         if self.place.to_string() == self.source.place.to_string() {
-            return Err(StartError::new(format!("the store is in {} already", self.place)));
+            return Err(MoveError::AlreadyThere { place: self.place.to_string() }.into());
         }
 
         let status = self.member.engine.status();
@@ -122,10 +105,7 @@ impl Move<'_> {
             if is_listed { status.cluster.level() } else { self.member.engine.cluster().level() };
         let needed = Command::MembersClear.level();
         if level < needed {
-            return Err(StartError::new(format!(
-                "a move needs level {needed}, and the store is at level {level}: upgrade all \
-                 members, and remove --hold-level"
-            )));
+            return Err(MoveError::HeldBack { needed, level }.into());
         }
 
         let config = self.member.config_for(&self.place)?;
@@ -136,11 +116,7 @@ impl Move<'_> {
 
         // After the move there would be nowhere to fetch them from.
         if status.values.awaited > 0 {
-            return Err(StartError::new(format!(
-                "this member has yet to fetch {} bytes of values from the shared checkpoint: try \
-                 again when its log says \"fetched the value files\"",
-                status.values.awaited
-            )));
+            return Err(MoveError::ValuesAwaited { bytes: status.values.awaited }.into());
         }
         self.check_alone()
     }
@@ -153,20 +129,15 @@ impl Move<'_> {
         let leader = status.cluster.members().get(&status.leader);
         let urls = leader.map(|leader| leader.client_urls.join(",")).unwrap_or_default();
         if urls.is_empty() {
-            return Err(StartError::new(format!(
-                "{NOT_LEADER}, and this member knows of none: `meridian doctor` says why"
-            )));
+            return Err(MoveError::NoLeader.into());
         }
-        Err(StartError::new(format!("{NOT_LEADER}, which is at [{urls}]")))
+        Err(MoveError::NotLeader { urls }.into())
     }
 
     fn check_alone(&self) -> Result<(), StartError> {
         match self.others().len() {
             0 => Ok(()),
-            others => Err(StartError::new(format!(
-                "a file has one member, and the cluster has {others} more: remove them with \
-                 `etcdctl member remove`"
-            ))),
+            others => Err(MoveError::NotAlone { others }.into()),
         }
     }
 
@@ -198,7 +169,7 @@ impl Move<'_> {
         if let Some(journal) = self.member.storage.journal.upgrade() {
             journal.start_segment();
         }
-        self.member.engine.commit_nothing().await.map_err(engine_error)?;
+        self.member.engine.commit_nothing().await.map_err(StartError::part)?;
 
         let gate = switch.gate();
         let (target, first) = self.without_stall(self.begin(shared)).await?;
@@ -218,7 +189,7 @@ impl Move<'_> {
         &self,
         request: impl Future<Output = Result<T, StartError>>,
     ) -> Result<T, StartError> {
-        let stalled = |_| StartError::new(format!("a write to {} took over {STALL:?}", self.place));
+        let stalled = |_| MoveError::Stalled { place: self.place.to_string(), limit: STALL };
         timeout(STALL, request).await.map_err(stalled)?
     }
 
@@ -242,11 +213,8 @@ impl Move<'_> {
             marks::cluster_id_among(&names).is_some() && !names.contains(&cluster_name);
         let is_free = successor.is_none() && !is_other_cluster && (tail <= Slot(1) || is_attempt);
         if !is_free || own.assign(objects).await? != own {
-            return Err(StartError::new(format!(
-                "{} holds a store with the token {:?}, has held one, or is the target of \
-                 another's move: name an empty database, container or prefix",
-                self.place, self.member.storage.config.initial_cluster_token
-            )));
+            let token = self.member.storage.config.initial_cluster_token.clone();
+            return Err(MoveError::TargetTaken { place: self.place.to_string(), token }.into());
         }
 
         marks::write(objects, marks::PREVIOUS, previous).await?;
@@ -264,7 +232,7 @@ impl Move<'_> {
             }
         };
         if nonce_in(&self.source).await? != nonce_in(target).await? {
-            return Err(StartError::new(format!("another store has written to {}", self.place)));
+            return Err(MoveError::TargetWritten { place: self.place.to_string() }.into());
         }
         Ok(())
     }
@@ -283,15 +251,12 @@ impl Move<'_> {
                     self.tell(Step::Note(format!("{name} reaches {}", self.place)));
                 }
                 Ok(_) => {
-                    let place = &self.place;
-                    return Err(StartError::new(format!(
-                        "{name} cannot use {place}; its log says why"
-                    )));
+                    let place = self.place.to_string();
+                    return Err(MoveError::MemberRefuses { member: name.clone(), place }.into());
                 }
                 Err(error) if is_connected => {
-                    return Err(StartError::new(format!(
-                        "{name} does not answer at its peer URL: {error}"
-                    )));
+                    let cause = error.to_string();
+                    return Err(MoveError::MemberSilent { member: name.clone(), cause }.into());
                 }
                 Err(_) => self.tell(Step::Note(format!(
                     "{name} is unavailable. Keep the old journal until it is back, or give it the \
@@ -359,7 +324,7 @@ impl Move<'_> {
     /// Provides all that makes the entries before `first` unnecessary.
     async fn fill(&self, target: &Backend, first: Slot) -> Result<(), StartError> {
         let engine = &self.member.engine;
-        let fresh = engine.commit_nothing().await.map_err(engine_error)?;
+        let fresh = engine.commit_nothing().await.map_err(StartError::part)?;
         match target.objects() {
             Some(objects) => {
                 // A client that was opened earlier would go on believing that the log begins at 1.
@@ -408,7 +373,7 @@ impl Move<'_> {
             biased;
             () = report => {}
             done = engine.upload_checkpoint(Arc::clone(objects), Arc::clone(&uploaded)) => {
-                done.map_err(engine_error)?;
+                done.map_err(StartError::part)?;
             }
         }
         job.finish();
@@ -426,7 +391,7 @@ impl Move<'_> {
                 return Ok(());
             }
             if let Some(error) = status.checkpoint_error {
-                return Err(StartError::new(format!("the last checkpoint has failed: {error}")));
+                return Err(MoveError::Checkpoint(error.to_string()).into());
             }
         }
     }
@@ -435,8 +400,7 @@ impl Move<'_> {
     async fn wait_for_archive(&self, first: Slot) -> Result<(), StartError> {
         let Some(held) = &self.member.storage.held else { return Ok(()) };
         let began = Instant::now();
-        let behind =
-            |why| StartError::new(format!("the archive is behind, and would get a gap: {why}"));
+        let behind = |why| StartError::from(MoveError::ArchiveBehind(why));
         while held.upgrade().is_none_or(|held| held.archived() < first) {
             if began.elapsed() >= FAILING_ARCHIVE_TIMEOUT
                 && let Some(error) = held.upgrade().and_then(|held| held.last_error())

@@ -21,7 +21,7 @@ use super::switch::Switch;
 use super::{marks, record};
 use crate::serve::Listener;
 use crate::start::store::ConfirmedStore;
-use crate::start::{StartError, cluster, listen, store};
+use crate::start::{MoveError, StartError, cluster, listen, store};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
@@ -76,7 +76,7 @@ pub(in crate::start) async fn check_arrival(
         let ids = switch.opener.data_dir().record()?.ids().unwrap_or(config.identity);
         release(&next).await?;
         record::note_move(dir, ids.cluster_id, &config.journal, &next.address)?;
-        return Err(StartError::new(format!("the store has moved to {}: start again", next.place)));
+        return Err(MoveError::Moved { place: next.place.to_string() }.into());
     }
 
     let names = names?;
@@ -84,12 +84,7 @@ pub(in crate::start) async fn check_arrival(
         && names.iter().any(|name| name == marks::PREVIOUS)
         && let Some(previous) = marks::unfinished_move(&**objects).await?
     {
-        return Err(StartError::new(format!(
-            "--journal is the target of a move from {previous}, which has not finished. Start a \
-             member with the earlier --journal: it finishes the move if that has got as far as \
-             the seal. Otherwise run `meridian move` again. Only if that journal is lost for good, \
-             stop all members and run `meridian repair` with the present --journal"
-        )));
+        return Err(MoveError::Unfinished { previous: previous.to_string() }.into());
     }
 
     // A directory that has its ids is compared with the store's identity.
@@ -98,9 +93,7 @@ pub(in crate::start) async fn check_arrival(
         && !switch.opener.data_dir().has_role()
     {
         record::note_cluster_id(dir, cluster_id)?;
-        return Err(StartError::new(format!(
-            "the store has the cluster id {cluster_id:x}: start again"
-        )));
+        return Err(MoveError::OtherClusterId(cluster_id).into());
     }
     Ok(())
 }
@@ -132,13 +125,10 @@ impl MovingMember {
 
         // An address such as localhost can mean another database on each machine.
         let own = StoreId::of(&**switch).await?;
-        let objects =
-            target.objects().ok_or_else(|| StartError::new("it is not shared".to_owned()))?;
+        let objects = target.objects().ok_or(MoveError::TargetNotShared)?;
         if StoreId::of(&**objects).await? != own {
             let place = &target.place;
-            return Err(StartError::new(format!(
-                "{place} is another database here than at the leader"
-            )));
+            return Err(MoveError::TargetDiffers { place: place.to_string() }.into());
         }
         switch.prepare(Some(Arc::new(target)));
         Ok(())
@@ -179,7 +169,7 @@ impl MovingMember {
                 && let Some(id) = StoreId::of(&**objects).await?
             {
                 let owner = Owner::known_to(&**objects).await;
-                let owner = owner.map_err(|error| StartError::new(error.to_string()))?;
+                let owner = owner.map_err(StartError::part)?;
                 store::note(&config, &data_dir, id, owner.as_ref().map(Owner::to_word));
             }
             data_dir.adapt_to_moves()?;
@@ -190,10 +180,7 @@ impl MovingMember {
 
         // This is also left to do if the member was stopped right after a move into its file.
         if !backend.place.is_shared() && !self.engine.status().cluster.members().is_empty() {
-            self.engine
-                .dissolve_cluster()
-                .await
-                .map_err(|error| StartError::new(error.to_string()))?;
+            self.engine.dissolve_cluster().await.map_err(StartError::part)?;
         }
         self.settled.send_replace(backend.place.clone());
         Ok(())
@@ -234,6 +221,6 @@ impl MovingMember {
         let peers = cluster::client(&config, self.known.clone(), &self.metrics.peers, dialer);
         let options =
             cluster::options(&config, &store, peers, cluster::process(&config, None), None);
-        self.engine.found_cluster(options).await.map_err(|error| StartError::new(error.to_string()))
+        self.engine.found_cluster(options).await.map_err(StartError::part)
     }
 }

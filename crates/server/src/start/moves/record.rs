@@ -17,8 +17,7 @@ pub fn after_moves(config: &Config) -> Result<Config, StartError> {
     let Some(moves) = DataDir::at(&config.data_dir).moves()? else { return Ok(config.clone()) };
     match &moves.journal {
         Some(address) if moves.former.contains(&config.journal.to_string()) => {
-            let place =
-                JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
+            let place = JournalPlace::parse(address).map_err(StartError::flags)?;
             let moved = with_journal(config, place, moves.cluster_id)?;
             Ok(Config { journal_query: config::query_of(address), ..moved })
         }
@@ -35,10 +34,7 @@ pub(super) fn with_journal(
     let mut moved = config.clone();
     moved.identity.cluster_id = cluster_id;
     if place.is_shared() && !config.journal.is_shared() {
-        moved.peer_tls = config
-            .peer_tls_if_shared
-            .clone()
-            .map_err(|error| StartError::new(error.to_string()))?;
+        moved.peer_tls = config.peer_tls_if_shared.clone().map_err(StartError::flags)?;
 
         // A single server founds the cluster with the id that it has, whatever its flags derive.
         let ids = DataDir::at(&config.data_dir).record()?.ids().unwrap_or(config.identity);
@@ -60,9 +56,7 @@ pub(super) fn note_move(
     address: &str,
 ) -> Result<(), StartError> {
     let data_dir = DataDir::at(dir);
-    let to = JournalPlace::parse(address)
-        .map_err(|error| StartError::new(error.to_string()))?
-        .to_string();
+    let to = JournalPlace::parse(address).map_err(StartError::flags)?.to_string();
     let mut former = data_dir.moves()?.unwrap_or_default().former;
     let from = from.to_string();
     former.retain(|former| *former != from);
@@ -105,14 +99,13 @@ pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
 }
 
 /// Adds to the error of a start why it has used another journal than `--journal`.
-pub(in crate::start) fn explain(config: &Config, mut why: StartError) -> StartError {
-    if let Some(flag) = &config.moved_from
-        && why.quotes_journal
-    {
-        why.message = format!(
-            "{why} (--journal is {flag}, but {} has recorded that the store has moved from there)",
-            config.data_dir.display()
-        );
+pub(in crate::start) fn explain(config: &Config, why: StartError) -> StartError {
+    match (&config.moved_from, &why) {
+        (Some(flag), StartError::Journal { .. }) => StartError::Redirected {
+            cause: Box::new(why),
+            flag: flag.to_string(),
+            data_dir: config.data_dir.clone(),
+        },
+        _ => why,
     }
-    why
 }

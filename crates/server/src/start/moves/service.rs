@@ -10,13 +10,13 @@ use peers::{Dialer, KnownStore};
 use services::{MoveSteps, Mover, Services};
 use tokio::sync::{mpsc, watch};
 use wire::grpc::{Code, Status};
+use wire::moves::Moved;
 use wire::moves::move_response::Step;
-use wire::moves::{Moved, NOT_LEADER};
 
 use super::leading::Move;
 use super::member::{Movable, MovingMember};
 use crate::member::Member;
-use crate::start::StartError;
+use crate::start::{MoveError, StartError};
 
 /// The notes and progress reports that may wait for the operator.
 const QUEUE: usize = 128;
@@ -69,10 +69,8 @@ impl Moves {
         address: &str,
         steps: &mpsc::Sender<Result<Step, Status>>,
     ) -> Result<Moved, StartError> {
-        let busy = |_| StartError::new("another move is under way: wait for it".to_owned());
-        let _turn = self.turn.try_lock().map_err(busy)?;
-        let place =
-            JournalPlace::parse(address).map_err(|error| StartError::new(error.to_string()))?;
+        let _turn = self.turn.try_lock().map_err(|_| MoveError::Busy)?;
+        let place = JournalPlace::parse(address).map_err(StartError::flags)?;
         let source = self.member.storage.switch.current()?;
         Move { member: &self.member, steps, source, address, place }.run().await
     }
@@ -85,10 +83,10 @@ impl Mover for Moves {
         tokio::spawn(failure.guard_task("a move of the journal", async move {
             let result = self.lead(&to, &steps).await.map(Step::Moved).map_err(|error| {
                 // The command goes on to the leader by itself.
-                if !error.message.starts_with(NOT_LEADER) {
+                if !error.is_not_leader() {
                     tracing::warn!(%error, "the journal was not moved");
                 }
-                Status::new(Code::FailedPrecondition, error.message)
+                Status::new(Code::FailedPrecondition, error.to_string())
             });
             drop(steps.try_send(result));
         }));
