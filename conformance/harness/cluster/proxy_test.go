@@ -3,10 +3,12 @@ package cluster
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -95,15 +97,19 @@ func TestOnlyTheNamedCallerIsCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	callers := make(chan string, 2)
-	p.caller = func(net.Conn) string { return <-callers }
+	// The proxy asks for callers only once a rule names some, and then in any order.
+	var names sync.Map
+	p.caller = func(accepted net.Conn) string {
+		name, _ := names.Load(accepted.RemoteAddr().String())
+		return fmt.Sprint(name)
+	}
 	var conns []net.Conn
 	for _, name := range []string{"m1", "m2"} {
-		callers <- name
 		conn, err := net.Dial("tcp", p.Address())
 		if err != nil {
 			t.Fatal(err)
 		}
+		names.Store(conn.LocalAddr().String(), name)
 		if _, err := ask(conn, name); err != nil || heard(got) != name {
 			t.Fatal(err)
 		}
