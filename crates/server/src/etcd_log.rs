@@ -42,12 +42,6 @@ pub enum RequestError {
     InvalidHash(String),
 }
 
-impl From<RequestError> for String {
-    fn from(error: RequestError) -> Self {
-        error.to_string()
-    }
-}
-
 /// Translates a request; `None` if it does not change the state.
 ///
 /// # Errors
