@@ -27,16 +27,20 @@ pub(super) async fn pass_on(
     if matches!(call.caller, Caller::Host) {
         return Ok(None);
     }
-    let hosts = placement::hosts(contents, account);
-    let Some(first) = hosts.first().filter(|first| first.name != call.api.host.name()) else {
+    let Some(first) = first_host(contents, account).filter(|it| *it != call.api.host.name()) else {
         return Ok(None);
     };
 
     let path = format!("/v1/accounts/{}/{route}", account.name());
-    tracing::info!(path, host = first.name, by = %call.caller, "passing a request on");
+    tracing::info!(path, host = first, by = %call.caller, "passing a request on");
     let request = Request::post(path).json(body).within(TIMEOUT);
-    let answer: Value = call.api.ask(&first.name, request).await?;
+    let answer: Value = call.api.ask(first, request).await?;
     Ok(Some(Reply::json(&answer)))
+}
+
+/// The name of the host that does the jobs of `account`; `None` if no host may run it.
+pub(super) fn first_host<'a>(contents: &'a Contents, account: &Account) -> Option<&'a str> {
+    placement::hosts(contents, account).first().map(|host| host.name.as_str())
 }
 
 /// The route of a request that may be a dry run. A host of an earlier release refuses one.

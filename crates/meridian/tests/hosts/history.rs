@@ -281,6 +281,38 @@ async fn wait_until_erased(host: &Host, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_follows_an_account_that_moves_meanwhile() {
+    let bucket = Bucket::start().await;
+    let asked = start_on(&bucket);
+    let shop = create_archived(&asked, "shop").await;
+    let good = put(&asked, &shop, "good").await;
+    wait_for_archive(&asked, "shop", good).await;
+    let _other = start_on(&bucket);
+
+    // The rollback waits in the first member until the archive has the mistake.
+    bucket.deny(Some("/backup/"));
+    put(&asked, &shop, "mistake").await;
+    let rollback = post(&asked, "shop/rollback", json!({ "to": { "revision": good } }));
+    let move_it = async {
+        let host = soon(async {
+            loop {
+                let progress = asked.call("GET", "/v1/accounts/shop/progress", Value::Null).await;
+                if let Some(host) = progress["job"]["host"].as_str() {
+                    return host.to_owned();
+                }
+            }
+        });
+        let host = host.await;
+        says(&asked, &format!("host drain {host}"), "is drained and empty");
+        bucket.deny(None);
+    };
+
+    let (done, ()) = tokio::join!(rollback, move_it);
+    assert_eq!(done["rolled_back"], true, "{done}");
+    assert_eq!(read(&asked, &shop).await, "good");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn either_host_rolls_back_and_branches_and_an_unfinished_branch_is_repeated() {
     let bucket = Bucket::start().await;
     let hosts = [start_on(&bucket), start_on(&bucket)];
