@@ -231,6 +231,17 @@ impl Host {
         self.context.stage() == Stage::Serving
     }
 
+    /// True if there are other hosts, and this process has not been able to register, as after a
+    /// start on a full journal. They refuse its links, so it cannot pass a client on to them.
+    #[must_use]
+    pub fn lacks_registration(&self) -> bool {
+        let contents = self.context.catalogue.contents();
+        let process = self.context.parts.identity.process;
+        let is_listed = contents.hosts.values().any(|host| host.process == process);
+        let has_others = contents.hosts.keys().any(|name| name != self.context.name());
+        !is_listed && has_others && self.context.parts.is_shared
+    }
+
     /// The service's catalogue.
     #[must_use]
     pub fn catalogue(&self) -> &Catalogue {

@@ -144,7 +144,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let (catalogue, mut missing) =
         tokio::join!(examine, missing::find(&api.life, asker, asker.patience()));
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
-    let is_ready = is_current && api.host.is_serving();
+    let is_ready = is_current && api.host.is_serving() && !api.host.lacks_registration();
 
     let residents = api.host.residents();
     let mut accounts: Vec<Loaded> =

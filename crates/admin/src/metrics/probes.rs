@@ -69,10 +69,11 @@ async fn check(host: Option<&Host>) -> Result<(), Unready> {
     let engine = &door.services().engine;
     let failed = |reason| Err(Unready { check: "catalogue", reason });
 
-    // A host that has started on a full journal could not register, so the others refuse its links.
-    let is_alone = || engine.status().cluster.members().len() == 1;
-    if !engine.cluster().has_leader() && (engine.cluster().awaits_leader() || !is_alone()) {
+    if engine.cluster().awaits_leader() {
         return failed("the catalogue has no leader");
+    }
+    if host.lacks_registration() {
+        return failed("the host could not register, because the journal takes no write");
     }
     match timeout(READ_TIMEOUT, engine.linearizable_view()).await {
         Ok(Ok(_)) => Ok(()),

@@ -325,3 +325,24 @@ async fn a_host_that_waits_for_its_database_is_alive_and_not_ready() {
     assert!(ready.starts_with("HTTP/1.1 503") && ready.contains("its journal"), "{ready}");
     assert!(fetch(setup.admin, "/metrics").await.contains("\nmeridian_host_ready 0\n"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_several_hosts_that_restarts_on_a_full_journal_is_not_ready_until_it_has_room() {
+    let bucket = Bucket::start().await;
+    let _first = Host::start_on(&bucket, &[]);
+    let second = Host::start_on(&bucket, &[]);
+
+    let setup = second.stop("KILL");
+    bucket.deny(Some("/journal/"));
+    let _process = Process::spawn(setup.command(), setup.client);
+    let answers = async |words| {
+        while !fetch(setup.admin, "/readyz").await.contains(words) {
+            tokio::time::sleep(POLL).await;
+        }
+    };
+    soon(answers("could not register")).await;
+    assert!(fetch(setup.admin, "/metrics").await.contains("\nmeridian_host_ready 0\n"));
+
+    bucket.deny(None);
+    soon(answers("HTTP/1.1 200")).await;
+}
