@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::support::{Credentials, Host, Setup, get};
+use super::support::{Credentials, Host, REGION, Setup, get};
 use crate::flags::bucket::Bucket;
 use crate::process::running::{free_address, run};
 use crate::tls::support::{Ca, Leaf, Pair, TestPki};
@@ -157,13 +157,13 @@ fn over_tls_the_api_serves_only_the_operators_certificates() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_is_drained_undrained_and_forgotten() {
     let bucket = Bucket::start().await;
-    let one = Host::start_on(&bucket, &["--name=one"]);
+    let one = Host::start_on(&bucket, &["--name=one", REGION]);
     let shop = one.create("shop").await;
     let mut client = one.connect(&shop).await;
     client.put("key", "value").await;
     refuses(&one, "host drain one", "no other host could take");
 
-    let two = Host::start_on(&bucket, &["--name=two"]);
+    let two = Host::start_on(&bucket, &["--name=two", REGION]);
     for (drained, other) in [("one", "two"), ("two", "one")] {
         meridian(&two, &format!("host undrain {other}")).unwrap();
         says(&two, &format!("host drain {drained}"), "is drained and empty");

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use wire::etcdserverpb as pb;
 use super::commands::says;
 use super::diagnosis::{clears, finds};
 use super::isolation::enable_authentication;
-use super::support::{Credentials, Host, Setup, get};
+use super::support::{Credentials, Host, REGION, Setup, get};
 use crate::flags::bucket::Bucket;
 use crate::support::{eventually, everything, refused, soon};
 
@@ -35,7 +36,7 @@ pub(super) fn with_key(mut setup: Setup) -> Setup {
 }
 
 pub(super) fn start_on(bucket: &Bucket) -> Host {
-    with_key(Setup::new(&[&bucket.journal_flag(), &bucket.archive_flag()])).start()
+    with_key(Setup::new(&[&bucket.journal_flag(), &bucket.archive_flag(), REGION])).start()
 }
 
 pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
@@ -300,6 +301,7 @@ async fn a_rollback_follows_an_account_that_moves_meanwhile() {
                 if let Some(host) = progress["job"]["host"].as_str() {
                     return host.to_owned();
                 }
+                tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
         let host = host.await;

@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 use tls::ServerVerifier;
 
 use super::door::DENIED;
-use super::support::{Host, Setup, get, page};
+use super::support::{Host, REGION, Setup, get, page};
 use crate::flags::bucket::Bucket;
 use crate::process::running::Process;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_that_start_together_are_one_service_and_each_serves_every_account() {
     let bucket = Bucket::start().await;
-    let setups = [(); 2].map(|()| Setup::new(&[&bucket.journal_flag()]));
+    let setups = [(); 2].map(|()| Setup::new(&[&bucket.journal_flag(), REGION]));
     let spawn =
         |setup: Setup| Host { process: Process::spawn(setup.command(), setup.client), setup };
     let [one, other] = setups.map(spawn);

@@ -9,7 +9,7 @@ use wire::etcdserverpb as pb;
 
 use super::commands::{refuses, says};
 use super::isolation::watch_everything;
-use super::support::{Host, get};
+use super::support::{Host, REGION, get};
 use crate::flags::bucket::Bucket;
 use crate::support::{Client, everything, refused, soon};
 
@@ -203,7 +203,7 @@ async fn a_body_is_refused_unread_if_its_values_would_not_fit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     let bucket = Bucket::start().await;
-    let large = Host::start_on(&bucket, &["--name=large", "--memory-limit=512MiB"]);
+    let large = Host::start_on(&bucket, &["--name=large", "--memory-limit=512MiB", REGION]);
     let of_big = large.declare(quick("big")).await;
     let of_tiny = large.create("tiny").await;
     let mut big = large.connect(&of_big).await;
@@ -215,7 +215,7 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     large.connect(&of_tiny).await.put("order", "open").await;
 
     // Whichever host the hash prefers, the account stays where it has room.
-    let small = Host::start_on(&bucket, &["--name=small", LIMIT]);
+    let small = Host::start_on(&bucket, &["--name=small", LIMIT, REGION]);
     large.until("big", |account| account["placement"] == json!(["large"])).await;
     let warning = finding(&large, "failover-memory").await;
     assert!(warning["problem"].as_str().unwrap().contains("big"), "{warning}");

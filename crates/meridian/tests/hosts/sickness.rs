@@ -13,12 +13,9 @@ use wire::etcdserverpb as pb;
 
 use super::isolation::watch_everything;
 use super::members::members;
-use super::support::{Credentials, Host, Setup, get, page};
+use super::support::{Credentials, Host, REGION, Setup, get, page};
 use crate::flags::bucket::Bucket;
 use crate::support::soon;
-
-/// Hosts of one region count as equally near, so a slow moment of the bucket moves no account.
-const REGION: &str = "--region=here";
 
 /// Passes connections on to an address. While it is cut, it takes them and passes nothing.
 struct Relay {

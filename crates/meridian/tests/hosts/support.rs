@@ -27,6 +27,9 @@ use crate::support::{Client, soon};
 use crate::tls::served::{dial_as, grpc_as};
 use crate::tls::support::{Pair, client};
 
+/// Hosts of one region count as equally near, so a slow moment of the bucket moves no account.
+pub(crate) const REGION: &str = "--region=here";
+
 /// A running `meridian host`, killed on drop.
 pub(crate) struct Host {
     /// Its `address` is that for clients.
