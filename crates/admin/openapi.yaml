@@ -1,849 +1,1605 @@
-# Served as /openapi.json. A unit test holds the paths to src/routes.rs, and the end-to-end tests
-# hold every answer that they get to its schema.
-openapi: 3.1.0
-info:
-  title: Meridian admin API
-  version: that of the program
-  description: >-
-    Manages the accounts and hosts of a service. Every host serves the same API. POST and PUT need
-    the header "Content-Type: application/json", also without a body. Requests from browsers are
-    refused. Later releases may add fields to answers.
-  license: {name: Apache-2.0, identifier: Apache-2.0}
-servers:
-  - url: http://127.0.0.1:2383
-# Without TLS the API is served only on loopback and on unix sockets.
-security: [{}, {clientCertificate: []}]
-
-paths:
-  /openapi.json:
-    get:
-      operationId: describeApi
-      summary: This description
-      responses:
-        "200":
-          description: An OpenAPI document.
-          content: {application/json: {schema: {type: object}}}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/apply:
-    post:
-      operationId: apply
-      summary: Create or change many accounts
-      description: >-
-        All documents are checked before any is written. Accounts that are not in the list stay as
-        they are. After a failure, the same request does the rest.
-      parameters: [{$ref: "#/components/parameters/DryRun"}]
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema: {type: array, items: {$ref: "#/components/schemas/Document"}}
-      responses:
-        "200": {$ref: "#/components/responses/Plan"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts:
-    get:
-      operationId: listAccounts
-      summary: All accounts, with their state and use
-      description: It loads no account.
-      responses:
-        "200":
-          description: The accounts.
-          content: {application/json: {schema: {$ref: "#/components/schemas/AccountList"}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: createAccount
-      summary: Create an account, unless its name is taken
-      parameters: [{$ref: "#/components/parameters/DryRun"}]
-      requestBody: {$ref: "#/components/requestBodies/Document"}
-      responses:
-        "200": {$ref: "#/components/responses/Plan"}
-        "201": {$ref: "#/components/responses/Plan"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    get:
-      operationId: showAccount
-      summary: One account, with its state and use
-      description: It does not load the account.
-      responses:
-        "200": {$ref: "#/components/responses/Account"}
-        default: {$ref: "#/components/responses/Error"}
-    put:
-      operationId: putAccount
-      summary: Create an account, or replace its document
-      description: Idempotent. A field that the document leaves out gets its default.
-      parameters: [{$ref: "#/components/parameters/DryRun"}, {$ref: "#/components/parameters/Id"}]
-      requestBody: {$ref: "#/components/requestBodies/Document"}
-      responses:
-        "200": {$ref: "#/components/responses/Plan"}
-        "201": {$ref: "#/components/responses/Plan"}
-        default: {$ref: "#/components/responses/Error"}
-    delete:
-      operationId: deleteAccount
-      summary: Stop serving an account, and erase it after its retention
-      description: >-
-        Idempotent. The account is gone once GET answers 404. A protected one gets 409.
-      parameters:
-        - name: erase
-          in: query
-          description: Begin to erase it now. That cannot be undone.
-          schema: {type: boolean, default: false}
-        - {$ref: "#/components/parameters/Id"}
-      responses:
-        "200": {$ref: "#/components/responses/Account"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/undelete:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: undeleteAccount
-      summary: Bring a deleted account back
-      responses:
-        "200": {$ref: "#/components/responses/Account"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/credentials:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: issueCredentials
-      summary: Issue a client certificate with a new key
-      parameters: [{$ref: "#/components/parameters/Id"}]
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              properties:
-                user: {type: [string, "null"], default: root, description: The common name.}
-                valid_for: {type: [string, "null"], default: 365d}
-                rotate:
-                  type: boolean
-                  default: false
-                  description: Sign with a new CA. The old one is trusted until it is revoked.
-      responses:
-        "200":
-          description: The credentials. The service keeps no copy of the key.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Credentials"}}}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/revoke:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: revokeCredentials
-      summary: Stop trusting certificates that the service has issued
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              required: [issued]
-              properties:
-                issued:
-                  type: string
-                  enum: [old, all]
-                  description: Those from before the last rotation, or every one so far.
-      responses:
-        "200": {$ref: "#/components/responses/Account"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/rollback:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: rollBackAccount
-      summary: Take an account back to an earlier state from its archive
-      description: >-
-        Answers when the work is done, which goes on even if the client leaves. After the status
-        503 it may be unknown whether the rollback took effect; a dry run then shows whether the
-        revision has jumped.
-      parameters: [{$ref: "#/components/parameters/DryRun"}]
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              required: [to]
-              properties:
-                to: {$ref: "#/components/schemas/Moment", description: With a time or a revision.}
-                prefix:
-                  type: string
-                  minLength: 1
-                  description: >-
-                    Only the keys that begin with this go back, by ordinary writes. With a
-                    namespace, it is the --etcd-prefix of the cluster.
-                namespace:
-                  type: string
-                  description: Only this namespace of Kubernetes goes back, with its objects.
-                unchanged_since:
-                  type: integer
-                  description: >-
-                    With a prefix or a namespace, keys that have changed after this revision are
-                    left alone. Give the from_revision of a dry run.
-      responses:
-        "200":
-          description: What has changed, or would.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Rollback"}}}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/branch:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: branchAccount
-      summary: Make a new account from a present or earlier state of this one
-      description: >-
-        Answers when the work is done, which goes on even if the client leaves. The same request
-        finishes a branch that a host's stop has interrupted.
-      parameters: [{$ref: "#/components/parameters/DryRun"}]
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              required: [name]
-              properties:
-                name: {$ref: "#/components/schemas/Name", description: The new account.}
-                at:
-                  $ref: "#/components/schemas/Moment"
-                  description: By default, everything that was acknowledged before the request.
-      responses:
-        "200":
-          description: The new account serves.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [name, source, at, warnings]
-                properties:
-                  name: {type: string}
-                  source: {type: string}
-                  at: {$ref: "#/components/schemas/ArchivedState"}
-                  changes: {$ref: "#/components/schemas/Changes", description: For a dry run.}
-                  warnings: {$ref: "#/components/schemas/Texts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/restore:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    post:
-      operationId: restoreAccount
-      summary: Bring back an account whose journal is lost, is damaged or has lost entries
-      description: >-
-        Answers when the work is done, which goes on even if the client leaves. An account that
-        serves is left as it is.
-      parameters: [{$ref: "#/components/parameters/DryRun"}]
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              properties:
-                at:
-                  $ref: "#/components/schemas/Moment"
-                  description: By default, the newest state of the journal, the host or the archive.
-                discard_journal:
-                  type: boolean
-                  default: false
-                  description: Give up the journal without reading it.
-      responses:
-        "200":
-          description: What was done.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [name, outcome, warnings]
-                properties:
-                  name: {type: string}
-                  outcome:
-                    type: string
-                    enum: [restored, planned, serves, unused, whole]
-                    description: Only with "restored" has anything changed.
-                  from: {type: string, enum: [journal, host, archive]}
-                  kept_revision: {type: integer, description: The revision of the state from there.}
-                  revision: {type: integer, description: The revision at which it goes on.}
-                  changes: {$ref: "#/components/schemas/Changes"}
-                  warnings: {$ref: "#/components/schemas/Texts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/accounts/{name}/progress:
-    parameters: [{$ref: "#/components/parameters/Account"}]
-    get:
-      operationId: showProgress
-      summary: The rollback, branch or restore that writes to an account
-      description: For a branch, the name is that of the new account, which need not exist yet.
-      responses:
-        "200":
-          description: The job is null if there is none.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [job]
-                properties:
-                  keeps_lost_entries:
-                    type: boolean
-                    description: This host may have entries of it that the database has lost.
-                  job:
-                    type: [object, "null"]
-                    required: [host, step, done_bytes, total_bytes]
-                    properties:
-                      host: {type: string}
-                      step: {type: string, enum: [waiting, reading, writing, loading]}
-                      done_bytes: {type: integer}
-                      total_bytes: {type: integer, description: 0 if it is not known.}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/hosts:
-    get:
-      operationId: listHosts
-      summary: All hosts, with their load
-      responses:
-        "200": {$ref: "#/components/responses/Hosts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/hosts/{name}:
-    parameters: [{$ref: "#/components/parameters/Host"}]
-    delete:
-      operationId: forgetHost
-      summary: Remove the record of a host that is down
-      responses:
-        "200": {$ref: "#/components/responses/Hosts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/hosts/{name}/drain:
-    parameters: [{$ref: "#/components/parameters/Host"}]
-    post:
-      operationId: drainHost
-      summary: Begin to move all accounts off a host
-      description: Idempotent. The host is empty once its "loaded" is 0.
-      responses:
-        "200": {$ref: "#/components/responses/Hosts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/hosts/{name}/undrain:
-    parameters: [{$ref: "#/components/parameters/Host"}]
-    post:
-      operationId: undrainHost
-      summary: Let a host take accounts again
-      responses:
-        "200": {$ref: "#/components/responses/Hosts"}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/residents:
-    get:
-      operationId: listResidents
-      summary: The members of accounts on the host that is asked
-      parameters:
-        - {name: account, in: query, description: Only this account., schema: {type: string}}
-      responses:
-        "200":
-          description: What this host has loaded.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [host, residents]
-                properties:
-                  host: {type: string}
-                  residents: {type: array, items: {$ref: "#/components/schemas/Resident"}}
-                  journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
-                  erasures:
-                    description: By account id, what holds up an erasure that fails or is slow.
-                    type: object
-                    additionalProperties: {type: string}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/diagnosis:
-    get:
-      operationId: diagnose
-      summary: What is wrong with the service, and its hosts and accounts at a glance
-      description: >-
-        It loads no account, and answers also while the database or another host is unavailable.
-      parameters:
-        - name: account
-          in: query
-          description: Only this account, and the findings that concern it.
-          schema: {$ref: "#/components/schemas/Name"}
-        - {$ref: "#/components/parameters/Repeated"}
-      responses:
-        "200":
-          description: The diagnosis.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Diagnosis"}}}
-        default: {$ref: "#/components/responses/Error"}
-
-  /v1/diagnosis/host:
-    get:
-      operationId: observeHost
-      summary: The part of a diagnosis that one host gives to another
-      parameters: [{$ref: "#/components/parameters/Repeated"}]
-      responses:
-        "200":
-          description: Its fields are private to the hosts.
-          content: {application/json: {schema: {type: object}}}
-        default: {$ref: "#/components/responses/Error"}
-
+# Served as /openapi.json. Generated from src/routes.rs and the types that it names, by
+# `UPDATE=1 cargo test -p admin openapi_yaml`.
 components:
-  securitySchemes:
-    clientCertificate:
-      type: mutualTLS
-      description: A certificate from a CA of the host's --admin-trusted-ca-file.
-
-  parameters:
-    Account: {name: name, in: path, required: true, schema: {$ref: "#/components/schemas/Name"}}
-    Host: {name: name, in: path, required: true, schema: {type: string}}
-    DryRun:
-      name: dry_run
-      in: query
-      description: Check and plan, but change nothing.
-      schema: {type: boolean, default: false}
-    Id:
-      name: id
-      in: query
-      description: Change nothing and answer 404, unless the account exists and has this id.
-      schema: {type: string, pattern: "^[0-9a-f]{16}$"}
-    Repeated:
-      name: repeated
-      in: query
-      description: The caller asks every few seconds, so what is known of the database may be older.
-      schema: {type: boolean, default: false}
-
-  requestBodies:
-    Document:
-      required: true
-      content: {application/json: {schema: {$ref: "#/components/schemas/Document"}}}
-
   responses:
     Error:
-      description: A refusal or a failure.
-      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
-    Plan:
-      description: What was changed, or would be. The status 201 says that the account is new.
-      content: {application/json: {schema: {$ref: "#/components/schemas/Plan"}}}
-    Account:
-      description: The account as it is now.
-      content: {application/json: {schema: {$ref: "#/components/schemas/Account"}}}
-    Hosts:
-      description: All hosts as they are now.
-      content: {application/json: {schema: {$ref: "#/components/schemas/HostList"}}}
-
+      content:
+        "application/json":
+          schema:
+            $ref: "#/components/schemas/Error"
+      description: "A refusal or a failure."
   schemas:
-    Name: {type: string, pattern: "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"}
-    Texts: {type: array, items: {type: string}}
-    Verdict: {type: string, enum: [healthy, warning, critical]}
-    AccountState:
-      type: string
-      enum: [new, unloaded, loading, waiting, serving, leaderless, failed, unplaced, filling,
-             deleted, erasing, unknown]
-
-    Distance:
-      description: The round trip to the journal. Null if it is not known, as with a single host.
-      type: [number, "null"]
-    Lag:
-      description: How much later than the leader a write is there. Null if it is not known.
-      type: [number, "null"]
-
-    Error:
-      type: object
-      required: [code, error]
-      properties:
-        code:
-          type: string
-          enum: [invalid, forbidden, not_found, wrong_method, conflict, too_large,
-                 wrong_content_type, unavailable, internal]
-        error: {type: string, description: "What failed, the cause and the remedy."}
-        account: {type: string, description: The account whose document is refused.}
-
-    Document:
-      description: >-
-        What an operator declares. In an answer, every field is filled in, except clients.of,
-        memory and protected if they are not set, and clients.unrestricted.
-      type: object
-      additionalProperties: false
-      required: [name]
-      properties:
-        name: {$ref: "#/components/schemas/Name"}
-        clients:
-          description: The clients that are trusted beside those with issued credentials.
-          type: object
-          additionalProperties: false
-          properties:
-            certificates:
-              description: Single client certificates in PEM.
-              type: array
-              maxItems: 2
-              items: {type: string}
-            ca: {type: [string, "null"], description: One or more CAs in PEM.}
-            names:
-              description: >-
-                The common names that certificates from the CA may have. Without the field, any. An
-                empty list, or the removal of the field, is refused if it would newly admit any.
-              type: array
-              maxItems: 64
-              items: {type: string}
-            unrestricted:
-              description: Confirms that every certificate of the CA is admitted. It is not stored.
-              type: boolean
-            of:
-              description: Another account, which must exist, whose clients may use this one too.
-              type: [string, "null"]
-        quota: {type: string, default: 2GiB, description: A size from 64KiB to 100TiB.}
-        memory: {type: [string, "null"], description: From 1MiB. By default a quarter of a host.}
-        throughput:
-          description: In small requests a second.
-          type: object
-          additionalProperties: false
-          properties:
-            floor: {type: integer, minimum: 0, maximum: 100000000, default: 100}
-            ceiling: {type: [integer, "null"], minimum: 1, maximum: 100000000}
-        copies: {type: integer, minimum: 1, maximum: 9, default: 1, description: In each region.}
-        regions:
-          description: It runs in each of these. With none, on any hosts near the journal.
-          type: array
-          maxItems: 16
-          items: {type: string}
-        retention:
-          description: Durations with the units s, m, h and d.
-          type: object
-          additionalProperties: false
-          properties:
-            history: {type: string, default: 1h, description: With 0 only clients compact.}
-            backup: {type: [string, "null"], description: Null is the hosts' --archive-retention.}
-            deleted: {type: string, default: 7d}
-        protected: {type: boolean, default: false, description: The account cannot be deleted.}
-
-    Plan:
-      type: object
-      required: [dry_run, accounts, warnings]
-      properties:
-        dry_run: {type: boolean}
-        warnings: {$ref: "#/components/schemas/Texts"}
-        accounts:
-          type: array
-          items:
-            type: object
-            required: [name, action, changes]
-            properties:
-              name: {$ref: "#/components/schemas/Name"}
-              action: {type: string, enum: [create, change, keep]}
-              changes:
-                description: For people to read. A new account is compared with the defaults.
-                type: array
-                items:
-                  type: object
-                  required: [field, from, to]
-                  properties: {field: {type: string}, from: {type: string}, to: {type: string}}
-
-    AccountList:
-      type: object
-      required: [accounts, silent_hosts, warnings]
-      properties:
-        accounts: {type: array, items: {$ref: "#/components/schemas/Account"}}
-        silent_hosts:
-          description: The hosts that have not answered, each with the reason.
-          type: object
-          additionalProperties: {type: string}
-        warnings: {$ref: "#/components/schemas/Texts"}
-
     Account:
-      type: object
-      required: [name, id, state, document, created, erase_at, endpoints, is_encrypted,
-                 is_rotating, placement, regions, members, warnings]
+      description: "An account with its state and use. It has no secret."
       properties:
-        name: {$ref: "#/components/schemas/Name"}
-        id: {type: string}
-        state: {$ref: "#/components/schemas/AccountState"}
-        document: {$ref: "#/components/schemas/Document"}
-        created: {type: string, format: date-time}
+        created:
+          description: "When it was created."
+          format: "date-time"
+          type: "string"
+        document:
+          $ref: "#/components/schemas/Document"
+          description: "What is declared."
+        endpoints:
+          $ref: "#/components/schemas/Texts"
+          description: "Where its clients connect."
         erase_at:
-          description: Until when a deleted account can be brought back, at least.
-          type: [string, "null"]
-          format: date-time
-        endpoints: {$ref: "#/components/schemas/Texts"}
-        is_encrypted: {type: boolean}
-        is_rotating: {type: boolean, description: Old credentials are still trusted.}
-        signer:
-          description: >-
-            Stands for the CA that signs now. It changes when a rotation begins and when all
-            certificates are revoked, so whoever holds a certificate should then get a new one.
-          type: [string, "null"]
+          description: "If it is deleted, until when it can be brought back, at least."
+          format: "date-time"
+          type: ["string","null"]
+        id:
+          description: "Names its journal, archive and folders."
+          type: "string"
+        is_encrypted:
+          description: "It has an encryption key."
+          type: "boolean"
+        is_rotating:
+          description: "The certificates that were issued before the last rotation are still trusted."
+          type: "boolean"
         last_size:
-          description: As a host has last published it, which is all that is known while unloaded.
-          type: [object, "null"]
-          required: [size_bytes, keys]
+          default: null
+          description: "As a host has last published it, which is all that is known while it is not loaded."
           properties:
-            size_bytes: {type: integer, format: int64}
-            keys: {type: integer, format: int64}
-        placement: {$ref: "#/components/schemas/Texts"}
-        regions: {$ref: "#/components/schemas/Regions"}
+            keys:
+              description: "The number of keys."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            size_bytes:
+              description: "What counts against the quota."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["size_bytes","keys"]
+          type: ["object","null"]
         members:
-          description: Its member on each host that has one.
-          type: object
-          additionalProperties: {$ref: "#/components/schemas/Resident"}
-        warnings: {$ref: "#/components/schemas/Texts"}
-
-    Regions:
-      description: Those that an account declares, and then any others in which it runs.
-      type: array
-      items:
-        type: object
-        required: [name, state, hosts, has_leader, journal_distance_seconds, lag_seconds]
-        properties:
-          name: {type: string}
-          state:
-            type: string
-            enum: [serving, copying, draining, unloaded, no_host, failed, unknown]
-          hosts: {$ref: "#/components/schemas/Texts"}
-          has_leader: {type: boolean}
-          journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
-          lag_seconds: {$ref: "#/components/schemas/Lag"}
-
-    Resident:
-      description: The member of one account on one host.
-      type: object
-      required: [id, name, state, failure, connections, store, throttling]
+          additionalProperties:
+            $ref: "#/components/schemas/Resident"
+          description: "Its member on each host that has one."
+          type: "object"
+        name:
+          $ref: "#/components/schemas/Name"
+          description: "Its name."
+        placement:
+          $ref: "#/components/schemas/Texts"
+          description: "The hosts that are meant to run it, the first choice first."
+        regions:
+          $ref: "#/components/schemas/Regions"
+          default: []
+          description: "The regions that it declares, and then any others in which it runs."
+        signer:
+          default: null
+          description: "Stands for the CA that signs now. It changes when a rotation begins and when all certificates are revoked, so whoever holds a certificate should then get a new one."
+          type: ["string","null"]
+        state:
+          $ref: "#/components/schemas/AccountState"
+          description: "Its state in one word."
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Why this may be incomplete or out of date, and what holds up its erasure."
+      required: ["name","id","state","document","created","erase_at","endpoints","is_encrypted","is_rotating","placement","members","warnings"]
+      type: "object"
+    AccountList:
+      description: "All accounts of the service."
       properties:
-        id: {type: string}
-        name: {type: string}
-        state: {type: string, enum: [loading, serving, leaving, failed]}
-        failure: {type: [string, "null"]}
-        obstacle: {type: [string, "null"], description: Why a loading one is not admitted yet.}
-        memory:
-          description: Null unless it serves. The limits are null on a host without one.
-          type: [object, "null"]
-          required: [data_bytes, data_limit_bytes, client_bytes, client_limit_bytes, refusals]
-          properties:
-            data_bytes: {type: integer, format: int64}
-            data_limit_bytes: {type: [integer, "null"], format: int64}
-            client_bytes: {type: integer, format: int64}
-            client_limit_bytes: {type: [integer, "null"], format: int64}
-            refusals: {type: integer, format: int64}
-        connections: {type: integer}
-        store:
-          description: Null unless it serves.
-          type: [object, "null"]
-          required: [is_leader, revision, keys, size_bytes, alarms, backup]
-          properties:
-            is_leader: {type: boolean}
-            lag_seconds: {$ref: "#/components/schemas/Lag"}
-            revision: {type: integer, format: int64}
-            keys: {type: integer, format: int64}
-            size_bytes: {type: integer, format: int64}
-            alarms: {type: array, items: {type: string, enum: [NOSPACE, CORRUPT]}}
-            backup:
-              description: Null unless it leads and the service has an archive.
-              type: [object, "null"]
-              required: [revision, lag_seconds, failure]
-              properties:
-                revision: {type: integer, format: int64}
-                lag_seconds: {type: number}
-                failure: {type: [string, "null"]}
-        throttling:
-          description: Since the member was loaded.
-          type: object
-          required: [delayed, delay_seconds, waiting, refused]
-          properties:
-            delayed: {type: integer, format: int64}
-            delay_seconds: {type: number}
-            waiting: {type: integer}
-            refused: {type: integer, format: int64}
-
-    Credentials:
-      type: object
-      required: [user, expires, endpoints, ca, certificate, key]
-      properties:
-        user: {type: string}
-        expires: {type: string, format: date-time}
-        endpoints: {$ref: "#/components/schemas/Texts"}
-        ca:
-          description: The CA of the hosts in PEM. Null if they have the operator's --cert-file.
-          type: [string, "null"]
-        certificate: {type: string}
-        key: {type: string}
-
-    Moment:
-      type: object
-      description: Chooses a state in an account's archive, by a time or by a revision.
-      additionalProperties: false
-      properties:
-        time: {type: [string, "null"], description: In RFC 3339 or as an age such as "5m ago".}
-        revision: {type: [integer, "null"], minimum: 1}
-        timeline: {type: [integer, "null"], minimum: 1, description: If several have that state.}
-
-    ArchivedState:
-      type: object
-      required: [revision, time, timeline]
-      properties:
-        revision: {type: integer}
-        time: {type: string, format: date-time, description: That of its last entry.}
-        timeline: {type: integer}
-
-    Counts:
-      type: object
-      required: [added, changed, removed]
-      properties:
-        added: {type: integer}
-        changed: {type: integer}
-        removed: {type: integer}
-
-    Changes:
-      type: object
-      description: The numbers of keys, in all and by prefix, and those of leases, users and roles.
-      required: [added, changed, removed, prefixes]
-      properties:
-        added: {type: integer}
-        changed: {type: integer}
-        removed: {type: integer}
-        prefixes:
-          type: array
+        accounts:
+          description: "In the order of their names."
           items:
-            type: object
-            required: [prefix, added, changed, removed]
-            properties:
-              prefix: {type: string}
-              added: {type: integer}
-              changed: {type: integer}
-              removed: {type: integer}
-        leases: {$ref: "#/components/schemas/Counts"}
-        users: {$ref: "#/components/schemas/Counts"}
-        roles: {$ref: "#/components/schemas/Counts"}
-        authentication_before: {type: boolean}
-        authentication_after: {type: boolean}
-
-    Rollback:
-      type: object
-      required: [rolled_back, from_revision, to, changes, warnings]
-      properties:
-        rolled_back: {type: boolean, description: False for a dry run.}
-        from_revision: {type: integer}
-        to: {$ref: "#/components/schemas/ArchivedState"}
-        changes: {$ref: "#/components/schemas/Changes"}
-        warnings: {$ref: "#/components/schemas/Texts"}
-        revision: {type: integer, description: The revision at which the account goes on.}
-        undo_revision: {type: integer, description: A rollback to this one undoes it.}
-        serves: {type: boolean, description: The account has been loaded again.}
-
-    HostList:
-      type: object
-      required: [hosts, warnings]
-      properties:
-        warnings: {$ref: "#/components/schemas/Texts"}
-        hosts:
-          type: array
-          items:
-            type: object
-            required: [name, presence, is_drained, region, version, client_urls, peer_url, placed,
-                       loaded, connections, silence]
-            properties:
-              name: {type: string}
-              presence: {type: string, enum: [up, suspected, leaving, down]}
-              is_drained: {type: boolean}
-              region: {type: string}
-              is_observer: {type: boolean}
-              journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
-              version: {type: string}
-              client_urls: {$ref: "#/components/schemas/Texts"}
-              peer_url: {type: string}
-              placed: {type: integer, description: The accounts that it is meant to run.}
-              loaded: {type: [integer, "null"], description: Null if it is down or silent.}
-              connections: {type: [integer, "null"]}
-              silence: {type: [string, "null"], description: Why it has not answered.}
-
-    Diagnosis:
-      type: object
-      required: [verdict, examined_by, ready, findings, backend, hosts, accounts]
-      properties:
-        verdict: {$ref: "#/components/schemas/Verdict"}
-        examined_by: {type: string, description: The host that was asked.}
-        ready: {type: boolean, description: That host passes /readyz.}
-        findings:
-          description: The most urgent comes first.
-          type: array
-          items: {$ref: "#/components/schemas/Finding"}
-        backend:
-          description: Null while that host has not opened the catalogue.
-          type: [object, "null"]
-          required: [journal, place, archive, is_encrypted]
-          properties:
-            journal: {type: string, enum: [file, PostgreSQL, Cosmos DB, bucket]}
-            place: {type: string, description: "A directory, or a URL without credentials."}
-            archive: {type: [string, "null"]}
-            is_encrypted: {type: boolean}
-        encryption:
-          description: The service's keys, and what still needs each old one. Empty without keys.
-          type: array
-          items:
-            type: object
-            required: [name, text]
-            properties:
-              name: {type: string, enum: [encryption, rotation, key, warning]}
-              text: {type: string}
-        hosts: {type: array, items: {$ref: "#/components/schemas/HostRow"}}
-        accounts: {type: array, items: {$ref: "#/components/schemas/AccountRow"}}
-
-    Finding:
-      type: object
-      required: [severity, check, subject, problem, remedy, hosts, accounts]
-      properties:
-        severity: {type: string, enum: [notice, warning, critical]}
-        check: {type: string, description: The stable name of its kind. The sentences may change.}
-        subject: {type: string}
-        problem: {type: string}
-        remedy: {type: string}
-        hosts: {$ref: "#/components/schemas/Texts"}
-        accounts: {$ref: "#/components/schemas/Texts"}
-        caused_by_tenant:
-          description: >-
-            The account's own data or clients cause it. It is then a notice, except in the
-            diagnosis of that account.
-          type: boolean
-
-    HostRow:
-      type: object
-      required: [name, state, region, version, client_urls, placed, loaded, connections]
-      properties:
-        name: {type: string}
-        state: {type: string, enum: [up, drained, suspected, leaving, down, silent]}
-        region: {type: string}
-        is_observer: {type: boolean}
-        journal_distance_seconds: {$ref: "#/components/schemas/Distance"}
-        version: {type: string}
-        client_urls: {$ref: "#/components/schemas/Texts"}
-        placed: {type: integer, description: The active accounts that belong on it.}
-        loaded: {type: [integer, "null"], description: Null unless it has answered.}
-        connections: {type: [integer, "null"]}
-
+            $ref: "#/components/schemas/Account"
+          type: "array"
+        silent_hosts:
+          additionalProperties:
+            type: "string"
+          description: "The hosts that have not said what they have loaded, each with the reason."
+          type: "object"
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Why the list may be incomplete or out of date."
+      required: ["accounts","silent_hosts","warnings"]
+      type: "object"
     AccountRow:
-      type: object
-      required: [name, state, verdict, hosts, quota_bytes, use]
+      description: "An account at a glance."
       properties:
-        name: {$ref: "#/components/schemas/Name"}
-        state: {$ref: "#/components/schemas/AccountState"}
-        verdict: {$ref: "#/components/schemas/Verdict"}
-        hosts: {$ref: "#/components/schemas/Texts"}
-        regions: {$ref: "#/components/schemas/Regions"}
-        quota_bytes: {type: integer}
+        hosts:
+          $ref: "#/components/schemas/Texts"
+          description: "The hosts on which it is placed."
+        name:
+          $ref: "#/components/schemas/Name"
+          description: "Its name."
+        quota_bytes:
+          description: "As declared."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        regions:
+          $ref: "#/components/schemas/Regions"
+          default: []
+          description: "The regions that it declares, and then any others in which it runs."
+        state:
+          $ref: "#/components/schemas/AccountState"
+          description: "Its state in one word."
         use:
-          description: Null unless a host serves it. The counts begin when a host loads it.
-          type: [object, "null"]
-          required: [size_bytes, keys, revision, connections, watchers, requests, errors,
-                     delayed_requests, delay_seconds, archive_lag_seconds]
+          description: "`null` unless a host serves it now."
           properties:
-            size_bytes: {type: integer}
-            keys: {type: integer}
-            revision: {type: integer}
-            connections: {type: integer}
-            watchers: {type: integer}
-            requests: {type: integer}
-            errors: {type: integer}
-            delayed_requests: {type: integer}
-            delay_seconds: {type: number}
-            archive_lag_seconds: {type: [number, "null"]}
+            archive_lag_seconds:
+              description: "The age of the oldest write that the archive lacks; `null` unless this member archives."
+              format: "double"
+              type: ["number","null"]
+            connections:
+              description: "The open connections of clients."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            delay_seconds:
+              description: "The sum of those waits."
+              format: "double"
+              type: "number"
+            delayed_requests:
+              description: "The requests that have waited for their share."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            errors:
+              description: "The calls that could not be served."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            keys:
+              description: "The number of keys."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            requests:
+              description: "The calls that have begun."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            revision:
+              description: "The present revision."
+              format: "int64"
+              type: "integer"
+            size_bytes:
+              description: "What counts against the quota."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            watchers:
+              description: "The open watchers."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["size_bytes","keys","revision","connections","watchers","requests","errors","delayed_requests","delay_seconds","archive_lag_seconds"]
+          type: ["object","null"]
+        verdict:
+          $ref: "#/components/schemas/Verdict"
+          description: "That of its own findings, and of the critical ones of its hosts and the database."
+      required: ["name","state","verdict","hosts","quota_bytes","use"]
+      type: "object"
+    AccountState:
+      description: "The state of an account, from its record and from what the hosts report.\n\n- `new`: No client has connected yet, so it has no store.\n- `unloaded`: No host has it in memory. The next client makes one load it.\n- `loading`: A host is starting its member.\n- `waiting`: No host admits it yet: none has the room, or it is suspected of having ended hosts.\n- `serving`: A host serves it.\n- `leaderless`: Only observers are known to serve it, so it takes no writes.\n- `failed`: Its member has stopped or could not start, or its store is missing.\n- `unplaced`: No host of its regions runs.\n- `filling`: Its store is being filled from an archive.\n- `deleted`: It can be brought back.\n- `erasing`: Its data is being removed.\n- `unknown`: Its host has not answered, or a later release has named a state."
+      enum: ["new","unloaded","loading","waiting","serving","leaderless","failed","unplaced","filling","deleted","erasing","unknown"]
+      type: "string"
+    ArchivedState:
+      description: "A state that was found in an archive."
+      properties:
+        revision:
+          description: "Its revision."
+          format: "int64"
+          type: "integer"
+        time:
+          description: "The time of its last entry, in RFC 3339."
+          format: "date-time"
+          type: "string"
+        timeline:
+          description: "Its timeline in the archive."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+      required: ["revision","time","timeline"]
+      type: "object"
+    Changes:
+      description: "All that differs between two states: the numbers of keys, in all and by prefix, and those of leases, users and roles. Its JSON is the field `changes` of commands and answers."
+      properties:
+        added:
+          description: "Those that only the new state has."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        authentication_after:
+          description: "It is on in the new one."
+          type: "boolean"
+        authentication_before:
+          description: "Authentication is on in the old state."
+          type: "boolean"
+        changed:
+          description: "Those that it has with another content. For a key, that is its value and its lease."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        leases:
+          $ref: "#/components/schemas/Counts"
+          description: "A lease that both states have is changed if its time to live differs."
+        prefixes:
+          description: "Of the keys below each of the first thousand prefixes, in their order."
+          items:
+            description: "The changes of the keys below one prefix, such as `/registry/pods/`."
+            properties:
+              added:
+                description: "Those that only the new state has."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              changed:
+                description: "Those that it has with another content. For a key, that is its value and its lease."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              prefix:
+                description: "Bytes that are not UTF-8 are replaced."
+                type: "string"
+              removed:
+                description: "Those that it lacks."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+            required: ["prefix","added","changed","removed"]
+            type: "object"
+          type: "array"
+        removed:
+          description: "Those that it lacks."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        roles:
+          $ref: "#/components/schemas/Counts"
+          description: "A role is changed if its permissions differ."
+        users:
+          $ref: "#/components/schemas/Counts"
+          description: "A user is changed if its password or its roles differ."
+      required: ["added","changed","removed","prefixes"]
+      type: "object"
+    Counts:
+      description: "Numbers of keys, leases, users or roles."
+      properties:
+        added:
+          description: "Those that only the new state has."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        changed:
+          description: "Those that it has with another content. For a key, that is its value and its lease."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        removed:
+          description: "Those that it lacks."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+      required: ["added","changed","removed"]
+      type: "object"
+    Credentials:
+      description: "What a client needs to connect to an account."
+      properties:
+        ca:
+          description: "The CA of the hosts, in PEM; `null` if they have the operator's `--cert-file`."
+          type: ["string","null"]
+        certificate:
+          description: "The client's certificate, in PEM."
+          type: "string"
+        endpoints:
+          $ref: "#/components/schemas/Texts"
+          description: "Where to connect."
+        expires:
+          description: "When the certificate expires."
+          format: "date-time"
+          type: "string"
+        key:
+          description: "Its private key, in PEM. The service keeps no copy."
+          type: "string"
+        user:
+          description: "The certificate's common name."
+          type: "string"
+      required: ["user","expires","endpoints","ca","certificate","key"]
+      type: "object"
+    Diagnosis:
+      description: "What is wrong with a service, and its hosts and accounts at a glance."
+      properties:
+        accounts:
+          description: "In the order of their names."
+          items:
+            $ref: "#/components/schemas/AccountRow"
+          type: "array"
+        backend:
+          description: "`null` while that host has not opened the catalogue."
+          properties:
+            archive:
+              description: "The URL of `--archive`."
+              type: ["string","null"]
+            is_encrypted:
+              description: "The host has an `--encryption-config`."
+              type: "boolean"
+            journal:
+              description: "\"file\", \"PostgreSQL\", \"Cosmos DB\" or \"bucket\"."
+              enum: ["file","PostgreSQL","Cosmos DB","bucket"]
+              type: "string"
+            place:
+              description: "A directory, or a URL without credentials."
+              type: "string"
+          required: ["journal","place","archive","is_encrypted"]
+          type: ["object","null"]
+        encryption:
+          default: []
+          description: "The state of the service's keys, as that host has found it. Empty without encryption."
+          items:
+            description: "One line about encryption, as the status of a single server has it."
+            properties:
+              name:
+                description: "`encryption`, `rotation`, `key` or `warning`."
+                enum: ["encryption","rotation","key","warning"]
+                type: "string"
+              text:
+                description: "For people."
+                type: "string"
+            required: ["name","text"]
+            type: "object"
+          type: "array"
+        examined_by:
+          description: "The host that was asked, and has asked the others."
+          type: "string"
+        findings:
+          description: "The most urgent comes first."
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: "array"
+        hosts:
+          description: "In the order of their names."
+          items:
+            $ref: "#/components/schemas/HostRow"
+          type: "array"
+        ready:
+          description: "True if that host's `/readyz` would answer 200."
+          type: "boolean"
+        verdict:
+          $ref: "#/components/schemas/Verdict"
+          description: "That of the worst finding."
+      required: ["verdict","examined_by","ready","findings","backend","hosts","accounts"]
+      type: "object"
+    Distance:
+      description: "The round trip to the journal. Null if it is not known, as with a single host."
+      format: "double"
+      type: ["number","null"]
+    Document:
+      additionalProperties: false
+      description: "What an operator declares. In an answer, every field is filled in, except clients.of, memory and protected if they are not set, and clients.unrestricted."
+      properties:
+        clients:
+          additionalProperties: false
+          description: "The clients that are trusted beside those with issued credentials."
+          properties:
+            ca:
+              description: "One or more CAs in PEM."
+              type: ["string","null"]
+            certificates:
+              description: "Single client certificates in PEM."
+              items:
+                type: "string"
+              maxItems: 2
+              type: "array"
+            names:
+              description: "The common names that certificates from the CA may have. Without the field, any. An empty list, or the removal of the field, is refused if it would newly admit any."
+              items:
+                type: "string"
+              maxItems: 64
+              type: "array"
+            of:
+              description: "Another account, which must exist, whose clients may use this one too."
+              type: ["string","null"]
+            unrestricted:
+              description: "Confirms that every certificate of the CA is admitted. It is not stored."
+              type: "boolean"
+          type: "object"
+        copies:
+          default: 1
+          description: "In each region."
+          maximum: 9
+          minimum: 1
+          type: "integer"
+        memory:
+          description: "From 1MiB. By default a quarter of a host."
+          type: ["string","null"]
+        name:
+          $ref: "#/components/schemas/Name"
+        protected:
+          default: false
+          description: "The account cannot be deleted."
+          type: "boolean"
+        quota:
+          default: "2GiB"
+          description: "A size from 64KiB to 100TiB."
+          type: "string"
+        regions:
+          description: "It runs in each of these. With none, on any hosts near the journal."
+          items:
+            type: "string"
+          maxItems: 16
+          type: "array"
+        retention:
+          additionalProperties: false
+          description: "Durations with the units s, m, h and d."
+          properties:
+            backup:
+              description: "Null is the hosts' --archive-retention."
+              type: ["string","null"]
+            deleted:
+              default: "7d"
+              type: "string"
+            history:
+              default: "1h"
+              description: "With 0 only clients compact."
+              type: "string"
+          type: "object"
+        throughput:
+          additionalProperties: false
+          description: "In small requests a second."
+          properties:
+            ceiling:
+              maximum: 100000000
+              minimum: 1
+              type: ["integer","null"]
+            floor:
+              default: 100
+              maximum: 100000000
+              minimum: 0
+              type: "integer"
+          type: "object"
+      required: ["name"]
+      type: "object"
+    Error:
+      description: "A refusal or a failure. Its JSON is the body of every answer that is no success."
+      properties:
+        account:
+          description: "The account whose document is refused, if the request had documents."
+          type: "string"
+        code:
+          description: "For programs.\n\n- `invalid`: The request is wrong in itself.\n- `forbidden`: The request may have come from a web page.\n- `not_found`: There is no such route, account or host.\n- `wrong_method`: The path has no such method.\n- `conflict`: The request does not fit the present state of the service.\n- `too_large`: The body is above the limit.\n- `wrong_content_type`: The body is not declared as JSON.\n- `unavailable`: The catalogue or a host does not answer. A change may have been made all the same.\n- `internal`: A fault of the host, or a code of a later release."
+          enum: ["invalid","forbidden","not_found","wrong_method","conflict","too_large","wrong_content_type","unavailable","internal"]
+          type: "string"
+        error:
+          description: "For people: what failed, the cause and the remedy."
+          type: "string"
+      required: ["code","error"]
+      type: "object"
+    Finding:
+      description: "A problem, which several hosts or accounts may share."
+      properties:
+        accounts:
+          $ref: "#/components/schemas/Texts"
+          description: "All accounts that have it."
+        caused_by_tenant:
+          default: false
+          description: "The account's own data or clients cause it. It is then a notice, except in the diagnosis of that account."
+          type: "boolean"
+        check:
+          description: "The code of the rule that has found it. It is stable, while the sentences may change."
+          type: "string"
+        hosts:
+          $ref: "#/components/schemas/Texts"
+          description: "All hosts that have it."
+        problem:
+          description: "What is wrong."
+          type: "string"
+        remedy:
+          description: "What to do. It is empty if `problem` says that too."
+          type: "string"
+        severity:
+          description: "`notice`, `warning` or `critical`."
+          enum: ["notice","warning","critical"]
+          type: "string"
+        subject:
+          description: "What it is about, such as a member."
+          type: "string"
+      required: ["severity","check","subject","problem","remedy","hosts","accounts"]
+      type: "object"
+    HostList:
+      description: "All hosts that the catalogue knows."
+      properties:
+        hosts:
+          description: "In the order of their names."
+          items:
+            description: "A host with its load."
+            properties:
+              client_urls:
+                $ref: "#/components/schemas/Texts"
+                description: "Where clients reach it."
+              connections:
+                description: "The connections of those members' clients."
+                format: "int64"
+                minimum: 0
+                type: ["integer","null"]
+              is_drained:
+                description: "It is to have no accounts."
+                type: "boolean"
+              is_observer:
+                default: false
+                description: "Its members never lead."
+                type: "boolean"
+              journal_distance_seconds:
+                $ref: "#/components/schemas/Distance"
+                default: null
+                description: "Its round trip to the journal; `null` if it has not answered, or is the only host."
+              loaded:
+                description: "The number of members that run on it; `null` if it is down or silent."
+                format: "int64"
+                minimum: 0
+                type: ["integer","null"]
+              name:
+                description: "Its name."
+                type: "string"
+              peer_url:
+                description: "Where other hosts reach it."
+                type: "string"
+              placed:
+                description: "The number of accounts that it is meant to run, loaded or not."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              presence:
+                description: "Whether it runs."
+                enum: ["up","suspected","leaving","down"]
+                type: "string"
+              region:
+                description: "Empty if it has none."
+                type: "string"
+              silence:
+                description: "Why it has not said what it has loaded, although it is not down."
+                type: ["string","null"]
+              version:
+                description: "The version of its program."
+                type: "string"
+            required: ["name","presence","is_drained","region","version","client_urls","peer_url","placed","loaded","connections","silence"]
+            type: "object"
+          type: "array"
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Why the list may be out of date."
+      required: ["hosts","warnings"]
+      type: "object"
+    HostRow:
+      description: "A host at a glance."
+      properties:
+        client_urls:
+          $ref: "#/components/schemas/Texts"
+          description: "Where clients reach it."
+        connections:
+          description: "The connections of their clients; `null` unless it has answered."
+          format: "int64"
+          minimum: 0
+          type: ["integer","null"]
+        is_observer:
+          default: false
+          description: "Its members never lead."
+          type: "boolean"
+        journal_distance_seconds:
+          $ref: "#/components/schemas/Distance"
+          default: null
+          description: "Its round trip to the journal; `null` if it has not answered, or is the only host."
+        loaded:
+          description: "The accounts that it has in memory; `null` unless it has answered."
+          format: "int64"
+          minimum: 0
+          type: ["integer","null"]
+        name:
+          description: "Its `--name`."
+          type: "string"
+        placed:
+          description: "The active accounts that are placed on it."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        region:
+          description: "Empty if it has none."
+          type: "string"
+        state:
+          description: "`up`, `drained`, `suspected`, `leaving`, `down`, or `silent` if it should answer and does not."
+          enum: ["up","drained","suspected","leaving","down","silent"]
+          type: "string"
+        version:
+          description: "Its release."
+          type: "string"
+      required: ["name","state","region","version","client_urls","placed","loaded","connections"]
+      type: "object"
+    Lag:
+      description: "How much later than the leader a write is there. Null if it is not known."
+      format: "double"
+      type: ["number","null"]
+    Moment:
+      additionalProperties: false
+      description: "Chooses a state in an account's archive. With neither a time nor a revision it is the latest."
+      properties:
+        revision:
+          default: null
+          description: "A revision of the account."
+          format: "int64"
+          minimum: 1
+          type: ["integer","null"]
+        time:
+          default: null
+          description: "In RFC 3339, or an age such as `5m ago`."
+          type: ["string","null"]
+        timeline:
+          default: null
+          description: "Needed only if several timelines have that state."
+          format: "int64"
+          minimum: 1
+          type: ["integer","null"]
+      type: "object"
+    Name:
+      description: "The name of an account, which is a DNS label in lower case."
+      pattern: "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"
+      type: "string"
+    Plan:
+      description: "What documents change, or would change."
+      properties:
+        accounts:
+          description: "One for each document, in their order."
+          items:
+            description: "What one document changes."
+            properties:
+              action:
+                description: "What happens to it.\n\n- `create`: The account is new.\n- `change`: It gets other settings.\n- `keep`: It is as the document says."
+                enum: ["create","change","keep"]
+                type: "string"
+              changes:
+                description: "For a new account, where it differs from the defaults."
+                items:
+                  description: "One field that gets another value. The values are for people to read."
+                  properties:
+                    field:
+                      description: "Such as `retention.history`."
+                      type: "string"
+                    from:
+                      description: "The value before."
+                      type: "string"
+                    to:
+                      description: "The value afterwards."
+                      type: "string"
+                  required: ["field","from","to"]
+                  type: "object"
+                type: "array"
+              name:
+                $ref: "#/components/schemas/Name"
+                description: "The account's name."
+            required: ["name","action","changes"]
+            type: "object"
+          type: "array"
+        dry_run:
+          description: "Nothing was changed."
+          type: "boolean"
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "What is accepted, but has no effect in this service as it is now."
+      required: ["dry_run","accounts","warnings"]
+      type: "object"
+    Regions:
+      description: "The regions that an account declares, and then any others in which it runs."
+      items:
+        description: "An account in one region."
+        properties:
+          has_leader:
+            description: "The member that leads is there."
+            type: "boolean"
+          hosts:
+            $ref: "#/components/schemas/Texts"
+            description: "The hosts there that are meant to run the account, or still do."
+          journal_distance_seconds:
+            $ref: "#/components/schemas/Distance"
+            description: "The round trip from the nearest of those hosts to the journal."
+          lag_seconds:
+            $ref: "#/components/schemas/Lag"
+            description: "How much later than the leader the slowest member there has a write."
+          name:
+            description: "The `--region` of its hosts."
+            type: "string"
+          state:
+            description: "Its state in one word.\n\n- `serving`: A copy serves.\n- `copying`: A copy is loading. Another region serves the clients meanwhile, if one can.\n- `draining`: The account no longer belongs there, and its copies are handing over their clients.\n- `unloaded`: No host there has it in memory, because it has no clients.\n- `no_host`: No host there runs and takes accounts.\n- `failed`: Its copy has stopped or could not start.\n- `unknown`: Its host has not answered, or a later release has named a state."
+            enum: ["serving","copying","draining","unloaded","no_host","failed","unknown"]
+            type: "string"
+        required: ["name","state","hosts","has_leader","journal_distance_seconds","lag_seconds"]
+        type: "object"
+      type: "array"
+    Resident:
+      description: "The member of one account on one host."
+      properties:
+        connections:
+          description: "The open connections of clients."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        failure:
+          description: "Why it has failed."
+          type: ["string","null"]
+        id:
+          description: "The account's id."
+          type: "string"
+        memory:
+          default: null
+          description: "Known only while it serves."
+          properties:
+            client_bytes:
+              description: "That of its connections, calls and watchers."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            client_limit_bytes:
+              description: "The most that these may take; `null` without a limit."
+              format: "int64"
+              minimum: 0
+              type: ["integer","null"]
+            data_bytes:
+              description: "That of its keys, leases, users and roles."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            data_limit_bytes:
+              description: "The most that these may take; `null` without a limit."
+              format: "int64"
+              minimum: 0
+              type: ["integer","null"]
+            refusals:
+              description: "How often one of those has been refused."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["data_bytes","data_limit_bytes","client_bytes","client_limit_bytes","refusals"]
+          type: ["object","null"]
+        name:
+          description: "The account's name; empty if its record has gone."
+          type: "string"
+        obstacle:
+          default: null
+          description: "Why it is not admitted yet. Its state is then `loading`, which every release can read."
+          type: ["string","null"]
+        state:
+          description: "What the member does.\n\n- `loading`: It is starting.\n- `serving`: It serves.\n- `leaving`: It is stopping in order.\n- `failed`: It has stopped by itself, or could not start."
+          enum: ["loading","serving","leaving","failed"]
+          type: "string"
+        store:
+          description: "Known only while it serves."
+          properties:
+            alarms:
+              description: "`NOSPACE` and `CORRUPT`, as etcd calls them."
+              items:
+                enum: ["NOSPACE","CORRUPT"]
+                type: "string"
+              type: "array"
+            backup:
+              description: "Known only to the leader, and only if the service has an archive."
+              properties:
+                failure:
+                  description: "The last failure, unless something was uploaded after it."
+                  type: ["string","null"]
+                lag_seconds:
+                  description: "The age of the oldest write that the archive lacks."
+                  format: "double"
+                  type: "number"
+                revision:
+                  description: "The newest revision that can be restored."
+                  format: "int64"
+                  type: "integer"
+              required: ["revision","lag_seconds","failure"]
+              type: ["object","null"]
+            is_leader:
+              description: "This member leads."
+              type: "boolean"
+            keys:
+              description: "The number of keys."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            lag_seconds:
+              $ref: "#/components/schemas/Lag"
+              default: null
+              description: "How much later than the leader it has a write; `null` if it is the only member."
+            revision:
+              description: "The newest revision."
+              format: "int64"
+              type: "integer"
+            size_bytes:
+              description: "The size that counts against the quota."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["is_leader","revision","keys","size_bytes","alarms","backup"]
+          type: ["object","null"]
+        throttling:
+          description: "The delays since it was loaded."
+          properties:
+            delay_seconds:
+              description: "The sum of those waits."
+              format: "double"
+              type: "number"
+            delayed:
+              description: "The number of waits that have ended."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            refused:
+              description: "The requests that were refused because too many waited."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            waiting:
+              description: "The requests and responses that wait now."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["delayed","delay_seconds","waiting","refused"]
+          type: "object"
+      required: ["id","name","state","failure","connections","store","throttling"]
+      type: "object"
+    Rollback:
+      description: "The answer to a rollback or its preview. It has the fields of `meridian rollback -w json`."
+      properties:
+        changes:
+          $ref: "#/components/schemas/Changes"
+          description: "What going back does."
+        from_revision:
+          description: "The revision of the account that the earlier state was compared with."
+          format: "int64"
+          type: "integer"
+        revision:
+          description: "The revision at which the account goes on."
+          format: "int64"
+          type: "integer"
+        rolled_back:
+          description: "False for a dry run."
+          type: "boolean"
+        serves:
+          description: "The account has been loaded again, and serves the new timeline."
+          type: "boolean"
+        to:
+          $ref: "#/components/schemas/ArchivedState"
+          description: "The earlier state."
+        undo_revision:
+          description: "Its last revision before. A rollback to that undoes this one."
+          format: "int64"
+          type: "integer"
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Reasons to check the result."
+      required: ["rolled_back","from_revision","to","changes","warnings"]
+      type: "object"
+    Texts:
+      items:
+        type: "string"
+      type: "array"
+    Verdict:
+      enum: ["healthy","warning","critical"]
+      type: "string"
+  securitySchemes:
+    clientCertificate:
+      description: "A certificate from a CA of the host's --admin-trusted-ca-file."
+      type: "mutualTLS"
+info:
+  description: "Manages the accounts and hosts of a service. Every host serves the same API. POST and PUT need the header \"Content-Type: application/json\", also without a body. Requests from browsers are refused. Later releases may add fields to answers."
+  license:
+    identifier: "Apache-2.0"
+    name: "Apache-2.0"
+  title: "Meridian admin API"
+  version: "that of the program"
+openapi: "3.1.0"
+paths:
+  "/openapi.json":
+    get:
+      operationId: "describeApi"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "An object whose fields are not described here."
+                type: "object"
+          description: "An OpenAPI document."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "This description"
+  "/v1/accounts":
+    get:
+      description: "It loads no account."
+      operationId: "listAccounts"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/AccountList"
+          description: "The accounts."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "All accounts, with their state and use"
+    post:
+      operationId: "createAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              $ref: "#/components/schemas/Document"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be. The status 201 says that the account is new."
+        "201":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be. The status 201 says that the account is new."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Create an account, unless its name is taken"
+  "/v1/accounts/{name}":
+    delete:
+      description: "Idempotent. The account is gone once GET answers 404. A protected one gets 409."
+      operationId: "deleteAccount"
+      parameters:
+        - description: "Begin to erase it now. That cannot be undone."
+          in: "query"
+          name: "erase"
+          schema:
+            default: false
+            type: "boolean"
+        - description: "Change nothing and answer 404, unless the account exists and has this id."
+          in: "query"
+          name: "id"
+          schema:
+            pattern: "^[0-9a-f]{16}$"
+            type: "string"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Stop serving an account, and erase it after its retention"
+    get:
+      description: "It does not load the account."
+      operationId: "showAccount"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "One account, with its state and use"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    put:
+      description: "Idempotent. A field that the document leaves out gets its default."
+      operationId: "putAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+        - description: "Change nothing and answer 404, unless the account exists and has this id."
+          in: "query"
+          name: "id"
+          schema:
+            pattern: "^[0-9a-f]{16}$"
+            type: "string"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              $ref: "#/components/schemas/Document"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be. The status 201 says that the account is new."
+        "201":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be. The status 201 says that the account is new."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Create an account, or replace its document"
+  "/v1/accounts/{name}/branch":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      description: "Answers when the work is done, which goes on even if the client leaves. The same request finishes a branch that a host's stop has interrupted."
+      operationId: "branchAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "The body of a branch."
+              properties:
+                at:
+                  $ref: "#/components/schemas/Moment"
+                  default:
+                    revision: null
+                    time: null
+                    timeline: null
+                  description: "The state to copy. By default, everything that was acknowledged before the request."
+                name:
+                  $ref: "#/components/schemas/Name"
+                  description: "The name of the new account."
+              required: ["name"]
+              type: "object"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "The answer to a branch."
+                properties:
+                  at:
+                    $ref: "#/components/schemas/ArchivedState"
+                    description: "The state that it begins with."
+                  changes:
+                    $ref: "#/components/schemas/Changes"
+                    description: "In the answer to a dry run, what the new account would have."
+                  name:
+                    description: "The new account."
+                    type: "string"
+                  source:
+                    description: "The account that it is a copy of."
+                    type: "string"
+                  warnings:
+                    $ref: "#/components/schemas/Texts"
+                    description: "Reasons to check the result."
+                required: ["name","source","at","warnings"]
+                type: "object"
+          description: "The new account serves."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Make a new account from a present or earlier state of this one"
+  "/v1/accounts/{name}/credentials":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      operationId: "issueCredentials"
+      parameters:
+        - description: "Change nothing and answer 404, unless the account exists and has this id."
+          in: "query"
+          name: "id"
+          schema:
+            pattern: "^[0-9a-f]{16}$"
+            type: "string"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "Asks for a client certificate."
+              properties:
+                rotate:
+                  default: false
+                  description: "Sign with a new CA, and go on trusting the old one until it is revoked."
+                  type: "boolean"
+                user:
+                  default: "root"
+                  description: "The certificate's common name; by default `root`."
+                  type: ["string","null"]
+                valid_for:
+                  default: "365d"
+                  description: "A duration with a unit; by default a year."
+                  type: ["string","null"]
+              type: "object"
+        required: false
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Credentials"
+          description: "The credentials. The service keeps no copy of the key."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Issue a client certificate with a new key"
+  "/v1/accounts/{name}/progress":
+    get:
+      description: "For a branch, the name is that of the new account, which need not exist yet."
+      operationId: "showProgress"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "The answer to a question for progress."
+                properties:
+                  job:
+                    description: "`null` if no rollback, branch or restore writes to the account."
+                    properties:
+                      done_bytes:
+                        description: "The bytes of that step that are done."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
+                      host:
+                        description: "The host that does it."
+                        type: "string"
+                      step:
+                        description: "What it does now.\n\n- `waiting`: It waits for the account to be loaded or stopped, or for its archive to catch up.\n- `reading`: It reads the archive.\n- `writing`: It stores the state.\n- `loading`: It loads the account."
+                        enum: ["waiting","reading","writing","loading"]
+                        type: "string"
+                      total_bytes:
+                        description: "Their total; 0 if it is not known."
+                        format: "int64"
+                        minimum: 0
+                        type: "integer"
+                    required: ["host","step","done_bytes","total_bytes"]
+                    type: ["object","null"]
+                  keeps_lost_entries:
+                    default: false
+                    description: "The host that answers may have entries of the account that the database has lost."
+                    type: "boolean"
+                required: ["job"]
+                type: "object"
+          description: "The job is null if there is none."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The rollback, branch or restore that writes to an account"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+  "/v1/accounts/{name}/restore":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      description: "Answers when the work is done, which goes on even if the client leaves. An account that serves is left as it is."
+      operationId: "restoreAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "The body of a restore."
+              properties:
+                at:
+                  $ref: "#/components/schemas/Moment"
+                  default:
+                    revision: null
+                    time: null
+                    timeline: null
+                  description: "A state of the archive to go on with. By default, the newest state of the journal, the host or the archive."
+                discard_journal:
+                  default: false
+                  description: "Gives up the journal without reading it."
+                  type: "boolean"
+              type: "object"
+        required: false
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "The answer to a restore."
+                oneOf:
+                  - description: "Nothing, because it serves."
+                    properties:
+                      outcome:
+                        const: "serves"
+                        type: "string"
+                    required: ["outcome"]
+                    type: "object"
+                  - description: "Nothing, because it has never been used."
+                    properties:
+                      outcome:
+                        const: "unused"
+                        type: "string"
+                    required: ["outcome"]
+                    type: "object"
+                  - description: "Nothing, because its file journal has all that its archive has."
+                    properties:
+                      outcome:
+                        const: "whole"
+                        type: "string"
+                    required: ["outcome"]
+                    type: "object"
+                  - description: "Nothing, because of a dry run. It would begin a new timeline."
+                    properties:
+                      from:
+                        description: "The place whose state it would go on with.\n\n- `journal`: What the journal still has.\n- `host`: The state that the account's host has saved.\n- `archive`: The archive."
+                        enum: ["journal","host","archive"]
+                        type: "string"
+                      kept_revision:
+                        description: "The revision of that state."
+                        format: "int64"
+                        type: "integer"
+                      outcome:
+                        const: "planned"
+                        type: "string"
+                    required: ["outcome","from","kept_revision"]
+                    type: "object"
+                  - description: "It has begun a new timeline."
+                    properties:
+                      from:
+                        description: "The place whose state it goes on with.\n\n- `journal`: What the journal still has.\n- `host`: The state that the account's host has saved.\n- `archive`: The archive."
+                        enum: ["journal","host","archive"]
+                        type: "string"
+                      kept_revision:
+                        description: "The revision of that state."
+                        format: "int64"
+                        type: "integer"
+                      outcome:
+                        const: "restored"
+                        type: "string"
+                      revision:
+                        description: "The revision at which it goes on."
+                        format: "int64"
+                        type: "integer"
+                    required: ["outcome","from","kept_revision","revision"]
+                    type: "object"
+                properties:
+                  changes:
+                    $ref: "#/components/schemas/Changes"
+                    description: "What a restore does or would do to the state in the journal."
+                  name:
+                    description: "The account."
+                    type: "string"
+                  warnings:
+                    $ref: "#/components/schemas/Texts"
+                    description: "Reasons to check the result."
+                required: ["name","warnings"]
+                type: "object"
+          description: "What was done."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Bring back an account whose journal is lost, is damaged or has lost entries"
+  "/v1/accounts/{name}/revoke":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      operationId: "revokeCredentials"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "Asks that issued certificates be no longer trusted."
+              properties:
+                issued:
+                  description: "Which of them.\n\n- `old`: Those from before the last rotation.\n- `all`: Every one so far."
+                  enum: ["old","all"]
+                  type: "string"
+              required: ["issued"]
+              type: "object"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Stop trusting certificates that the service has issued"
+  "/v1/accounts/{name}/rollback":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      description: "Answers when the work is done, which goes on even if the client leaves. After the status 503 it may be unknown whether the rollback took effect; a dry run then shows whether the revision has jumped."
+      operationId: "rollBackAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "The body of a rollback."
+              properties:
+                namespace:
+                  description: "Only this namespace of Kubernetes, with all objects in it."
+                  type: ["string","null"]
+                prefix:
+                  description: "Only the keys that begin with this go back, by ordinary writes. With a namespace, it is the `--etcd-prefix` of its cluster."
+                  minLength: 1
+                  type: ["string","null"]
+                to:
+                  $ref: "#/components/schemas/Moment"
+                  description: "The state to go back to. It needs a time or a revision."
+                unchanged_since:
+                  description: "With a prefix or a namespace, keys that have changed after this revision are left alone. Give the `from_revision` of a dry run."
+                  format: "int64"
+                  type: ["integer","null"]
+              required: ["to"]
+              type: "object"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Rollback"
+          description: "What has changed, or would."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Take an account back to an earlier state from its archive"
+  "/v1/accounts/{name}/undelete":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      operationId: "undeleteAccount"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Bring a deleted account back"
+  "/v1/apply":
+    post:
+      description: "All documents are checked before any is written. Accounts that are not in the list stay as they are. After a failure, the same request does the rest."
+      operationId: "apply"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              items:
+                $ref: "#/components/schemas/Document"
+              type: "array"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be. The status 201 says that the account is new."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Create or change many accounts"
+  "/v1/diagnosis":
+    get:
+      description: "It loads no account, and answers also while the database or another host is unavailable."
+      operationId: "diagnose"
+      parameters:
+        - description: "Only this account, and what concerns it."
+          in: "query"
+          name: "account"
+          schema:
+            $ref: "#/components/schemas/Name"
+        - description: "The caller asks every few seconds, so what is known of the database may be older."
+          in: "query"
+          name: "repeated"
+          schema:
+            default: false
+            type: "boolean"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Diagnosis"
+          description: "The diagnosis."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "What is wrong with the service, and its hosts and accounts at a glance"
+  "/v1/diagnosis/host":
+    get:
+      operationId: "observeHost"
+      parameters:
+        - description: "The caller asks every few seconds, so what is known of the database may be older."
+          in: "query"
+          name: "repeated"
+          schema:
+            default: false
+            type: "boolean"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "An object whose fields are not described here."
+                type: "object"
+          description: "Its fields are private to the hosts."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The part of a diagnosis that one host gives to another"
+  "/v1/hosts":
+    get:
+      operationId: "listHosts"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/HostList"
+          description: "All hosts as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "All hosts, with their load"
+  "/v1/hosts/{name}":
+    delete:
+      operationId: "forgetHost"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/HostList"
+          description: "All hosts as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Remove the record of a host that is down"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          type: "string"
+  "/v1/hosts/{name}/drain":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          type: "string"
+    post:
+      description: "Idempotent. The host is empty once its \"loaded\" is 0."
+      operationId: "drainHost"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/HostList"
+          description: "All hosts as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Begin to move all accounts off a host"
+  "/v1/hosts/{name}/undrain":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          type: "string"
+    post:
+      operationId: "undrainHost"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/HostList"
+          description: "All hosts as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Let a host take accounts again"
+  "/v1/residents":
+    get:
+      operationId: "listResidents"
+      parameters:
+        - description: "Only this account, and what concerns it."
+          in: "query"
+          name: "account"
+          schema:
+            $ref: "#/components/schemas/Name"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "What one host has loaded."
+                properties:
+                  erasures:
+                    additionalProperties:
+                      type: "string"
+                    default: {}
+                    description: "By account id, what holds up each of its erasures that has failed or is slow."
+                    type: "object"
+                  host:
+                    description: "The host's name."
+                    type: "string"
+                  journal_distance_seconds:
+                    $ref: "#/components/schemas/Distance"
+                    default: null
+                    description: "Its round trip to the journal."
+                  residents:
+                    description: "Its members of accounts. An account whose store is missing counts as one that has failed."
+                    items:
+                      $ref: "#/components/schemas/Resident"
+                    type: "array"
+                required: ["host","residents"]
+                type: "object"
+          description: "What this host has loaded."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The members of accounts on the host that is asked"
+security:
+  - {}
+  - clientCertificate: []
+servers:
+  - url: "http://127.0.0.1:2383"
