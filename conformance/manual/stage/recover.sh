@@ -3,7 +3,7 @@
 # the page. A `stage_` function causes the trouble that a section begins with, and a `check_`
 # function tests what the page says without showing it.
 
-# shellcheck source=stage/stage.sh
+# shellcheck source-path=SCRIPTDIR source=stage.sh
 source "$REPOSITORY/conformance/manual/stage/stage.sh"
 
 next_case() { # leaves no process, no file and no flags of the case before
