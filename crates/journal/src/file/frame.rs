@@ -12,7 +12,7 @@
 //! 4      4      length of the body, at most 64 MiB
 //! 8      8      slot
 //! 16     8      durable: every slot up to this one had been synced when the frame was written
-//! 24     16     nonce of the append; 0 in a seal and in a confirmation
+//! 24     16     nonce of the append; 0 in a seal; 0 or 1 in a confirmation
 //! 40     4      kind: 1 record, 2 seal, 3 confirmation
 //! 44     4      zero
 //! 48     …      body
@@ -27,7 +27,9 @@
 //!   follow.
 //! * **confirmation**: no body; its slot is the next free number and is not taken. Written and
 //!   synced when the journal was idle for a second and when it is closed, for the sake of
-//!   `durable`. Every frame leaves room for a confirmation behind it.
+//!   `durable`. With the nonce 1 it is the last frame of a segment, and says that the next segment
+//!   exists. Every other frame leaves room for both kinds behind it. Earlier releases write only
+//!   the nonce 0, and ignore it.
 
 use std::io;
 
@@ -40,6 +42,9 @@ pub(crate) const HEADER_BYTES: usize = 48;
 /// The longest body a frame may carry.
 pub(crate) const MAX_BODY: usize = 64 << 20;
 
+/// The nonce of the confirmation with which a segment ends once the next one has its name.
+pub(crate) const CONTINUED: Nonce = Nonce(1);
+
 /// What a frame is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
@@ -47,7 +52,8 @@ pub(crate) enum FrameKind {
     Record,
     /// The end of the log; the body is the successor. It takes a frame number of its own.
     Seal,
-    /// Carries only `durable`. Written when the journal is idle or closes.
+    /// Carries `durable`. Written when the journal is idle or closes, or [leaves](CONTINUED) a
+    /// segment.
     Confirmation,
 }
 

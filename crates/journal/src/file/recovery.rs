@@ -9,7 +9,8 @@
 //!    first missing slot.
 //! 2. In a segment that is not the last, *s* must be the next segment's first slot; otherwise it is
 //!    damage.
-//! 3. In the last segment, if only zeros follow, the log ends here.
+//! 3. If the last frame of the last segment says that the log is continued, a file is missing, and
+//!    that is damage too. Otherwise, if only zeros follow, the log ends here.
 //! 4. Otherwise every multiple of 8 behind is examined. A whole frame with `durable` ≥ *s* means
 //!    that slot *s* had been synced and is gone: **damage**, refused with file and offset, nothing
 //!    changed.
@@ -27,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::disk::{Disk, DiskFile};
-use super::frame::{Found, FrameHeader, FrameKind, FrameReader, seed};
+use super::frame::{CONTINUED, Found, FrameHeader, FrameKind, FrameReader, seed};
 use super::layout::{Damage, Layout, Seal, close_older, damaged};
 use super::recent::RecentNonces;
 use super::segment::{self, HEADER, Header, HeaderError, Segment, SlotOffset};
@@ -99,6 +100,8 @@ pub(super) struct Scanner {
     /// The highest slot that a frame declares durable.
     declared: Slot,
     pub(super) sealed: Option<Seal>,
+    /// The segment's last frame so far says that another segment follows.
+    is_continued: bool,
     recent: RecentNonces,
     /// The frames of the segment that no later frame declares durable yet.
     undeclared: VecDeque<SlotOffset>,
@@ -186,6 +189,7 @@ impl Scanner {
             next: first,
             declared: Slot(first.0 - 1),
             sealed: None,
+            is_continued: false,
             recent: RecentNonces::default(),
             undeclared: VecDeque::new(),
         }
@@ -230,6 +234,7 @@ impl Scanner {
         // A segment gets its name only after everything before it was synced.
         self.declared = Slot(segment.first.0 - 1);
         self.undeclared.clear();
+        self.is_continued = false;
 
         let file = Arc::clone(&segment.file);
         let mut reader = FrameReader::new(&*file, seed(self.log), segment.size, SCAN_CHUNK);
@@ -267,6 +272,7 @@ impl Scanner {
             self.undeclared.pop_front();
         }
 
+        self.is_continued = header.kind == FrameKind::Confirmation && header.nonce == CONTINUED;
         if header.kind == FrameKind::Confirmation {
             return Ok(());
         }
@@ -310,6 +316,15 @@ impl Scanner {
         segment: &Segment,
         ends_in_zeros: bool,
     ) -> Result<Option<TornTail>, ScanError> {
+        if self.is_continued {
+            let missing = segment::path(Path::new(""), self.next);
+            let what = format!(
+                "the log continues in the file {}, which is missing; put it back if you can",
+                missing.display()
+            );
+            return Err(damaged(&segment.path, segment.end, &what).into());
+        }
+
         let rest =
             last_nonzero_byte(segment).map_err(|error| read_error(segment, segment.end, &error))?;
         if rest.is_some() || !ends_in_zeros {

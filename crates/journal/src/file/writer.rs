@@ -28,7 +28,7 @@ use parking_lot::RwLock;
 use super::FileOptions;
 use super::disk::{BLOCK, Disk, DiskFile};
 use super::flush::Flush;
-use super::frame::{self, FrameHeader, FrameKind, MAX_BODY};
+use super::frame::{self, CONTINUED, FrameHeader, FrameKind, MAX_BODY};
 use super::layout::{self, Layout, Seal};
 use super::queue::{AppendRequest, Queue, Request, SealReply, Taken};
 use super::recent::RecentNonces;
@@ -49,7 +49,8 @@ const KEEP_BYTES: usize = 1 << 20;
 /// The maximum length of a successor's address.
 const MAX_SUCCESSOR: usize = 4096;
 
-/// Room that is always left for a confirmation.
+/// The size of a confirmation. An entry leaves room for two: one for when the journal is idle, and
+/// one for when it goes on in the next segment.
 const CONFIRMATION_BYTES: u64 = frame::HEADER_BYTES as u64;
 
 /// The resources and recovered state that a [`Writer`] takes over.
@@ -386,7 +387,7 @@ impl Writer {
             self.flush();
         }
 
-        let need = frame::frame_bytes(length) + CONFIRMATION_BYTES;
+        let need = frame::frame_bytes(length) + 2 * CONFIRMATION_BYTES;
         let used = self.block() + self.buffer.len() as u64;
         // The next segment is zeroed in the background while the second half of this one fills.
         if used > self.size / 2 {
@@ -439,6 +440,9 @@ impl Writer {
         let header = Header { log: self.parts.log, first: self.next, size };
         match activate(&*self.parts.disk, &self.parts.dir, spare, &header) {
             Ok(segment) => {
+                if segment.path != self.path {
+                    self.mark_continued();
+                }
                 self.file = Arc::clone(&segment.file);
                 self.path = segment.path.clone();
                 self.size = size;
@@ -462,6 +466,18 @@ impl Writer {
                 self.fail(message);
                 Ok(())
             }
+        }
+    }
+
+    /// Ends the segment with a frame that says that the next one exists. Without it, a log that has
+    /// lost its newest file would look whole, and its slots would be given out again.
+    ///
+    /// Call it only when the next segment's name is durable, or a crash could leave the mark alone.
+    /// A segment that an earlier release has filled may have no room for it.
+    fn mark_continued(&mut self) {
+        if self.end + CONFIRMATION_BYTES <= self.size {
+            self.buffer_frame(FrameKind::Confirmation, CONTINUED, &[]);
+            self.flush();
         }
     }
 

@@ -114,6 +114,22 @@ fn a_file_cut_short_is_refused() {
 }
 
 #[test]
+fn a_log_that_lacks_its_newest_files_is_refused() {
+    let (running, closed, _) = logs(23);
+    for mut files in [running, closed] {
+        while files.len() > 1 {
+            let (missing, _) = files.pop_last().expect("a file");
+            let (disk, opened) = open_files(files.clone());
+            let error = opened.map(|_| ()).expect_err("a file is missing");
+            let name = missing.file_name().expect("name").to_str().expect("text");
+            assert!(matches!(error, JournalError::Damaged(_)), "{error}");
+            assert!(error.to_string().contains(&format!("{name}, which is missing")), "{error}");
+            assert!(disk.files() == files, "a refused log was changed");
+        }
+    }
+}
+
+#[test]
 fn a_file_of_a_newer_version_is_refused_and_not_called_damaged() {
     let (_, closed, _) = logs(26);
     for (name, contents) in &closed {
@@ -154,7 +170,8 @@ fn no_flipped_bit_goes_unnoticed() {
     for (name, contents) in &closed {
         let ends = frame_ends(contents);
         let frames = ends[ends.len() - 1];
-        let confirmation = if *name == newest { frames - 48 } else { frames };
+        // Each file ends in a confirmation, which holds no record.
+        let confirmation = frames - 48;
         let header = (0..64).chain((64..4096).step_by(61));
         for offset in header.chain((4096..(frames + 64).min(contents.len())).step_by(2)) {
             let mut files = closed.clone();
