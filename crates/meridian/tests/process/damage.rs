@@ -322,6 +322,20 @@ async fn an_encrypted_store_without_a_copy_starts_with_a_damaged_checkpoint_and_
 }
 
 #[tokio::test]
+async fn check_names_a_damaged_copy_of_a_key_table() {
+    let site = Site::new(&[]).await;
+    let file = site.files("values").remove(0).with_extension("keys");
+    let name = file.file_name().unwrap().to_str().unwrap();
+    assert!(!site.run("check /var/lib/meridian/data", 0).contains(name));
+
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[40] ^= 1;
+    fs::write(&file, bytes).unwrap();
+    let printed = site.run("check /var/lib/meridian/data", 0);
+    assert!(printed.contains(&format!("{name}: this copy")), "{printed}");
+}
+
+#[tokio::test]
 async fn a_store_whose_keys_are_unknown_names_the_file_and_starts_once_that_is_back() {
     let site = Site::new(&[]).await;
     let file = site.files("values").remove(0);

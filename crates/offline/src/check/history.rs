@@ -69,6 +69,7 @@ pub(super) async fn verify(
                 Some(stop) => report.findings.push(values::undecided(&folder, stop, encryption)),
                 None => {
                     values::verify(&folder, &recovered.state, report, progress);
+                    values::verify_companions(&folder, &recovered.state, encryption, report);
                     report.reached = Some(replay.reached(from, &recovered.state));
                 }
             }

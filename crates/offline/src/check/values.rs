@@ -59,6 +59,26 @@ fn lost(file: &Path, value: &DamagedValue, stored: StoredValues<'_>) -> Anomaly 
         )
 }
 
+/// Reports the copies of key tables that differ from their value files. They are not synced, so a
+/// crash can leave one so, and it is no sign of a failing disk.
+pub(super) fn verify_companions(
+    folder: &DiskPath,
+    state: &State,
+    encryption: &Encryption,
+    report: &mut Report,
+) {
+    let view = state.view();
+    for file in StoredValues::of(&view).files() {
+        let Some(path) = values::damaged_companion(folder, file, encryption) else { continue };
+        let what = "this copy of a value file's key table is damaged or incomplete";
+        report.findings.push(
+            Anomaly::new(Severity::Note, &path, what)
+                .means("nothing, as long as the value file beside it is intact")
+                .advice("nothing: the server writes it again when it next checks that file"),
+        );
+    }
+}
+
 /// The anomaly for a replay that has stopped at a damaged value.
 pub(super) fn undecided(
     folder: &DiskPath,

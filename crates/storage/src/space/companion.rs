@@ -13,7 +13,8 @@ use crate::disk_path::DiskPath;
 /// The extension of a file, and that of its companion.
 const EXTENSIONS: [(&str, &str); 2] = [("checkpoint", "parity"), ("values", "keys")];
 
-fn path_of(file: &DiskPath) -> Option<DiskPath> {
+/// Where the companion of `file` is; `None` for a kind of file that has none.
+pub(crate) fn path_of(file: &DiskPath) -> Option<DiskPath> {
     let extension = file.extension()?;
     let (_, companion) = EXTENSIONS.iter().find(|(own, _)| extension == *own)?;
     Some(file.with_extension(companion))

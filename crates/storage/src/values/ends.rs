@@ -66,6 +66,15 @@ pub(crate) fn companion_of(
     Ok(ends.companion())
 }
 
+/// The companion of the value file `id` in `folder`, if it differs from what that file has. `None`
+/// also if one of the two cannot be read.
+pub fn damaged_companion(folder: &DiskPath, id: u64, encryption: &Encryption) -> Option<DiskPath> {
+    let path = format::path_of(folder, id);
+    let found = companion::read(&path)?;
+    let expected = companion_of(folder, id, encryption).ok()?;
+    if found == expected { None } else { companion::path_of(&path) }
+}
+
 /// A value file whose ends are to be read.
 pub(super) struct EndsReader<'a> {
     pub(super) path: &'a DiskPath,

@@ -46,6 +46,7 @@ mod writer;
 pub use damage::DamageReport;
 pub use damage::{DAMAGED, FailedReads};
 pub(crate) use ends::companion_of;
+pub use ends::damaged_companion;
 pub use fetch::fetch_awaited;
 pub(crate) use file::Named;
 pub use folder::ValueFolder;
