@@ -165,7 +165,8 @@ async fn check_same_catalogue(context: &Context, processes: Processes) -> Result
     if lists_caller(&*context.catalogue.fresh().await.map_err(|error| error.to_string())?) {
         return Ok(());
     }
-    Err("its catalogue does not list this host, so one of the two runs on a copy".to_owned())
+    Err("its catalogue does not list this host, which has not registered or runs on a copy"
+        .to_owned())
 }
 
 /// One of the two hosts may be behind in the catalogue. If it is this one, it catches up. If it is

@@ -297,7 +297,8 @@ declare! {
             "1, with the account's state on this host: `loading`, `serving`, `leaving` or \
              `failed`.";
         ACCOUNT_VERDICT: Gauge "meridian_account_verdict" ["account"]
-            "The account's verdict: 0 is healthy, 1 warning and 2 critical.";
+            "The account's verdict: 0 is healthy, 1 warning and 2 critical. It includes the \
+             critical findings about its hosts and the database.";
         ACCOUNT_FINDINGS: Gauge "meridian_account_findings" ["account", "check", "severity"]
             "1 for each check that has found something in the account, also if it is not loaded.";
         ACCOUNT_REFUSED_CONNECTIONS_TOTAL: Counter "meridian_account_refused_connections_total"

@@ -27,7 +27,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
         }
     }
     for host in contents.hosts.values() {
-        check_presence(contents, host, answers.get(&host.name), out);
+        check_presence(contents, host, answers, out);
     }
     check_differences(contents, answers, out);
 }
@@ -47,14 +47,10 @@ pub(super) fn state(host: &Host, answer: Option<&Result<Observation, String>>) -
     }
 }
 
-fn check_presence(
-    contents: &Contents,
-    host: &Host,
-    answer: Option<&Result<Observation, String>>,
-    out: &mut Found,
-) {
+fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut Found) {
+    let is_full = || answers.values().flatten().any(|it| it.journal_is_full);
     let mut out = out.about(Owner::Host(&host.name), "");
-    match (host.presence, answer) {
+    match (host.presence, answers.get(&host.name)) {
         (Presence::Down, _) if host.ailment == Some(Ailment::Database) => out.add(
             Warning,
             Check::HostDown,
@@ -77,6 +73,16 @@ fn check_presence(
             "Start it. If it is gone for good, run `meridian host forget NAME`.",
         ),
         (Presence::Leaving, _) => {}
+        (_, Some(Err(why))) if is_full() => out.add(
+            Critical,
+            Check::HostSilent,
+            format!(
+                "Nothing is known of it and of its accounts. The database is full, so a host that \
+                 has restarted cannot register, and it and the others refuse each other: {why}."
+            ),
+            "Make room in the database. Restart no host until then, because the others could not \
+             pass clients on to it.",
+        ),
         (_, Some(Err(why))) => out.add(
             Critical,
             Check::HostSilent,

@@ -26,6 +26,9 @@ use crate::residents::lag_seconds;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Observation {
     pub(crate) is_ready: bool,
+    /// The catalogue's journal has refused a write of this host for lack of room.
+    #[serde(default)]
+    pub(crate) journal_is_full: bool,
     /// `None` while the catalogue's member has not started.
     pub(crate) catalogue: Option<CatalogueMember>,
     /// An account whose store is missing counts as a member that has failed.
@@ -145,6 +148,8 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         tokio::join!(examine, missing::find(&api.life, asker, asker.patience()));
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
     let is_ready = is_current && api.host.is_serving() && !api.host.lacks_registration();
+    let door = api.host.catalogue_door();
+    let journal_is_full = door.is_some_and(|it| it.services().engine.status().journal_is_full);
 
     let residents = api.host.residents();
     let mut accounts: Vec<Loaded> =
@@ -173,6 +178,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         .retain(|id, _| name(*id).is_some_and(|it| !api.life.jobs.lock().contains_key(it)));
     Ok(Observation {
         is_ready,
+        journal_is_full,
         catalogue,
         accounts,
         erasures: api.life.obstacles.all(),

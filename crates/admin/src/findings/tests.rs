@@ -187,6 +187,18 @@ fn the_accounts_of_a_silent_host_are_not_called_healthy() {
 }
 
 #[test]
+fn no_restart_of_a_silent_host_is_advised_while_the_database_is_full() {
+    let remedy = |is_full| {
+        let mut facts = service();
+        facts.answers.insert("h2".to_owned(), Err("it has refused".to_owned()));
+        observation(&mut facts, "h3").journal_is_full = is_full;
+        conclude(&facts, None).findings.remove(0).common.remedy
+    };
+    assert!(remedy(false).starts_with("Start it, restart it"));
+    assert!(remedy(true).starts_with("Make room in the database. Restart no host"));
+}
+
+#[test]
 fn a_database_that_is_away_is_one_finding() {
     let mut facts = service();
     for name in ["h1", "h2", "h3"] {

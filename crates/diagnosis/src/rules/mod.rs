@@ -64,7 +64,10 @@ fn check_running(facts: &Facts, runtime: &Runtime, member: &Subject, out: &mut F
     clients::check_limits(runtime, out.about(member));
     journal::check_requests(runtime, facts.settings.backend, out.about(member));
     store::check_checkpoint(runtime, out.about(member));
-    encryption::check(runtime, out.about(member));
+    // A rotation writes to the journal, so on a full one it fails with the right keys too.
+    if !runtime.status.journal_is_full {
+        encryption::check(runtime, out.about(member));
+    }
     archive::check(runtime, member, out);
 }
 

@@ -149,6 +149,7 @@ fn each_fault_of_a_running_member_has_one_finding() {
     let leaderless_and_full = running(|it| {
         it.status.journal_is_full = true;
         it.status.leader = MemberId(0);
+        it.encryption_problems.push("cannot announce the keys".into());
     });
     assert_eq!(leaderless_and_full, "Critical writes");
 
