@@ -233,7 +233,11 @@ fn default(flag: &'static Flag) -> Value {
 }
 
 fn positional(word: &OsStr) -> FlagError {
-    FlagError::Positional(format!("{word:?} is not a valid flag"))
+    let advice = match word.to_str() {
+        Some(value @ ("true" | "false")) => format!("; a switch is written --NAME={value}"),
+        _ => String::new(),
+    };
+    FlagError::Positional(format!("{word:?} is not a valid flag{advice}"))
 }
 
 /// The kind of a flag by any of its names.

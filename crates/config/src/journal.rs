@@ -30,7 +30,7 @@ const THERE_ARE: &str = "there are file, the embedded journal in --data-dir, \
 /// Why a text names no journal. The text may hold a password, so only its scheme is kept.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlaceError {
-    /// `file` is followed by a path.
+    /// It is a path, alone or after `file`.
     #[error(
         "{label}file stands in --data-dir: write 'file' alone, and set --data-dir to the directory \
          you mean"
@@ -78,7 +78,9 @@ impl JournalPlace {
         let scheme = text.split([':', '/']).next().unwrap_or("");
         let place = match scheme {
             "file" if text == "file" => Ok(Self::File),
-            "file" => return Err(PlaceError::FileWithPath { label }),
+            "file" | "" | "." | ".." if !text.is_empty() => {
+                return Err(PlaceError::FileWithPath { label });
+            }
             "postgres" | "postgresql" => Database::parse(text).map(Box::new).map(Self::Postgres),
             "cosmos" => Container::parse(text).map(Box::new).map(Self::Cosmos),
             _ if Bucket::SCHEMES.contains(&scheme) => {
@@ -149,6 +151,8 @@ mod tests {
             ("s3://id:s3cret@b", "--journal=s3://...: the URL begins with the bucket"),
             ("mysql://s3cret@h/d", "--journal=mysql is no journal: there are file, "),
             ("", "--journal= is no journal"),
+            ("/var/s3cret", "set --data-dir to the directory"),
+            ("./s3cret", "set --data-dir to the directory"),
             ("file:///s3cret", "--journal=file stands in --data-dir"),
         ] {
             let why = JournalPlace::parse(text).unwrap_err().to_string();

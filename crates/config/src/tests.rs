@@ -173,7 +173,7 @@ fn arguments_follow_the_syntax_of_go() {
         (&["foo"], 1, "\"foo\" is not a valid flag"),
         (&["-"], 1, "\"-\" is not a valid flag"),
         (&["--", "foo"], 1, "\"foo\" is not a valid flag"),
-        (&["--pre-vote", "false"], 1, "\"false\" is not a valid flag"),
+        (&["--pre-vote", "false"], 1, "\"false\" is not a valid flag; a switch is written"),
         (&["gateway", "start"], 1, "'etcd gateway' is not part of Meridian"),
         (&["grpc-proxy"], 1, "'etcd grpc-proxy' is not part of Meridian"),
     ] {

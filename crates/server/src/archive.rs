@@ -186,8 +186,15 @@ fn only_cluster(folder: &Path) -> Result<PathBuf, Error> {
     if found.len() > 1 {
         let urls: String =
             found.iter().map(|path| format!("\n  file://{}", path.display())).collect();
+        let is_catalogue = |path: &PathBuf| path.to_string_lossy().ends_with(".catalogue.backup");
+        let of_service = if found.iter().any(is_catalogue) {
+            "\nThese are the backups of a service. To recover it, restore its catalogue first, and \
+             then use `meridian account restore`"
+        } else {
+            ""
+        };
         return Err(Error::Refused(format!(
-            "the folder has backups of several clusters; name one:{urls}"
+            "the folder has backups of several clusters; name one:{urls}{of_service}"
         )));
     }
     Ok(found.pop().unwrap_or_else(|| folder.to_owned()))

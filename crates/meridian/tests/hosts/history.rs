@@ -541,4 +541,9 @@ async fn a_drill_of_a_service_recovers_each_account_and_names_the_one_that_it_ca
         "{output:?}"
     );
     assert!(!dir.join("catalogue/checkpoints").exists());
+
+    let mut restore = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    restore.current_dir(dir).args(["restore", &format!("file://{}/backup", dir.display())]);
+    let output = restore.arg("--data-dir=whole").output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("backups of a service"), "{output:?}");
 }

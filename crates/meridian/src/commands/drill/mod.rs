@@ -74,7 +74,7 @@ impl Arguments {
         }
 
         let found = archive::find(&self.url).map_err(|error| {
-            format!("{}\nfor all accounts of a service, add its --service", failed(error))
+            format!("{}\nif this is the archive of a service, add its --service", failed(error))
         })?;
         let archive = Store::new(found, keys.clone());
         let recovered = drill.recover(&archive, self.selection, folder, lines);
