@@ -1,11 +1,11 @@
 //! Gives a store another state. Restore, repair, rollback, branch, drill, salvage and conversion
 //! all take the same two steps, for a server and for an account:
 //!
-//! 1. [`plan`] compares a [`Source`] with what the target holds now. It does no I/O but to read
+//! 1. [`plan()`] compares a [`Source`] with what the target holds now. It does no I/O but to read
 //!    values. The [`Plan`] tells what would happen to keys, leases, users and clients, which is all
 //!    that a `--dry-run` needs.
-//! 2. [`install`] chooses the revision and the epoch at which the store goes on, and has one of the
-//!    [`targets`] take the state. Each does so in one step that can be repeated.
+//! 2. [`install()`] chooses the revision and the epoch at which the store goes on, and has one of
+//!    the [`targets`] take the state. Each does so in one step that can be repeated.
 //!
 //! Clients remember more than revisions. `sessions` ends the leases of those whose locks change,
 //! and `takeover` makes every leader give up before a running store goes back. [`partial`] takes a

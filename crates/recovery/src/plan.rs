@@ -108,7 +108,7 @@ pub enum Revisions {
     NewTimeline,
 }
 
-/// All that [`install`](crate::install) needs but the target. Making one changes no store.
+/// All that [`install`](crate::install()) needs but the target. Making one changes no store.
 pub struct Plan {
     pub(crate) source: Source,
     pub(crate) revisions: Revisions,

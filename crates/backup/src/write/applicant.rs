@@ -2,7 +2,7 @@
 //!
 //! A copy of a store has every id of the original, and if that is idle, the archive's last entry
 //! too. Only something fresh tells them apart. So before its first write a process issues a
-//! [challenge](crate::challenge), and watches the archive for a moment:
+//! [challenge], and watches the archive for a moment:
 //!
 //! * An entry arrives that its journal has got since it started. The writer shares that journal,
 //!   and the process is *cleared*.
