@@ -78,9 +78,10 @@ impl DataDir {
                  has lost entries, all of them"
             ),
             Refusal::NothingToJoin => format!(
-                "--initial-cluster-state existing, but {dir} holds no member: to start a new \
-                 cluster, use --initial-cluster-state new; to restart a member, set --data-dir to \
-                 its directory; to join a cluster, give its --journal and --initial-cluster-token"
+                "--initial-cluster-state existing, but {dir} holds no member: if it had one, mount \
+                 its volume or correct --data-dir, and if that is lost, use `meridian restore`; to \
+                 join a cluster, give its --journal and --initial-cluster-token; to begin with no \
+                 data, use --initial-cluster-state new"
             ),
             Refusal::ArchiveUsed => {
                 "the archive is in use by another cluster: name another folder or prefix".to_owned()
