@@ -5,6 +5,7 @@
 #   docker build -f deploy/docker/Dockerfile --target kubeadm -t localhost/meridian/etcd:3.7.1-meridian.0.1.0 .
 #
 # The second runs as root, as etcd's own image does: kubeadm's keys and data directory are root's.
+# It also has etcdctl, etcdutl and a shell, for the jobs that were written for that image.
 
 FROM rust:1.95-bookworm AS build
 ARG TARGET=x86_64-unknown-linux-gnu
@@ -17,14 +18,23 @@ RUN mkdir -p /root-of-image/usr/local/bin /root-of-image/var/lib/meridian /root-
  && install -m 0755 -s "target/$TARGET/release/meridian" /root-of-image/usr/local/bin/meridian \
  && ln -s meridian /root-of-image/usr/local/bin/etcd
 
-FROM scratch AS kubeadm
+FROM golang:1.26-bookworm AS tools
+WORKDIR /source
+COPY conformance conformance
+COPY deploy deploy
+RUN deploy/release/tools.sh "$(go env GOARCH)" /root-of-image
+
+FROM scratch AS common
 COPY --from=build /root-of-image/usr /usr
 COPY --from=build /root-of-image/etc /etc
 ENV PATH=/usr/local/bin
 EXPOSE 2379 2381
 ENTRYPOINT ["/usr/local/bin/meridian"]
 
-FROM kubeadm AS meridian
+FROM common AS kubeadm
+COPY --from=tools /root-of-image /
+
+FROM common AS meridian
 COPY --from=build --chown=65532:65532 /root-of-image/var/lib/meridian /var/lib/meridian
 USER 65532:65532
 VOLUME /var/lib/meridian

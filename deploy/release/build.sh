@@ -36,22 +36,34 @@ check_tools() {
 
 # The functions below read $arch, and build the tree of installed files in ./usr.
 
-build_binary() {
-  local target=$arch-unknown-linux-gnu binary linker=() flags="-C target-feature=+crt-static"
+# Builds a static program with $flags, and prints its path.
+compile() { # CARGO_ARGUMENT...
+  local target=$arch-unknown-linux-gnu linker=()
   # A linker for the native target would also apply to build scripts, which both architectures share.
   is_native "$arch" || linker=(--config "target.$target.linker='$arch-linux-gnu-gcc'")
+  # jemalloc aborts on a kernel whose pages are larger than those it was built for. ARM kernels use up to 64 KiB.
+  (cd "$root" && RUSTFLAGS="-C target-feature=+crt-static${flags:-}" AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
+    cargo build --locked --profile "$profile" --target "$target" "${linker[@]}" "$@" --message-format json-render-diagnostics) |
+    jq -r '.executable // empty'
+}
+
+build_binary() {
+  local binary flags=""
   # The server that makes the profile has to run here.
   if is_native "$arch" && [ "$profile:$optimise" = release:guided ]; then
     "$here/profile.sh" "$work/meridian.profdata"
-    flags+=" -C profile-use=$work/meridian.profdata"
+    flags=" -C profile-use=$work/meridian.profdata"
   fi
-  # jemalloc aborts on a kernel whose pages are larger than those it was built for. ARM kernels use up to 64 KiB.
-  binary=$(cd "$root" && RUSTFLAGS=$flags AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
-    cargo build --locked --profile "$profile" -p meridian --bin meridian --target "$target" \
-    "${linker[@]}" --message-format json-render-diagnostics | jq -r '.executable // empty')
+  binary=$(compile -p meridian --bin meridian)
   mkdir -p usr/bin
   # CPU profiles and backtraces need the symbol table.
   "$arch-linux-gnu-strip" --strip-debug -o usr/bin/meridian "$binary"
+}
+
+build_controller() {
+  local binary
+  binary=$(compile --manifest-path controller/Cargo.toml)
+  cp "$binary" meridian-controller
 }
 
 build_documentation() {
@@ -72,8 +84,6 @@ build_documentation() {
   cp "$doc/sbom.cdx.json" "$staged/$name-$arch.cdx.json"
 }
 
-archive() { tar -c --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }
-
 build_packages() {
   local format
   archive -zf "$staged/$name-$arch.tar.gz" -C usr bin share
@@ -88,46 +98,11 @@ build_packages() {
   done
 }
 
-save_image() { # REFERENCE FILE
-  umoci gc --layout image
-  cp -al image saved
-  rm saved/index.json
-  # containerd and Docker read the name from the first annotation, Podman from the second.
-  jq --arg name "$1" '.manifests[0].annotations = {"io.containerd.image.name": $name, "org.opencontainers.image.ref.name": $name}' \
-    image/index.json >saved/index.json
-  archive -f "$staged/$2" --mode=a+rX -C saved blobs index.json oci-layout
-  rm -r saved
-}
-
-# Builds both targets of deploy/docker/Dockerfile without a container engine or root.
 build_images() {
-  local created image flags
-  created=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
-  image=(--image image:latest --history.created "$created")
-  install -D usr/bin/meridian layer/usr/local/bin/meridian
-  ln -s meridian layer/usr/local/bin/etcd
-  install -D -m 0644 "$ca_bundle" "layer$ca_bundle"
-  cp -r --parents usr/share/doc layer
-  mkdir -p layer/var/lib/meridian
-  archive -f files.tar -C layer etc usr var
-  archive -f volume.tar --owner=65532 --group=65532 -C layer var/lib/meridian
-
-  umoci init --layout image
-  umoci new --image image:latest
-  umoci raw add-layer "${image[@]}" files.tar
-  umoci config "${image[@]}" --architecture "$(debian_arch "$arch")" --created "$created" \
-    --config.env PATH=/usr/local/bin --config.entrypoint /usr/local/bin/meridian --config.exposedports={2379,2381}/tcp \
-    --config.label "org.opencontainers.image.version=$version"
-  save_image "localhost/meridian/etcd:3.7.1-meridian.$version" "$name-$arch.kubeadm.oci.tar"
-
-  mapfile -t flags < <(sed -n '/^CMD /,$p' "$root/deploy/docker/Dockerfile" | grep -oE -- '--[^"]*')
-  umoci raw add-layer "${image[@]}" volume.tar
-  umoci config "${image[@]}" --config.user 65532:65532 --config.volume /var/lib/meridian "${flags[@]/#/--config.cmd=}"
-  save_image "localhost/meridian:$version" "$name-$arch.oci.tar"
+  "$here/images.sh" --arch "$arch" --out "$staged" --doc usr/share/doc/meridian --controller meridian-controller usr/bin/meridian
 }
 
 check_tools
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
 mkdir -p "$out"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -137,7 +112,7 @@ mkdir "$staged"
 for arch in "${architectures[@]}"; do
   mkdir "$work/$arch"
   cd "$work/$arch"
-  for part in binary documentation packages images; do
+  for part in binary controller documentation packages images; do
     echo "--- $arch: $part"
     "build_$part"
   done

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Names, defaults and helpers of build.sh and check.sh.
+# Names, defaults and helpers of the scripts in this folder.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 name=meridian-$version
@@ -7,6 +7,7 @@ out=$root/target/dist
 architectures=(x86_64 aarch64)
 ca_bundle=/etc/ssl/certs/ca-certificates.crt
 PATH=$root/conformance/bin:$PATH
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
 
 fail() { echo "$*" >&2; exit 1; }
 
@@ -19,3 +20,4 @@ need() { # PROGRAM:DEBIAN_PACKAGE...
 build_helm() { command -v helm >/dev/null || "$root/conformance/k8s/chart/install.sh"; }
 is_native() { [ "$1" = "$(uname -m)" ]; }
 debian_arch() { case $1 in x86_64) echo amd64 ;; aarch64) echo arm64 ;; esac; }
+archive() { tar -c --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$@"; }

@@ -254,6 +254,7 @@ step_image() {
 
 step_kubeadm_image() {
   unpack_image "$file.kubeadm.oci.tar" "$(sed -n 's/^ *image: //p' "$root/deploy/static-pod/etcd.yaml")"
+  [ -x "$system/usr/local/bin/etcdctl" ]
   install_and_upgrade "$user" /usr/local/bin/etcd --data-dir /var/lib/meridian/data
 }
 
