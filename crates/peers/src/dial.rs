@@ -108,7 +108,7 @@ async fn tcp(url: &Url) -> io::Result<TcpStream> {
 /// # Errors
 /// That of the operating system.
 pub async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect((host, port)).await?;
+    let stream = TcpStream::connect(dns::resolve(host, port).await?.as_slice()).await?;
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;

@@ -125,7 +125,7 @@ impl Link {
         if host.name.starts_with('/') || host.name.parse::<IpAddr>().is_ok() {
             return Self::ready(address, host, None, purpose).await;
         }
-        let found = tokio::net::lookup_host((host.name.as_str(), host.port));
+        let found = dns::resolve(&host.name, host.port);
         let unknown = |why: String| {
             let why = format!("its name cannot be resolved ({why}): check the host's name");
             Failure::new(FailureKind::Unreachable, why)

@@ -149,7 +149,10 @@ async fn is_reachable(address: &Address, position: usize) -> bool {
         return true;
     }
     let name = address.addresses[position].map_or_else(|| host.name.clone(), |ip| ip.to_string());
-    matches!(timeout(ATTEMPT_DELAY, TcpStream::connect((name, host.port))).await, Ok(Ok(_)))
+    let Ok(Ok(found)) = timeout(2 * ATTEMPT_DELAY, dns::resolve(&name, host.port)).await else {
+        return false;
+    };
+    matches!(timeout(ATTEMPT_DELAY, TcpStream::connect(found.as_slice())).await, Ok(Ok(_)))
 }
 
 fn succeeds(link: &Link, other: &Link) -> bool {

@@ -7,7 +7,7 @@ use crate::{is_test, production, root, sources};
 /// The floors of ARCHITECTURE.md, from the bottom. A crate may use only those of lower floors, so
 /// the crates of one floor are compiled side by side.
 const FLOORS: [&[&str]; 13] = [
-    &["basics", "boxed", "text", "bolt", "http2", "tls"],
+    &["basics", "boxed", "text", "bolt", "http2", "tls", "dns"],
     &["state", "journal", "address", "account", "budget"],
     &["postgres", "cosmos", "object", "encryption", "etcd-db", "wire", "config", "fairness"],
     &["storage"],
@@ -31,7 +31,7 @@ const NARROW: [(&str, &[&str]); 11] = [
     ("state", &["basics"]),
     ("journal", &["basics"]),
     ("etcd-db", &["basics", "bolt", "state"]),
-    ("postgres", &["basics", "boxed", "address", "journal", "text", "tls"]),
+    ("postgres", &["basics", "boxed", "address", "journal", "text", "tls", "dns"]),
     ("cosmos", &["basics", "boxed", "address", "journal", "text"]),
     ("object", &["basics", "boxed", "address", "journal", "text"]),
     ("encryption", &["basics", "boxed", "journal"]),
