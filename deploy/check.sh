@@ -154,17 +154,16 @@ END
 # Normalizes a manifest by removing the intended differences from kubeadm's.
 normalize() {
   jq -S '.metadata |= {name, namespace, labels, annotations} | .spec.containers[0] |= (
-      del(.image, .securityContext, .command[0]) | .command |= (map(select(startswith("--data-dir") | not)) | sort)
-      | .volumeMounts |= map(del(.readOnly) | select(.name != "etcd-data")))
-    | .spec.volumes |= map(select(.name != "etcd-data")) | .spec |= del(.restartPolicy, .terminationGracePeriodSeconds,
-      .dnsPolicy, .schedulerName) | del(.status)'
+      del(.image, .securityContext, .command[0]) | .command |= sort | .volumeMounts |= map(del(.readOnly)))
+    | .spec.volumes |= map(select(.name != "other-data")) | .spec |= del(.initContainers, .restartPolicy,
+      .terminationGracePeriodSeconds, .dnsPolicy, .schedulerName) | del(.status)'
 }
 
 same_as_kubeadm() {
   json <"$here/static-pod/etcd.yaml" | normalize | localize x | sed "s#$node#192.0.2.10#g" >"$work/ours"
   normalize <"$work/kubeadm-etcd.json" | localize x >"$work/theirs"
   diff "$work/theirs" "$work/ours"
-  say "flags, probes, ports, volumes and metadata are kubeadm $(kubeadm version -o short)'s, except the data directory and security context"
+  say "flags, probes, ports, volumes and metadata are kubeadm $(kubeadm version -o short)'s, except the security context and the check for a second store"
 }
 
 kubeadm_pod() { run_pod kubeadm "$(sed "s#192.0.2.10#$node#g" "$work/kubeadm-etcd.json")"; stop_pod kubeadm; }

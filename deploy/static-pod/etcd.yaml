@@ -22,6 +22,29 @@ spec:
   securityContext:
     seccompProfile:
       type: RuntimeDefault
+  # The manifest of release c723b8ad keeps the store in /var/lib/meridian. This one must not begin an
+  # empty store beside it.
+  initContainers:
+    - name: one-store
+      image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
+      imagePullPolicy: IfNotPresent
+      command:
+        - sh
+        - -c
+        - |
+          [ -e /var/lib/meridian/member ] || exit 0
+          echo "/var/lib/meridian holds a store. If it is this cluster's, run: mv -T /var/lib/meridian /var/lib/etcd"
+          echo "If it is that of a cluster which you have reset, delete it."
+          exit 1
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: [ALL]
+      volumeMounts:
+        - name: other-data
+          mountPath: /var/lib/meridian
+          readOnly: true
   containers:
     - name: etcd
       image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
@@ -31,7 +54,7 @@ spec:
         - --advertise-client-urls=https://NODE_IP:2379
         - --cert-file=/etc/kubernetes/pki/etcd/server.crt
         - --client-cert-auth=true
-        - --data-dir=/var/lib/meridian
+        - --data-dir=/var/lib/etcd
         - --feature-gates=InitialCorruptCheck=true
         - --initial-advertise-peer-urls=https://NODE_IP:2380
         - --initial-cluster=NODE_NAME=https://NODE_IP:2380
@@ -80,7 +103,7 @@ spec:
           drop: [ALL]
       volumeMounts:
         - name: etcd-data
-          mountPath: /var/lib/meridian
+          mountPath: /var/lib/etcd
         - name: etcd-certs
           mountPath: /etc/kubernetes/pki/etcd
           readOnly: true
@@ -89,7 +112,12 @@ spec:
       hostPath:
         path: /etc/kubernetes/pki/etcd
         type: DirectoryOrCreate
+    # This is the folder that `kubeadm reset` erases.
     - name: etcd-data
+      hostPath:
+        path: /var/lib/etcd
+        type: DirectoryOrCreate
+    - name: other-data
       hostPath:
         path: /var/lib/meridian
         type: DirectoryOrCreate

@@ -2,12 +2,14 @@
 # cut-over of `meridian import`. docs/operate/migrate.md has the procedure. Substitute NODE_IP and NODE_NAME.
 #
 # Put the address of your database in place of JOURNAL, and the files that it names, such as a
-# password and a CA, into /etc/meridian on each node.
+# password and a CA, into /etc/kubernetes/pki/etcd on each node.
 apiVersion: v1
 kind: Pod
 metadata:
   name: meridian
   namespace: kube-system
+  annotations:
+    kubeadm.kubernetes.io/etcd.advertise-client-urls: https://NODE_IP:2479
   labels:
     component: meridian
     tier: control-plane
@@ -81,14 +83,7 @@ spec:
         - name: etcd-certs
           mountPath: /etc/kubernetes/pki/etcd
           readOnly: true
-        - name: journal-files
-          mountPath: /etc/meridian
-          readOnly: true
   volumes:
-    - name: journal-files
-      hostPath:
-        path: /etc/meridian
-        type: DirectoryOrCreate
     - name: etcd-certs
       hostPath:
         path: /etc/kubernetes/pki/etcd

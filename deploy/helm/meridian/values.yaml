@@ -145,6 +145,9 @@ service:
   annotations: {}
   # Further URLs to advertise, such as a load balancer's. Hosts put them into their certificates.
   externalUrls: []
+  # On a shared journal and Kubernetes 1.34 or later, a client uses the pod on its own node if there
+  # is one. The loss of another node then does not cost it its connection.
+  preferSameNode: true
 
 metrics:
   # Also serves the health endpoints, in plain HTTP.
@@ -184,9 +187,13 @@ resources:
   requests:
     cpu: 100m
     memory: 256Mi
+    # A node that runs short of disk first evicts the pods that use more than they have requested.
+    # Without a volume, make this twice the size of the store.
+    ephemeral-storage: 1Gi
 
 podAnnotations: {}
 podLabels: {}
+# With system-cluster-critical, a node that runs short of memory or disk does not evict the pods.
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
@@ -201,8 +208,7 @@ minReadySeconds: 30
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
-# preferred, required or none. Unless it is none, pods also prefer different nodes,
-# but only among nodes that have a zone label.
+# preferred, required or none. Unless it is none, pods also prefer different nodes.
 zoneSpread: preferred
 # Replaces the constraints of zoneSpread. One without a labelSelector gets that of the servers.
 topologySpreadConstraints: []

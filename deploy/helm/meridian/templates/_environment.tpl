@@ -13,7 +13,7 @@
     fieldRef: {fieldPath: status.podIP}
 {{- end }}
 
-{{- if include "meridian.isShared" . }}
+{{- if include "meridian.isGuarded" . }}
 {{- /* Overrides "existing" from envFrom, but only for the store that first-start.yaml names. */}}
 - name: ETCD_INITIAL_CLUSTER_STATE
   valueFrom:
@@ -72,7 +72,7 @@
 {{- with .Values.extraEnvFrom }}
 {{ toYaml . }}
 {{- end }}
-{{- if include "meridian.isShared" . }}
+{{- if include "meridian.isGuarded" . }}
 - configMapRef:
     name: {{ include "meridian.fullname" . }}-start
 {{- end }}

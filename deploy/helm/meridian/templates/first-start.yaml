@@ -1,7 +1,7 @@
 {{- /*
 Decides whether a pod may create a store. Pods start with --initial-cluster-state=existing, from the
-first ConfigMap, and so refuse an empty journal. The second overrides that with "new", but only for
-the journal and token of the installation:
+first ConfigMap, and so refuse an empty journal or volume. The second overrides that with "new", but
+only for the journal and token of the installation:
 
 * Its key stands for those two, and a pod looks only for the key of its own.
 * Under Helm it is a hook. That is no part of a revision, so no rollback brings it back.
@@ -9,7 +9,7 @@ the journal and token of the installation:
   every sync. There it is an ordinary object, and immutable, so that a sync cannot add the key of a
   mistyped journal.
 */ -}}
-{{- if include "meridian.isShared" . }}
+{{- if include "meridian.isGuarded" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,7 +19,7 @@ data:
 
 {{- /* Even an empty list is an answer, and `helm template` gets none. */}}
 {{- $underHelm := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
-{{- if and .Release.IsInstall .Values.journal.create }}
+{{- if and .Release.IsInstall (.Values.journal).create }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -41,7 +41,7 @@ data:
 {{- if $underHelm }}
 {{- $events := list "post-delete" }}
 {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "meridian.fullname" .) | dig "status" "readyReplicas" 0 }}
-{{- if not .Values.journal.create }}
+{{- if not (.Values.journal).create }}
 {{- $events = concat $events (list "pre-install" "pre-upgrade") }}
 {{- else if $ready }}
 {{- /* Not before, so that an installation that lacked a Secret can be repeated as an upgrade. */}}

@@ -11,6 +11,10 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- /* Kubernetes takes a lost node's pod out of the Service only after most of a minute. */}}
+  {{- if and (include "meridian.isShared" .) (ne (toString .Values.service.preferSameNode) "false") (semverCompare ">=1.34-0" .Capabilities.KubeVersion.Version) }}
+  trafficDistribution: PreferSameNode
+  {{- end }}
   selector:
     {{- include "meridian.selector" . | nindent 4 }}
   ports:

@@ -5,10 +5,10 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "meridian.metadata" (list . "") | nindent 2 }}
-  {{- if $shared }}
+  {{- if include "meridian.isGuarded" . }}
   annotations:
     meridian.internal/store: {{ include "meridian.storeId" . }}
-    meridian.internal/create: {{ quote .Values.journal.create }}
+    meridian.internal/create: {{ (.Values.journal).create | toString | quote }}
   {{- end }}
 spec:
   replicas: {{ include "meridian.replicas" . }}
@@ -105,7 +105,7 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
+      {{- with include "meridian.affinity" . | fromYaml }}
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -10,7 +10,9 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  restartPolicy: Never
+  # The servers may still be starting.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 240
   automountServiceAccountToken: false
   {{- with .Values.imagePullSecrets }}
   imagePullSecrets:
