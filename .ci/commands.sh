@@ -10,6 +10,7 @@ export KEEP_FILES=1
 last_release=c723b8ad
 debug=${MERIDIAN:-$PWD/target/ci/meridian}
 release=${MERIDIAN:-$PWD/target/release/meridian}
+images=$PWD/target/ci/images
 old=${OLD_MERIDIAN:-$PWD/target/ci/$last_release/meridian}
 
 # --- installing and building
@@ -25,7 +26,7 @@ debian() { # PACKAGE...
   DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}"
 }
 
-install_basics() { debian curl iproute2 jq mount openssl; }
+install_basics() { debian ca-certificates curl iproute2 jq mount openssl umoci; }
 
 # The workspace of bench/ may read the go.mod of more modules than conformance/ alone does.
 download_go_modules() {
@@ -47,6 +48,13 @@ build_debug() {
 optimised_sim() { cargo "$@" --profile sim -p sim --features planted; }
 
 build_release() { [[ -n ${MERIDIAN:-} ]] || cargo build --locked --release; }
+
+# The static programs of a release, in its images. A program in MERIDIAN is packed by the judge.
+build_images() {
+  [[ -z ${MERIDIAN:-} ]] || return 0
+  deploy/release/build.sh --arch "$(uname -m)" --optimise plain --out "$images"
+  tar -xf "$images"/*.tar.gz -C "$images" --strip-components=1 bin/meridian
+}
 
 build_old() {
   [[ ! -x $old ]] || return 0
@@ -108,6 +116,11 @@ judge() { conformance/bin/judge "$@" -installed; }
 quick() { judge "$@" -meridian "$debug" -seed "$GATE_SEED" -quick; }
 full() { judge "$@" -meridian "$release" -seed "$LONG_SEED" ${QUICK:+-quick}; }
 upgrade() { judge "$@" -meridian "$old" -roll "$release" -seed "$LONG_SEED"; }
+on_nodes() {
+  local from=(-meridian "$images/meridian" -images "$images")
+  [[ -z ${MERIDIAN:-} ]] || from=(-meridian "$MERIDIAN")
+  judge "$@" "${from[@]}" ${QUICK:+-quick}
+}
 browser() { MERIDIAN=$1 dashboard/run test "${@:2}"; }
 
 # The other core is left to the timed lane.

@@ -28,6 +28,7 @@ import (
 	"conformance/harness/runner"
 	"conformance/k8s/chart"
 	"conformance/k8s/controller"
+	"conformance/k8s/e2e"
 	"conformance/k8s/kubeadm"
 	"conformance/k8s/kubernetes"
 	"conformance/k8s/recipes"
@@ -44,6 +45,7 @@ const (
 	controllers  = "build-kubernetes.sh kube-apiserver kube-controller-manager kube-scheduler"
 	controlPlane = controllers + " kubectl"
 	database     = "backends/postgres/install.sh"
+	realNodes    = "harness/nodes/install.sh"
 	seaweedFS    = "backends/objectstore/install.sh seaweedfs"
 )
 
@@ -99,13 +101,14 @@ var areas = []runner.Area{
 		with(database), with(seaweedFS), journals.Main},
 	{"survivors", "4 min", "4 min", "Patroni, Lua in nginx and holders of a lock run on through conversion, rollbacks, revert, import and restores",
 		with(etcd, database, "data/survivors/install.sh"), nil, survivors.Main},
-	{"chart", "10 min", "1 min", "the Helm chart's pods run as rendered; Helm installs, scales and upgrades them, and no request fails; -parts selects (as root)",
-		with("k8s/chart/install.sh"), with("build-kubernetes.sh kube-apiserver kube-controller-manager kubectl", database, seaweedFS,
-			"k8s/chart/build-types.sh", "k8s/controller/build.sh"), chart.Main},
+	{"chart", "25 min", "2 min", "on real nodes, Helm installs, scales, upgrades and restores each layout, a node is lost, and a tenant gets a control plane; -parts selects (as root)",
+		with(realNodes, "k8s/chart/install.sh"), with(database, seaweedFS, "k8s/chart/build-types.sh", "k8s/controller/build.sh"), chart.Main},
+	{"e2e", "45 min", "4 min", "Kubernetes' own conformance tests pass on an account whose three hosts are restarted in turn; -focus selects (as root)",
+		with(realNodes+" "+e2e.Packages, etcd, database, "k8s/e2e/build.sh"), nil, e2e.Main},
 	{"recipes", "2 min", "1 min", "the recipes for Kamaji, vCluster, k0smotron and HyperShift give an API server its account; Kamaji's calls are answered as by etcd",
 		with(etcd, apiServer+" kubectl", "k8s/controller/build.sh"), with(database, "k8s/recipes/build-schemas.sh"), recipes.Main},
-	{"kubeadm", "12 min", "30 s", "the real kubeadm creates, replaces, upgrades and resets a stacked control plane on PostgreSQL, as its manual page says (as root)",
-		with("build-tools.sh etcdctl", apiServer+" kubeadm", database), nil, kubeadm.Main},
+	{"kubeadm", "35 min", "5 min", "on real nodes, kubeadm's control planes go from etcd to Meridian and back, and are replaced, upgraded and reset, as the manual says (as root)",
+		with(realNodes+" curl", etcd, database), nil, kubeadm.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"kubernetes-rollback", "4 min", "1 min", "API servers, informers and controllers are right after `meridian rollback`, of the store or of one namespace", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},

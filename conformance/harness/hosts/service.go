@@ -2,6 +2,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type Options struct {
 	Journal func(host string) string
 	// Advertise gives the host:port at which other hosts reach a host's peer listener. If it is nil, they connect directly.
 	Advertise func(host, listener string) string
+	// Address is the one at which the hosts serve clients; 127.0.0.1 if empty.
+	Address string
 	// Dir is where the service's directory is made; process.TempDir if empty.
 	Dir string
 	// Args are added to every host's.
@@ -92,8 +95,8 @@ func (s *Service) Add(args ...string) (*Host, error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("h%d", len(s.Hosts)+1)
-	h := &Host{Name: name, Endpoint: fmt.Sprintf("127.0.0.1:%d", ports[0]), Admin: Admin(fmt.Sprintf("http://127.0.0.1:%d", ports[1])),
-		Data: filepath.Join(s.Dir, name)}
+	h := &Host{Name: name, Endpoint: fmt.Sprint(cmp.Or(s.options.Address, "127.0.0.1"), ":", ports[0]),
+		Admin: Admin(fmt.Sprintf("http://127.0.0.1:%d", ports[1])), Data: filepath.Join(s.Dir, name)}
 
 	flags := []string{"host", "--name=" + name, "--data-dir=" + h.Data,
 		"--listen-client-urls=https://" + h.Endpoint, "--listen-admin-urls=" + string(h.Admin)}

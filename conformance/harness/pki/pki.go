@@ -98,6 +98,9 @@ func (a *Authority) establish(name string, parent *Authority) (err error) {
 	return Replace(a.Path("ca.crt"), append(encode("CERTIFICATE", der), above...))
 }
 
+// Key is the authority's own, for a program that signs in its place.
+func (a *Authority) Key() crypto.Signer { return a.key }
+
 // Path is where a file of the authority is.
 func (a *Authority) Path(file string) string { return filepath.Join(a.Dir, file) }
 

@@ -2,7 +2,6 @@ package chart
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -17,12 +16,9 @@ import (
 	"conformance/backends/cosmos"
 	"conformance/backends/objectstore"
 	"conformance/harness/must"
-	"conformance/harness/pods"
+	"conformance/harness/nodes"
 	"conformance/harness/process"
 )
-
-// backendHost is the name under which pods reach the judge's databases and mocks.
-const backendHost = "backend.test"
 
 // serveTLS offers a handler to the pods, and returns its host and port.
 func (r *run) serveTLS(handler http.Handler) string {
@@ -31,14 +27,14 @@ func (r *run) serveTLS(handler http.Handler) string {
 }
 
 func (r *run) serve(handler http.Handler, config *tls.Config) string {
-	listener := must.Get(net.Listen("tcp", pods.Gateway+":0"))
-	address := fmt.Sprint(backendHost, ":", listener.Addr().(*net.TCPAddr).Port)
+	listener := must.Get(net.Listen("tcp", nodes.Gateway+":0"))
+	address := fmt.Sprint(nodes.BackendHost, ":", listener.Addr().(*net.TCPAddr).Port)
 	if config != nil {
 		listener = tls.NewListener(listener, config)
 	}
 
 	server := &http.Server{Handler: handler, ErrorLog: silent}
-	r.atEnd(func() { server.Close() })
+	r.site.AtEnd(func() { server.Close() })
 	go server.Serve(listener)
 	return address
 }
@@ -52,47 +48,28 @@ func proxyTo(address string) *httputil.ReverseProxy {
 	return proxy
 }
 
-// postgres is a PostgreSQL that admits the pods only with TLS and a password.
-type postgres struct {
-	values  values
-	secrets map[string]secret
+func postgresURL(database string) string {
+	return "postgres://meridian@" + nodes.DatabaseHost + "/" + database
 }
 
-const (
-	postgresPort = "5432"
-	postgresURL  = "postgres://meridian_secret@" + backendHost + "/meridian"
-)
-
-func (r *run) postgres() *postgres {
-	if r.startedPostgres != nil {
-		return r.startedPostgres
-	}
-	must.Do(os.Setenv("POSTGRES_BASE", r.folder))
-	script := inRepository("conformance/backends/postgres/server.sh")
-
-	// PostgreSQL accepts a key that others can read only if it is root's and they are its group.
-	key := r.path("postgres.key")
-	must.Get(process.Run(r.ctx, "install", "--group=postgres", "--mode=640", r.backends.Path("server.key"), key))
-	must.Get(process.Run(r.ctx, "install", "--mode=644", r.backends.Path("server.crt"), r.path("postgres.crt")))
-	rules := "local all all trust\nhostssl all meridian_secret all scram-sha-256\n"
-	must.Do(os.WriteFile(r.path("postgres.hba"), []byte(rules), 0o644))
-
-	must.Get(process.Run(r.ctx, script, "start", postgresPort, "listen_addresses="+pods.Gateway, "hba_file="+r.path("postgres.hba"),
-		"ssl_cert_file="+r.path("postgres.crt"), "ssl_key_file="+key))
-	// It must stop after an interruption too.
-	r.atEnd(func() { _, _ = process.Run(context.WithoutCancel(r.ctx), script, "stop", postgresPort) })
-	r.sql("CREATE USER meridian_secret PASSWORD 'swordfish'; ALTER DATABASE meridian OWNER TO meridian_secret")
-
-	r.startedPostgres = &postgres{
-		values:  values{"journal.url=" + postgresURL, "journal.credentialsSecret.name=database,journal.caSecret.name=backend-ca"},
-		secrets: map[string]secret{"database": {"password": []byte("swordfish")}, "backend-ca": r.backendCA()},
-	}
-	return r.startedPostgres
+// inDatabase are the values of a journal in that database. They need the Secret of createDatabaseSecret.
+func inDatabase(name string) values {
+	return values{"journal.url=" + postgresURL(name), "journal.credentialsSecret.name=database,journal.caSecret.name=database"}
 }
 
-func (r *run) sql(statement string) string {
-	script := inRepository("conformance/backends/postgres/server.sh")
-	return strings.TrimSpace(must.Get(process.Run(r.ctx, script, "psql", postgresPort, "--no-align", "--tuples-only", "--command", statement)))
+func (r *release) createDatabaseSecret() {
+	r.createSecrets(r.namespace, map[string]secret{"database": {"password": []byte(nodes.DatabasePassword), "ca.crt": []byte(r.site.Database().CA)}})
+}
+
+// ownDatabase creates a database with the name of the namespace, and its Secret.
+func (r *release) ownDatabase() values {
+	r.site.Database().Create(r.namespace)
+	r.createDatabaseSecret()
+	return inDatabase(r.namespace)
+}
+
+func (r *run) backendCA() secret {
+	return secret{"ca.crt": must.Get(os.ReadFile(r.backends.Path("ca.crt")))}
 }
 
 // bucket is a SeaweedFS behind TLS.
@@ -102,8 +79,8 @@ type bucket struct {
 }
 
 func (r *run) startBucket() bucket {
-	store := must.Get(objectstore.Start(objectstore.SeaweedFS, r.folder))
-	r.atEnd(store.Stop)
+	store := must.Get(objectstore.Start(objectstore.SeaweedFS, r.site.Dir))
+	r.site.AtEnd(store.Stop)
 	_, address, _ := strings.Cut(store.URL(""), "endpoint=http://")
 
 	keys := secret{}
@@ -130,8 +107,8 @@ func (r *run) startCosmos() cosmosAccount {
 		proxy.ModifyResponse = secureRegions
 		return r.serveTLS(proxy), nil
 	}
-	service := must.Get(cosmos.Start(cosmos.Options{Expose: expose}, must.Get(os.MkdirTemp(r.folder, "cosmos-"))))
-	r.atEnd(service.Stop)
+	service := must.Get(cosmos.Start(cosmos.Options{Expose: expose}, must.Get(os.MkdirTemp(r.site.Dir, "cosmos-"))))
+	r.site.AtEnd(service.Stop)
 	address, _, _ := strings.Cut(service.Journal(""), "?")
 
 	initialize := process.Command(r.ctx, r.meridian, "cosmos", "init", address+"?key_file="+service.KeyFile)

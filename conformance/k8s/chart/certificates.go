@@ -1,8 +1,11 @@
 package chart
 
 import (
+	"crypto"
+	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"net"
 	"os"
@@ -25,8 +28,12 @@ type certificate struct {
 		IsCA       bool     `json:"isCA"`
 		CommonName string   `json:"commonName"`
 		DNSNames   []string `json:"dnsNames"`
+		Addresses  []string `json:"ipAddresses"`
 		Usages     []string `json:"usages"`
-		IssuerRef  struct {
+		Subject    struct {
+			Organizations []string `json:"organizations"`
+		} `json:"subject"`
+		IssuerRef struct {
 			Name string `json:"name"`
 		} `json:"issuerRef"`
 	} `json:"spec"`
@@ -63,14 +70,16 @@ func (m *certManager) issueNew(all objects) map[string]secret {
 	}
 	certificates := ofKind[certificate](all, "Certificate")
 
+	secrets := map[string]secret{}
 	for _, c := range certificates {
 		name := c.Spec.SecretName
 		if c.Spec.IsCA && issuers[c.Spec.IssuerRef.Name].Spec.SelfSigned != nil && m.authorities[name] == nil {
 			m.authorities[name] = must.Get(pki.New(filepath.Join(m.folder, name), c.Spec.CommonName))
+			own := must.Get(os.ReadFile(m.authorities[name].Path("ca.crt")))
+			secrets[name] = secret{"tls.crt": own, "tls.key": encodeKey(m.authorities[name].Key()), "ca.crt": own}
 		}
 	}
 
-	secrets := map[string]secret{}
 	for _, c := range certificates {
 		name := c.Spec.SecretName
 		authority := m.authorities[issuers[c.Spec.IssuerRef.Name].Spec.CA.SecretName]
@@ -78,7 +87,11 @@ func (m *certManager) issueNew(all objects) map[string]secret {
 			continue
 		}
 		m.issued[name] = true
-		secrets[name] = issue(authority, name, pki.Certificate{CommonName: c.Spec.CommonName, Names: c.Spec.DNSNames, Usages: usagesOf(c)})
+		wanted := pki.Certificate{CommonName: c.Spec.CommonName, Organizations: c.Spec.Subject.Organizations, Names: c.Spec.DNSNames, Usages: usagesOf(c)}
+		for _, address := range c.Spec.Addresses {
+			wanted.Addresses = append(wanted.Addresses, net.ParseIP(address))
+		}
+		secrets[name] = issue(authority, name, wanted)
 	}
 	return secrets
 }
@@ -101,13 +114,22 @@ func usagesOf(c certificate) []x509.ExtKeyUsage {
 // issue makes a Secret as cert-manager lays it out.
 func issue(authority *pki.Authority, name string, c pki.Certificate) secret {
 	// Without this, a certificate that has no names would get those of loopback.
-	c.Addresses = []net.IP{}
+	c.Addresses = append([]net.IP{}, c.Addresses...)
 	must.Do(authority.Issue(name, c))
+	pair := must.Get(tls.LoadX509KeyPair(authority.Path(name+".crt"), authority.Path(name+".key")))
 	return secret{
 		"tls.crt": must.Get(os.ReadFile(authority.Path(name + ".crt"))),
-		"tls.key": must.Get(os.ReadFile(authority.Path(name + ".key"))),
+		"tls.key": encodeKey(pair.PrivateKey),
 		"ca.crt":  must.Get(os.ReadFile(authority.Path("ca.crt"))),
 	}
+}
+
+// encodeKey has cert-manager's default encoding for the key of a curve, and PKCS #8 for any other.
+func encodeKey(key crypto.PrivateKey) []byte {
+	if ofCurve, is := key.(*ecdsa.PrivateKey); is {
+		return pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: must.Get(x509.MarshalECPrivateKey(ofCurve))})
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(key))})
 }
 
 // clientTLS is the configuration of a client that has mounted this Secret.

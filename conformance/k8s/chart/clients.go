@@ -3,21 +3,24 @@ package chart
 import (
 	"context"
 	"crypto/tls"
-	"errors"
+	"encoding/json"
 	"fmt"
-	"log"
+	"io"
 	"net"
+	"net/http"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"conformance/harness/hosts"
 	"conformance/harness/must"
-	"conformance/harness/process"
+	"conformance/harness/nodes"
 )
 
 const (
@@ -26,28 +29,97 @@ const (
 	marker = "a-value-in-the-clear"
 )
 
-func serviceName(name, namespace string) string { return name + "." + namespace + ".svc.cluster.local" }
-
 func clientAddress(namespace string) string { return fullName + "." + namespace + ".svc:2379" }
 
 func adminURL(namespace string) string {
 	return "https://" + fullName + "-admin." + namespace + ".svc:2383"
 }
 
-// dialInCluster completes a name as a pod's search path does.
-func dialInCluster(ctx context.Context, network, address string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, network, strings.Replace(address, ".svc:", ".svc.cluster.local:", 1))
+// resolve gives the numeric form of the address of a Service or of one of its pods. It asks the API server, so that what the
+// clients see does not depend on the pods of DNS.
+func (r *run) resolve(address string) string {
+	host, port, err := net.SplitHostPort(address)
+	must.Do(err)
+	switch labels := strings.Split(host, "."); {
+	case !strings.HasSuffix(host, ".svc"):
+	case len(labels) == 3:
+		host = must.Get(r.cluster.CoreV1().Services(labels[1]).Get(r.ctx, labels[0], metav1.GetOptions{})).Spec.ClusterIP
+	default:
+		host = must.Get(r.cluster.CoreV1().Pods(labels[2]).Get(r.ctx, labels[0], metav1.GetOptions{})).Status.PodIP
+	}
+	return net.JoinHostPort(host, port)
 }
 
-// connect gives a bare gRPC connection. Unlike etcd's client, it repeats no request that has failed, and it does not wait for an
-// endpoint that refuses connections. gRPC itself still sends a request again if the server has said that it never began it.
-func connect(address string, config *tls.Config) *grpc.ClientConn {
+func (r *run) acceptsEverywhere(address string) bool {
+	ctx, cancel := context.WithTimeout(r.ctx, 3*time.Second)
+	defer cancel()
+	numeric := r.resolve(address)
+	for _, n := range r.nodesWithPower() {
+		connection, err := n.Dial(ctx, "tcp", numeric)
+		if err != nil {
+			return false
+		}
+		connection.Close()
+	}
+	return true
+}
+
+func (r *run) nodesWithPower() []*nodes.Node {
+	running := r.site.Running()
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *nodes.Node) bool { return !slices.Contains(running, n) })
+}
+
+// connector makes bare gRPC connections from a node. Unlike etcd's client, they repeat no request that has failed, and do not wait
+// for an endpoint that refuses connections. gRPC itself still sends a request again if the server has said that it never began it.
+func (r *run) connector(from *nodes.Node, address string, config *tls.Config) func() *grpc.ClientConn {
 	security := insecure.NewCredentials()
 	if config != nil {
 		security = credentials.NewTLS(config)
 	}
-	dial := func(ctx context.Context, address string) (net.Conn, error) { return dialInCluster(ctx, "tcp", address) }
-	return must.Get(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithContextDialer(dial), grpc.WithDisableRetry()))
+	numeric := r.resolve(address)
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return from.Dial(ctx, "tcp", numeric) }
+	return func() *grpc.ClientConn {
+		return must.Get(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security), grpc.WithContextDialer(dial), grpc.WithDisableRetry()))
+	}
+}
+
+func (r *run) connect(address string, config *tls.Config) *grpc.ClientConn {
+	return r.connector(r.nodes[0], address, config)()
+}
+
+func (r *run) fetch(config *tls.Config, method, url, body string) (string, error) {
+	request := must.Get(http.NewRequestWithContext(r.ctx, method, url, strings.NewReader(body)))
+	request.Header.Set("Content-Type", "application/json")
+	numeric := r.resolve(request.URL.Host)
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return r.nodes[0].Dial(ctx, network, numeric)
+	}
+	client := http.Client{Timeout: requestLimit, Transport: &http.Transport{TLSClientConfig: config, DialContext: dial, DisableKeepAlives: true}}
+	response, err := client.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+
+	answer, err := io.ReadAll(response.Body)
+	if response.StatusCode >= http.StatusBadRequest {
+		return "", fmt.Errorf("%s %s: %s: %s", method, url, response.Status, answer)
+	}
+	return string(answer), err
+}
+
+// createAccount uses the admin API's Service, and returns the configuration of the account's client.
+func (r *release) createAccount(name string) *tls.Config {
+	admin := clientTLS(r.secret(fullName + "-admin-client"))
+	url := adminURL(r.namespace) + "/v1/accounts/" + name
+	r.await("the admin API", func() (bool, string) {
+		_, err := r.fetch(admin, http.MethodPut, url, fmt.Sprintf(`{"name": %q}`, name))
+		return err == nil, fmt.Sprint(err)
+	})
+
+	var issued hosts.Credentials
+	must.Do(json.Unmarshal([]byte(must.Get(r.fetch(admin, http.MethodPost, url+"/credentials", "{}"))), &issued))
+	return must.Get(issued.Config())
 }
 
 func put(ctx context.Context, connection *grpc.ClientConn, key string) error {
@@ -71,107 +143,14 @@ func list(ctx context.Context, connection *grpc.ClientConn, key, end string) (ma
 }
 
 func (r *run) putAndGet(address string, config *tls.Config) {
-	connection := connect(address, config)
+	connection := r.connect(address, config)
 	defer connection.Close()
 	must.Do(put(r.ctx, connection, "greeting"))
 	r.expectGreeting(address, config)
 }
 
 func (r *run) expectGreeting(address string, config *tls.Config) {
-	connection := connect(address, config)
+	connection := r.connect(address, config)
 	defer connection.Close()
 	expect(must.Get(list(r.ctx, connection, "greeting", ""))["greeting"], "the store at %s lacks what was written", address)
-}
-
-// traffic is clients that write a key and read it back, again and again.
-type traffic struct {
-	address string
-	config  *tls.Config
-	stop    context.CancelFunc
-	running sync.WaitGroup
-
-	mu           sync.Mutex
-	requests     int
-	longest      time.Duration
-	acknowledged []string
-	failures     []string
-}
-
-// startTraffic starts three clients that keep their connections, and one that connects for each write. Only the last notices a
-// Service that still sends connections to a pod that has stopped.
-func (r *run) startTraffic(address string, config *tls.Config) *traffic {
-	wanted, stop := context.WithCancel(r.ctx)
-	t := &traffic{address: address, config: config, stop: stop}
-	r.atEnd(stop)
-
-	for client := range 4 {
-		t.running.Go(func() {
-			connection := connect(address, config)
-			defer func() { connection.Close() }()
-			for i := 0; wanted.Err() == nil; i++ {
-				t.writeAndRead(r.ctx, connection, fmt.Sprintf("traffic/%d/%d", client, i))
-				if client == 0 {
-					connection.Close()
-					connection = connect(address, config)
-				}
-				process.Pause(wanted, 50*time.Millisecond)
-			}
-		})
-	}
-	return t
-}
-
-func (t *traffic) writeAndRead(ctx context.Context, connection *grpc.ClientConn, key string) {
-	written := t.request("put "+key, func() error { return put(ctx, connection, key) })
-	if !written {
-		return
-	}
-	t.mu.Lock()
-	t.acknowledged = append(t.acknowledged, key)
-	t.mu.Unlock()
-
-	t.request("get "+key, func() error {
-		keys, err := list(ctx, connection, key, "")
-		if err == nil && !keys[key] {
-			return errors.New("the key is missing")
-		}
-		return err
-	})
-}
-
-func (t *traffic) request(what string, send func() error) bool {
-	began := time.Now()
-	err := send()
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.requests++
-	t.longest = max(t.longest, time.Since(began))
-	if err != nil {
-		t.failures = append(t.failures, fmt.Sprintf("%s %s: %v", time.Now().UTC().Format("15:04:05.000"), what, err))
-	}
-	return err == nil
-}
-
-// finish ends the clients, and the part if a request has failed or a write is lost.
-func (t *traffic) finish(ctx context.Context) {
-	t.stop()
-	t.running.Wait()
-	lost := t.lost(ctx)
-
-	log.Printf("%d requests, %d failed, %d writes lost; the longest took %v", t.requests, len(t.failures), lost, t.longest.Round(time.Millisecond))
-	expect(len(t.failures) == 0, "requests have failed, first:\n%s", strings.Join(t.failures[:min(len(t.failures), 8)], "\n"))
-	expect(len(t.acknowledged) > 0 && lost == 0, "%d of %d acknowledged writes are lost", lost, len(t.acknowledged))
-}
-
-func (t *traffic) lost(ctx context.Context) (count int) {
-	connection := connect(t.address, t.config)
-	defer connection.Close()
-	stored := must.Get(list(ctx, connection, "traffic/", "traffic0"))
-	for _, key := range t.acknowledged {
-		if !stored[key] {
-			count++
-		}
-	}
-	return count
 }

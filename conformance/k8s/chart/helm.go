@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"conformance/harness/must"
+	"conformance/harness/nodes"
 	"conformance/harness/options"
 	"conformance/harness/process"
 )
@@ -23,6 +25,7 @@ const (
 	releaseName = "store"
 	fullName    = "store-meridian"
 
+	// kubernetesVersion is for what is only rendered.
 	kubernetesVersion = "1.37.2"
 	// firstChartCommit has the chart that could install only a single server. Its releases must upgrade.
 	firstChartCommit = "fc66079"
@@ -46,10 +49,12 @@ func (v values) flags() []string {
 // quickProbes shorten the judge's waits. The limits in seconds stay at least as generous as the defaults.
 var quickProbes = values{"startupProbe.periodSeconds=1,startupProbe.failureThreshold=300", "readinessProbe.periodSeconds=1,readinessProbe.failureThreshold=15"}
 
-// command runs a program with the judge's Kubernetes, if that runs. It returns standard output, and the error has standard error.
+// command runs a program as the cluster's administrator. It returns standard output, and the error has standard error.
 func (r *run) command(input, tool string, arguments ...string) (string, error) {
-	command := process.Command(r.ctx, options.Tool(tool), arguments...)
-	command.Env = append(command.Env, "HOME="+r.path("home"), "KUBECONFIG="+r.path("kubernetes", "admin.kubeconfig"))
+	// env finds the tool, and a script its own, on the PATH that is given here.
+	command := process.Command(r.ctx, "env", append([]string{tool}, arguments...)...)
+	path := filepath.Dir(nodes.Program("kubectl")) + ":" + r.site.Path("tools") + ":" + options.Tool("") + ":" + os.Getenv("PATH")
+	command.Env = append(command.Env, "HOME="+r.site.Path("home"), "KUBECONFIG="+r.cluster.Kubeconfig, "PATH="+path)
 	command.Stdin = strings.NewReader(input)
 	var complaints bytes.Buffer
 	command.Stderr = &complaints
@@ -72,13 +77,12 @@ func (r *run) template(chart, namespace string, v values, more ...string) (strin
 
 func (r *run) render(v values) objects { return parse(must.Get(r.template(chartFolder, "default", v))) }
 
-// firstChart unpacks that chart from the repository's history.
-func (r *run) firstChart() string {
-	archive := r.path("first-chart.tar")
-	must.Get(process.Run(r.ctx, "git", "-C", inRepository("."), "archive", "--output", archive, firstChartCommit+":deploy/helm/meridian"))
-	must.Do(os.MkdirAll(r.path("first-chart"), 0o755))
-	must.Get(process.Run(r.ctx, "tar", "-xf", archive, "-C", r.path("first-chart")))
-	return r.path("first-chart")
+// chartOf unpacks the chart of a commit from the repository's history.
+func (r *run) chartOf(commit string) string {
+	folder := must.Get(os.MkdirTemp(r.site.Dir, "chart-"))
+	r.site.Command("git", "-C", inRepository("."), "archive", "--output", folder+".tar", commit+":deploy/helm/meridian")
+	r.site.Command("tar", "-xf", folder+".tar", "-C", folder)
+	return folder
 }
 
 // objects are those of a rendered chart.

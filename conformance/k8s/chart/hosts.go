@@ -19,8 +19,8 @@ spec:
 // hosts is a service with the controller. A client uses the Secret of an Account while the hosts are scaled and replaced.
 func (r *run) hosts() {
 	release := r.newRelease("hosts")
-	release.createSecrets(release.namespace, r.postgres().secrets)
-	release.install(r.postgres().values.with("mode=hosts,journal.token=service,certManager.enabled=true,controller.enabled=true"))
+	release.createClaim("backups")
+	release.install(release.ownDatabase().with("mode=hosts,journal.token=service,certManager.enabled=true,controller.enabled=true,archive.claimName=backups"))
 	release.test()
 
 	release.kubectl(fmt.Sprintf(account, release.namespace), "apply", "--filename=-")
@@ -29,6 +29,7 @@ func (r *run) hosts() {
 	address := clientAddress(release.namespace)
 	expect(string(credentials["endpoints"]) == "https://"+address, "the Secret has the endpoints %s", credentials["endpoints"])
 	r.putAndGet(address, clientTLS(credentials))
+	release.awaitDashboardMetrics(true)
 
 	release.scaleAndRoll(clientTLS(credentials))
 
@@ -53,7 +54,7 @@ func (r *run) hosts() {
 	release.kubectl("", "patch", "account/shop", "--type=merge", `--patch={"spec":{"deletionPolicy":"Erase"}}`)
 	release.kubectl("", "wait", "--for=jsonpath={.metadata.finalizers[0]}", "--timeout=5m", "account/shop")
 	release.uninstall()
-	other.takeOver(release.values.with("journal.create=false"), credentials)
+	other.takeOver(release.values.with("journal.create=false,archive.claimName="), credentials)
 }
 
 // takeOver follows the manual after an uninstallation: it removes an Account that no controller will finalize, and installs the
@@ -67,8 +68,9 @@ func (r *release) takeOver(v values, credentials secret) {
 	remedy := regexp.MustCompile(`kubectl (annotate .*)`).FindStringSubmatch(refusal.Error())[1]
 	r.kubectl("", strings.Fields(remedy)...)
 
-	r.createSecrets(r.namespace, r.postgres().secrets)
+	r.createDatabaseSecret()
 	r.install(v)
 	r.expectGreeting(clientAddress(r.namespace), clientTLS(credentials))
 	r.uninstall()
+	r.kubectl("", "delete", "crd/accounts.meridian.internal")
 }

@@ -6,11 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"conformance/harness/must"
 	"conformance/harness/pki"
@@ -36,13 +35,13 @@ type cloud struct {
 func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = r.ParseForm()
 	switch {
-	case r.Form.Get("RoleArn") == awsRole && r.Form.Get("WebIdentityToken") == tokenFor(fullName, "sts.amazonaws.com"):
+	case r.Form.Get("RoleArn") == awsRole && isToken(r.Form.Get("WebIdentityToken"), "sts.amazonaws.com"):
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
 			<AccessKeyId>%s</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>%s</Expiration>
 			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`,
 			c.credential, time.Now().Add(time.Hour).UTC().Format(time.RFC3339))
 	case r.URL.Path == "/"+azureTenant+"/oauth2/v2.0/token" && r.Form.Get("client_id") == azureClient &&
-		r.Form.Get("client_assertion") == tokenFor(fullName, azureAudience):
+		isToken(r.Form.Get("client_assertion"), azureAudience):
 		c.grant(w)
 	case r.URL.Path == "/computeMetadata/v1/instance/service-accounts/default/token" && r.Header.Get("Metadata-Flavor") == "Google":
 		c.grant(w)
@@ -55,6 +54,22 @@ func (c *cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// isToken tells whether Kubernetes has made this token for the release's service account and this audience. Like the manual, it
+// expects the account by its name. It does not check the signature.
+func isToken(token, audience string) bool {
+	var claims struct {
+		Sub string
+		Aud []string
+	}
+	parts := strings.Split(token, ".")
+	if len(parts) != 3 {
+		return false
+	}
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	return err == nil && json.Unmarshal(payload, &claims) == nil &&
+		claims.Sub == "system:serviceaccount:identity:"+fullName && slices.Equal(claims.Aud, []string{audience})
+}
+
 func (c *cloud) grant(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(map[string]any{"access_token": c.credential, "token_type": "Bearer", "expires_in": 3600, "ext_expires_in": 3600})
@@ -62,6 +77,8 @@ func (c *cloud) grant(w http.ResponseWriter) {
 
 // identities starts a pod with each cloud's identity, and waits until it uses the credential that it got for it.
 func (r *run) identities() {
+	release := r.newRelease("identity")
+	r.createSecrets(release.namespace, map[string]secret{"backend-ca": r.backendCA()})
 	azure := "workloadIdentity.provider=azure,workloadIdentity.azure.authorityHost=https://TLS," +
 		"workloadIdentity.azure.clientId=" + azureClient + ",workloadIdentity.azure.tenantId=" + azureTenant
 
@@ -76,18 +93,13 @@ func (r *run) identities() {
 	} {
 		mock := &cloud{credential: rand.Text()}
 		assignments = strings.NewReplacer("TLS", r.serveTLS(mock), "PLAIN", r.serve(mock, nil)).Replace(assignments)
-		release := r.startBare(values{"tls.enabled=false,peerTLS.enabled=false,journal.token=prod,journal.caSecret.name=backend-ca", assignments},
-			map[string]secret{"backend-ca": r.backendCA()})
-
-		account := only[corev1.ServiceAccount](release.rendered, "ServiceAccount")
-		expect(account.Name == release.pods[0].Manifest.Spec.ServiceAccountName, "the pod does not use the account %s", account.Name)
-		r.awaitCredential(mock, release, assignments)
+		release.awaitCredential(mock, plainMembers.with("replicas=1,journal.token=prod,journal.caSecret.name=backend-ca", assignments))
 	}
-	r.keyFiles()
+	release.keyFiles()
 }
 
 // keyFiles checks the keys of the two object stores that the other parts do not run.
-func (r *run) keyFiles() {
+func (r *release) keyFiles() {
 	// A request that is signed with an account key names the account.
 	mock := &cloud{credential: "SharedKey a:"}
 	r.startWithKey(mock, "az://b/p?account=a&endpoint=https://"+r.serveTLS(mock), base64.StdEncoding.EncodeToString([]byte("key")))
@@ -99,17 +111,18 @@ func (r *run) keyFiles() {
 	r.startWithKey(mock, "gs://b/p?endpoint=https://"+r.serveTLS(mock), string(must.Get(json.Marshal(file))))
 }
 
-func (r *run) startWithKey(mock *cloud, url, key string) {
-	release := r.startBare(plain.with("archive.url="+url, "archive.credentialsSecret.name=key,archive.caSecret.name=backend-ca"),
-		map[string]secret{"backend-ca": r.backendCA(), "key": {"key": []byte(key)}})
-	r.awaitCredential(mock, release, url)
+func (r *release) startWithKey(mock *cloud, url, key string) {
+	name, _, _ := strings.Cut(url, ":")
+	r.createSecrets(r.namespace, map[string]secret{name: {"key": []byte(key)}})
+	r.awaitCredential(mock, plain.with("persistence.enabled=false,archive.url="+url, "archive.caSecret.name=backend-ca,archive.credentialsSecret.name="+name))
 }
 
-func (r *run) awaitCredential(mock *cloud, release *bareRelease, what string) {
-	defer release.kill()
-	r.await("a request with the credential of "+what, func() (bool, string) {
+func (r *release) awaitCredential(mock *cloud, v values) {
+	r.startInstall(chartFolder, v)
+	r.await(fmt.Sprint("a request with the credential of ", v), func() (bool, string) {
 		mock.mu.Lock()
 		defer mock.mu.Unlock()
-		return mock.used, mock.last + "\n" + release.pods[0].Tail(3)
+		return mock.used, mock.last
 	})
+	r.uninstall()
 }

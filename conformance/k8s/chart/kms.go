@@ -16,7 +16,7 @@ import (
 
 // The image of the KMS plugin holds the judge itself, which becomes the plugin when it is started under this path.
 const (
-	kmsImage   = "localhost/kms-plugin"
+	kmsImage   = "localhost/kms-plugin:1"
 	kmsProgram = "/usr/local/bin/kms-plugin"
 	kmsSocket  = "/run/kms/plugin.sock"
 )

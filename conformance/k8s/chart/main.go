@@ -1,96 +1,127 @@
-// Package chart judges the Helm chart with a real Helm. With -quick it renders the chart, checks what it renders and refuses, and
-// runs rendered pods. The full run also installs, scales and upgrades releases on a real kube-apiserver and kube-controller-manager,
-// under clients that do not retry.
+// Package chart judges the Helm chart with a real Helm, on real nodes. kubeadm creates their cluster with Meridian's image in
+// etcd's place.
 //
-// Stand-ins play the scheduler and kubelet (kubelet.go, and the package pods), the Services and their DNS (services.go), and
-// cert-manager (certificates.go). Everything runs in a network namespace without a route out, which needs root.
+// With -quick there is one node. The chart is rendered, its refusals are checked, and a server is installed and serves a pod. The
+// full run has three nodes, on which releases are scaled, upgraded and restored under clients that do not retry.
+//
+// A stand-in plays cert-manager (certificates.go). Volumes are folders that all nodes share (volumes.go).
 package chart
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"conformance/harness/must"
+	"conformance/harness/nodes"
 	"conformance/harness/options"
 	"conformance/harness/pki"
-	"conformance/harness/pods"
-	"conformance/harness/process"
 )
 
+// company says beside which others a part can run.
+type company int
+
+const (
+	// Each of these keeps to namespaces of its own.
+	quick company = iota
+	full
+	// These install the cluster's one controller, or switch a node off.
+	alone
+)
+
+// partsAtOnce mostly wait for pods.
+const partsAtOnce = 3
+
 type part struct {
-	name  string
-	quick bool
-	run   func(*run)
+	name    string
+	company company
+	run     func(*run)
 }
 
 var parts = []part{
-	{"rendering", true, (*run).rendering},
-	{"refusals", true, (*run).refusals},
-	{"pods", true, (*run).renderedPods},
-	{"identity", true, (*run).identities},
-	{"schemas", false, (*run).schemas},
-	{"single", false, (*run).single},
-	{"upgrade", false, (*run).upgradeFromFirstChart},
-	{"postgres", false, (*run).onPostgres},
-	{"mistakes", false, (*run).mistakes},
-	{"permission", false, (*run).permission},
-	{"omissions", false, (*run).omissions},
-	{"namesake", false, (*run).namesake},
-	{"repair", false, (*run).repair},
-	{"gitops", false, (*run).gitOps},
-	{"bucket", false, (*run).onBucket},
-	{"cosmos", false, (*run).onCosmos},
-	{"hosts", false, (*run).hosts},
+	{"rendering", quick, (*run).rendering},
+	{"refusals", quick, (*run).refusals},
+	{"served", quick, (*run).served},
+	{"postgres", full, (*run).onPostgres},
+	{"single", full, (*run).single},
+	{"mistakes", full, (*run).mistakes},
+	{"repair", full, (*run).repair},
+	{"identity", full, (*run).identities},
+	{"schemas", full, (*run).schemas},
+	{"upgrade", full, (*run).upgradeFromFirstChart},
+	{"permission", full, (*run).permission},
+	{"omissions", full, (*run).omissions},
+	{"namesake", full, (*run).namesake},
+	{"gitops", full, (*run).gitOps},
+	{"bucket", full, (*run).onBucket},
+	{"cosmos", full, (*run).onCosmos},
+	{"lifetime", alone, (*run).lifetime},
+	{"control-plane", alone, (*run).hostedControlPlane},
+	{"hosts", alone, (*run).hosts},
 }
 
-// run holds what the parts share. The servers start when a part first asks for them.
+// run holds what the parts share.
 type run struct {
-	ctx                  context.Context
-	meridian, controller string
-	folder               string
-	network              *pods.Network
-	nodes                []*pods.Node
-	// backends signs the certificates of the databases and mocks.
+	ctx      context.Context
+	site     *nodes.Site
+	meridian string
+	cluster  *nodes.Cluster
+	// nodes all run pods. The first is the control plane.
+	nodes []*nodes.Node
+	// backends signs the certificates of the emulators and mocks.
 	backends *pki.Authority
-
-	startedCluster  *cluster
-	startedPostgres *postgres
-	cleanups        []func()
+	// lastSeen has the last state of each pod that existed, by its UID.
+	lastSeen sync.Map
 }
 
 // Main is the area chart.
 func Main(ctx context.Context) (err error) {
 	defer must.Return(&err)
 	selection := flag.String("parts", "", "the parts to run, separated by commas; all if empty")
-	controller := flag.String("controller", inRepository("controller/target/debug/meridian-controller"), "the program meridian-controller")
+	o := nodes.Flags()
+	flag.StringVar(&o.Controller, "controller", inRepository("controller/target/debug/meridian-controller"), "the program meridian-controller, unless -images has it")
+	flag.StringVar(&o.Old, "old", "", "the program of the last release, from which the part `lifetime` upgrades")
 	common := options.Parse(nil)
 	selected := must.Get(selectParts(*selection, common.Quick))
+	expect(o.Old != "" || !slices.ContainsFunc(selected, func(p part) bool { return p.name == "lifetime" }),
+		"the part `lifetime` needs -old: `.ci/run chart` builds that program")
 
-	r := &run{ctx: ctx, meridian: common.Meridian, controller: *controller}
-	must.Do(pods.Isolate())
+	o.Meridian = common.Meridian
+	if common.Quick {
+		o.Controller = ""
+	} else {
+		o.Images = addImages
+	}
+	return nodes.Run(ctx, *o, func(site *nodes.Site) {
+		r := &run{ctx: ctx, site: site, meridian: common.Meridian}
+		r.startCluster(common.Quick)
+		r.runParts(selected)
+	})
+}
 
-	defer r.close()
-	r.prepare()
-	for _, p := range selected {
+func (r *run) runParts(selected []part) {
+	timed := func(p part) {
 		began := time.Now()
 		if err := must.Try(func() { p.run(r) }); err != nil {
-			return fmt.Errorf("%s: %w%s", p.name, err, r.startedCluster.report())
+			log.Printf("%s: FAILED: %.600v", p.name, err)
+			must.Do(fmt.Errorf("%s: %w", p.name, err))
 		}
 		log.Printf("%s: passed in %v", p.name, time.Since(began).Round(time.Second))
 	}
-	return nil
+	together := slices.DeleteFunc(slices.Clone(selected), func(p part) bool { return p.company == alone })
+	single := slices.DeleteFunc(slices.Clone(selected), func(p part) bool { return p.company != alone })
+	must.Do(errors.Join(must.Each(together, partsAtOnce, timed), must.Each(single, 1, timed)))
 }
 
-func selectParts(selection string, quick bool) ([]part, error) {
+func selectParts(selection string, isQuick bool) ([]part, error) {
 	if selection == "" {
-		return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return quick && !p.quick }), nil
+		return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return isQuick && p.company != quick }), nil
 	}
 
 	var selected []part
@@ -107,69 +138,23 @@ func selectParts(selection string, quick bool) ([]part, error) {
 	return selected, nil
 }
 
-func (r *run) prepare() {
-	r.folder = must.Get(os.MkdirTemp(process.TempDir(), "chart-"))
-	r.atEnd(func() { process.Discard(r.folder) })
-	// PostgreSQL runs as another user, in a folder below.
-	must.Do(os.Chmod(r.folder, 0o755))
-
-	r.network = must.Get(pods.NewNetwork(r.path("network")))
-	r.atEnd(r.network.Close)
-	for _, name := range []string{"node-a", "node-b", "node-c"} {
-		r.nodes = append(r.nodes, must.Get(r.network.AddNode(name)))
-	}
-
-	r.network.SetName(backendHost, pods.Gateway)
-	r.backends = must.Get(pki.New(r.path("backends"), "backends"))
-	must.Do(r.backends.Issue("server", pki.Certificate{Names: []string{backendHost}}))
-}
-
-func (r *run) atEnd(cleanup func()) { r.cleanups = append(r.cleanups, cleanup) }
-
-func (r *run) close() {
-	for _, cleanup := range slices.Backward(r.cleanups) {
-		cleanup()
-	}
-}
-
-func (r *run) path(names ...string) string { return filepath.Join(r.folder, filepath.Join(names...)) }
-
-// image stands for the registry. Every tag of an image is the same program.
-func (r *run) image(name string) (pods.Image, error) {
-	program := func(path, file string) pods.Image {
-		return pods.Image{Programs: map[string]string{path: file}, Entrypoint: []string{path}, User: 65532}
-	}
-	switch repository, _, _ := strings.Cut(name, ":"); repository {
-	case "localhost/meridian":
-		return pods.MeridianImage(r.meridian), nil
-	case "localhost/meridian-controller":
-		return program("/usr/local/bin/meridian-controller", r.controller), nil
-	case kmsImage:
-		self, err := os.Executable()
-		return program(kmsProgram, self), err
-	}
-	return pods.Image{}, fmt.Errorf("there is no image %s", name)
-}
-
+// await polls a condition, which also returns its state for the report of a failure.
 func (r *run) await(what string, done func() (bool, string)) {
-	must.Do(process.Await(r.ctx, time.Minute, what, func(ctx context.Context) (bool, string) {
-		ok, state := done()
-		if !ok {
-			// Most conditions ask the API server, which a faster poll would keep busy.
-			process.Pause(ctx, 200*time.Millisecond)
+	r.site.Eventually(what, func(context.Context) error {
+		if ok, state := done(); !ok {
+			return errors.New(state)
 		}
-		return ok, state
-	}))
+		return nil
+	})
 }
 
-func inRepository(path string) string { return filepath.Join(filepath.Dir(options.Root()), path) }
+const manual nodes.Page = "deploy/helm.md"
 
-// expect ends the part unless the condition holds.
-func expect(condition bool, format string, values ...any) {
-	if !condition {
-		must.Do(fmt.Errorf(format, values...))
-	}
-}
+var (
+	inRepository = nodes.InRepository
+	// expect ends the part unless the condition holds.
+	expect = nodes.Require
+)
 
 // expectRefusal ends the part unless there is an error with these words.
 func expectRefusal(what string, err error, words string) {

@@ -18,23 +18,24 @@ var members = values{"mode=cluster,certManager.enabled=true,certManager.clients=
 // onPostgres is a cluster with all that production would have.
 func (r *run) onPostgres() {
 	release := r.newRelease("postgres")
-	release.createSecrets(release.namespace, r.postgres().secrets)
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	release.createSecrets(release.namespace, map[string]secret{"keys": encryptionConfiguration("aesgcm: {keys: [{name: a, secret: " + key + "}]}")})
 	release.createClaim("backups")
-	release.install(members.with(r.postgres().values...).with(monitored...).with("journal.token=prod,archive.claimName=backups,encryption.secretName=keys"))
+	release.install(members.with(release.ownDatabase()...).with(monitored...).with("journal.token=prod,archive.claimName=backups,encryption.secretName=keys"))
 	release.test()
+	release.expectSpread()
 
-	claims := must.Get(release.client.CoreV1().PersistentVolumeClaims(release.namespace).List(r.ctx, metav1.ListOptions{}))
+	claims := must.Get(release.cluster.CoreV1().PersistentVolumeClaims(release.namespace).List(r.ctx, metav1.ListOptions{}))
 	expect(len(claims.Items) == 1, "the members have claimed volumes")
 	r.await("the budget to allow one disruption of three pods", func() (bool, string) {
-		status := must.Get(release.client.PolicyV1().PodDisruptionBudgets(release.namespace).Get(r.ctx, fullName, metav1.GetOptions{})).Status
+		status := must.Get(release.cluster.PolicyV1().PodDisruptionBudgets(release.namespace).Get(r.ctx, fullName, metav1.GetOptions{})).Status
 		return status.ExpectedPods == 3 && status.DisruptionsAllowed == 1, status.String()
 	})
 
 	root := release.secret(fullName + "-client-root")
 	r.putAndGet(clientAddress(release.namespace), clientTLS(root))
 	release.checkPeerPort(root)
+	release.awaitDashboardMetrics(false)
 	release.scaleAndRoll(clientTLS(root))
 
 	// No pod has a volume, so this store comes from the database and the archive alone.
@@ -42,10 +43,19 @@ func (r *run) onPostgres() {
 	r.expectGreeting(clientAddress(release.namespace), clientTLS(root))
 	release.uninstall()
 
-	archive := release.claimFolder(release.namespace, "backups")
+	archive := release.claimFolder("backups")
 	expect(must.Get(process.Run(r.ctx, "find", archive, "-type", "f", "-size", "+1k")) != "", "the archive is empty")
 	clear, _ := process.Run(r.ctx, "grep", "--recursive", "--files-with-matches", marker, archive)
 	expect(clear == "", "the archive has values in the clear: %s", clear)
+}
+
+// expectSpread sees that each pod has a node of its own. The nodes have no zones, and the first is fuller than the others.
+func (r *release) expectSpread() {
+	used := map[string]bool{}
+	for _, pod := range r.servers() {
+		expect(!used[pod.Spec.NodeName], "two pods of %s are on %s", r.namespace, pod.Spec.NodeName)
+		used[pod.Spec.NodeName] = true
+	}
 }
 
 // checkPeerPort sees that a member's certificate opens the peer port, and a client's does not.
@@ -64,11 +74,11 @@ func (r *run) onBucket() {
 	release := r.newRelease("bucket")
 	release.createSecrets(release.namespace, bucket.secrets)
 	client := release.ownCertificates()
-	peers := must.Get(pki.New(r.path("peers"), "peers"))
+	peers := must.Get(pki.New(r.site.Path("peers"), "peers"))
 	wildcard := pki.Certificate{Names: []string{"*." + fullName + "-headless." + release.namespace + ".svc"}}
 	release.createSecrets(release.namespace, map[string]secret{"peer": issue(peers, "peer", wildcard)})
 
-	release.install(bucket.values("journal").with(bucket.values("archive")...).with("mode=cluster,journal.token=prod,tls.secretName=tls,peerTLS.secretName=peer"))
+	release.install(bucket.values("journal").with(bucket.values("archive")...).with("mode=cluster,journal.token=prod,tls.secretName=store-tls,peerTLS.secretName=peer"))
 	release.scaleAndRoll(client)
 	release.uninstall()
 }

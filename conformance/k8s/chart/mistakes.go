@@ -3,9 +3,13 @@ package chart
 import (
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"conformance/harness/must"
+	"conformance/harness/nodes"
 )
 
 // plainMembers stop soon, because these parts count no failed requests while pods are replaced.
@@ -17,43 +21,43 @@ func (r *run) mistakes() {
 	address := clientAddress(release.namespace)
 
 	// The installation lacks its Secrets, and is repeated as an upgrade. That must still create the store.
-	release.values = shortWaits.with(plainMembers...).with(r.postgres().values...).with("journal.token=mistakes")
-	must.Get(r.helm(release.values, "install", releaseName, chartFolder, "--namespace", release.namespace))
+	r.site.Database().Create("mistakes")
+	release.startInstall(chartFolder, plainMembers.with(inDatabase("mistakes")...).with("journal.token=mistakes"))
 	must.Do(release.tryUpgrade())
-	release.createSecrets(release.namespace, r.postgres().secrets)
+	release.createDatabaseSecret()
 	release.awaitRollout()
 	r.putAndGet(address, nil)
 
 	// The next upgrade takes the permission to create a store away, and restarts nothing.
-	before := release.serverAddresses()
+	before := release.serverIDs()
 	release.upgrade("metrics.dashboard.enabled=true")
 	expect(!release.mayCreate(), "the pods may still create a store")
-	expect(maps.Equal(before, release.serverAddresses()), "the upgrade has replaced pods")
+	expect(maps.Equal(before, release.serverIDs()), "the upgrade has replaced pods")
 
 	expectRefusal("hosts in place of a cluster", release.tryUpgrade("mode=hosts,tls.enabled=true"), "install a second release")
 	expectRefusal("a file in place of a database", release.tryUpgrade(
 		"mode=single,replicas=1,journal.url=file,journal.token=,journal.credentialsSecret.name=,journal.caSecret.name="), "install a second release")
-	r.sql("CREATE DATABASE other OWNER meridian_secret")
-	mistyped := "journal.url=" + strings.TrimSuffix(postgresURL, "meridian") + "other"
+	r.site.Database().Create("other")
+	mistyped := "journal.url=" + postgresURL("other")
 	confirmation := confirmationIn(release.tryUpgrade(mistyped))
 	expectRefusal("a mistyped token, although confirmed", release.tryUpgrade("journal.token=mitsakes", confirmation), "another token is another store")
 
 	// The operator confirms the mistake. One pod is replaced and refuses to start, and the other goes on.
 	must.Do(release.tryUpgrade(mistyped, confirmation))
-	release.awaitRefusedStart()
+	release.awaitRefusedStart(emptyJournal)
 	r.expectGreeting(address, nil)
 	must.Get(r.helm(nil, "rollback", releaseName, "--namespace", release.namespace))
 	release.awaitRollout()
 
 	// The same database under another address is accepted once it is confirmed.
-	moved := "journal.url=" + strings.Replace(postgresURL, backendHost, backendHost+":"+postgresPort, 1)
+	moved := "journal.url=" + strings.Replace(postgresURL("mistakes"), nodes.DatabaseHost, nodes.DatabaseHost+":5432", 1)
 	release.upgrade(moved, confirmationIn(release.tryUpgrade(moved)))
 	r.expectGreeting(address, nil)
 
 	// An installation on a store that should exist does not create one either.
 	release.uninstall()
 	must.Get(r.helm(release.values.with("journal.create=false,journal.token=mitsakes"), "install", releaseName, chartFolder, "--namespace", release.namespace))
-	release.awaitRefusedStart()
+	release.awaitRefusedStart(emptyJournal)
 	expectRefusal("a permission by an upgrade", release.tryUpgrade("journal.create=true,journal.token=mitsakes"), "install it again with journal.create=true")
 	release.uninstall()
 	release.install(release.values.with("journal.create=false"))
@@ -65,8 +69,7 @@ func (r *run) mistakes() {
 func (r *run) gitOps() {
 	release := r.newRelease("gitops")
 	address := clientAddress(release.namespace)
-	release.createSecrets(release.namespace, r.postgres().secrets)
-	correct := shortWaits.with(plainMembers...).with(r.postgres().values...).with("journal.token=gitops")
+	correct := shortWaits.with(plainMembers...).with(release.ownDatabase()...).with("journal.token=gitops")
 	apply := func(v values) error {
 		manifest := must.Get(r.template(chartFolder, release.namespace, v, "--skip-tests"))
 		_, err := r.command(manifest, "kubectl", "apply", "--filename=-")
@@ -79,7 +82,7 @@ func (r *run) gitOps() {
 
 	// kubectl goes on after the object that is refused, so the pods do get the mistake.
 	expectRefusal("a mistyped token", apply(correct.with("journal.token=gitpos")), "immutable")
-	release.awaitRefusedStart()
+	release.awaitRefusedStart(emptyJournal)
 	r.expectGreeting(address, nil)
 	must.Do(apply(correct))
 	release.awaitRollout()
@@ -103,8 +106,7 @@ func confirmationIn(refusal error) string {
 // permission sees that the right to create a store ends with the first upgrade or the release, and that no rollback returns it.
 func (r *run) permission() {
 	release := r.newRelease("permission")
-	release.createSecrets(release.namespace, r.postgres().secrets)
-	release.install(plainMembers.with(r.postgres().values...).with("replicas=1,journal.token=permission"))
+	release.install(plainMembers.with(release.ownDatabase()...).with("replicas=1,journal.token=permission"))
 	expect(release.mayCreate(), "the installation has left no permission")
 
 	// This is what --rollback-on-failure does after a first upgrade that fails.
@@ -154,34 +156,29 @@ func (r *run) omissions() {
 
 // namesake installs the same values in a second namespace. Its pods join the store, and must not end those of the first.
 func (r *run) namesake() {
-	same := plainMembers.with(r.postgres().values...).with("replicas=1,journal.token=namesake")
+	r.site.Database().Create("namesake")
+	same := plainMembers.with(inDatabase("namesake")...).with("replicas=1,journal.token=namesake")
 	releases := []*release{r.newRelease("production"), r.newRelease("staging")}
 	for _, release := range releases {
-		release.createSecrets(release.namespace, r.postgres().secrets)
+		release.createDatabaseSecret()
 		release.install(same)
 	}
 
 	r.putAndGet(clientAddress("production"), nil)
 	r.expectGreeting(clientAddress("staging"), nil)
 	for _, release := range releases {
-		pod := release.kubelet.podsIn(release.namespace)[0]
-		expect(pod.Containers()[0].Exits == 0, "the pod in %s has ended", release.namespace)
+		release.expectCleanStops()
 		release.uninstall()
 	}
 }
 
-// awaitRefusedStart waits until a pod has found its journal empty and has ended, and the Service has only the other pods.
-func (r *release) awaitRefusedStart() {
-	r.await("a pod to refuse the empty journal", func() (bool, string) {
-		refused := false
-		ready := map[string]bool{}
-		for _, pod := range r.kubelet.podsIn(r.namespace) {
-			if strings.Contains(pod.Output(), "holds no cluster with the token") {
-				refused = true
-			} else if pod.Ready() {
-				ready[pod.Address] = true
-			}
-		}
-		return refused && r.proxies.serves(serviceName(fullName, r.namespace), ready), ""
+const emptyJournal = "holds no cluster with the token"
+
+// awaitRefusedStart waits until a pod has ended with these words, and the Service has only the other pods.
+func (r *release) awaitRefusedStart(words string) {
+	r.await("a pod to end with "+words, func() (bool, string) {
+		pods := r.servers()
+		refused := slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return !isReady(pod) && strings.Contains(r.output(pod), words) })
+		return refused && r.serves(slices.DeleteFunc(pods, func(pod corev1.Pod) bool { return !isReady(pod) })), ""
 	})
 }

@@ -47,6 +47,8 @@ var validValues = append(slices.Clone(firstValues),
 	someCluster.with("extraEnv[0].name=A,extraEnv[0].value=b,extraEnvFrom[0].secretRef.name=c,extraVolumes[0].name=d,extraVolumes[0].secret.secretName=d",
 		"extraVolumeMounts[0].name=d,extraVolumeMounts[0].mountPath=/d,topologySpreadConstraints[0].topologyKey=rack",
 		"topologySpreadConstraints[0].maxSkew=1,topologySpreadConstraints[0].whenUnsatisfiable=DoNotSchedule"),
+	someCluster.with("service.preferSameNode=false,affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack"),
+	values{"tls.enabled=false,extraFlags.initial-cluster-state=new"},
 	values{"mode=hosts"},
 	someHosts.with(monitored...).with("controller.enabled=true,certManager.issuerRef.name=corp,admin.allowedNames={admin,meridian-controller}"),
 	someHosts.with("certManager.enabled=false,tls.secretName=a,admin.secretName=b,controller.enabled=true,controller.secretName=c",
@@ -128,7 +130,10 @@ func (r *run) checkSelectors() {
 	for _, constraint := range server.Spec.TopologySpreadConstraints {
 		selectors[constraint.TopologyKey] = constraint.LabelSelector
 	}
-	expect(selectors[corev1.LabelTopologyZone] != nil, "the pods are not spread over zones")
+	for _, term := range server.Spec.Affinity.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution {
+		selectors[term.PodAffinityTerm.TopologyKey] = term.PodAffinityTerm.LabelSelector
+	}
+	expect(selectors[corev1.LabelTopologyZone] != nil && selectors[corev1.LabelHostname] != nil, "the pods are not spread over zones and nodes")
 
 	for name, spec := range selectors {
 		selector := must.Get(metav1.LabelSelectorAsSelector(spec))

@@ -3,18 +3,15 @@ package chart
 import (
 	"crypto/tls"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"conformance/harness/must"
-	"conformance/harness/options"
-	"conformance/harness/pods"
 	"conformance/harness/process"
 )
 
@@ -24,13 +21,12 @@ const lostEntries = 3
 // repair follows the manual after the database has gone back in time, when the last writes exist only in the pods' emptyDirs.
 func (r *run) repair() {
 	cluster := r.newRelease("repair")
-	cluster.createSecrets(cluster.namespace, r.postgres().secrets)
-	cluster.install(plainMembers.with(r.postgres().values...).with("journal.token=repair"))
+	cluster.install(plainMembers.with(cluster.ownDatabase()...).with("journal.token=repair"))
 	address := clientAddress(cluster.namespace)
 	cluster.loseWrites(func() {
 		r.putAndGet(address, nil)
-		for pod := range cluster.serverAddresses() {
-			r.expectGreeting(pod+":2379", nil)
+		for _, pod := range cluster.servers() {
+			r.expectGreeting(pod.Status.PodIP+":2379", nil)
 		}
 	})
 	cluster.expectNoEviction()
@@ -40,12 +36,10 @@ func (r *run) repair() {
 
 	// A host's catalogue has other flags than the host, and the archive's claim is mounted by a subPath.
 	service := r.newRelease("repair-hosts")
-	service.createSecrets(service.namespace, r.postgres().secrets)
 	service.createClaim("backups")
-	service.install(r.postgres().values.with("mode=hosts,replicas=1,shutdownDelaySeconds=0,journal.token=mended,certManager.enabled=true,archive.claimName=backups"))
-	admin := clientTLS(service.secret(fullName + "-admin-client"))
+	service.install(service.ownDatabase().with("mode=hosts,replicas=1,shutdownDelaySeconds=0,journal.token=mended,certManager.enabled=true,archive.claimName=backups"))
 	var client *tls.Config
-	service.loseWrites(func() { client = r.createAccount(service.namespace, admin, "late") })
+	service.loseWrites(func() { client = service.createAccount("late") })
 	service.repairFirstPod()
 	r.putAndGet(clientAddress(service.namespace), client)
 	service.uninstall()
@@ -53,8 +47,8 @@ func (r *run) repair() {
 
 // loseWrites puts back a dump of the database from before the writes, and waits until every pod has ended for that reason.
 func (r *release) loseWrites(write func()) {
-	dump := r.path("dump.sql")
-	connection := []string{"--host", r.path("meridian-postgres-" + postgresPort), "--port", postgresPort, "--username=postgres", "--dbname=meridian"}
+	dump := r.site.Path(r.namespace + ".sql")
+	connection := r.site.Database().Superuser(r.namespace)
 	must.Get(process.Run(r.ctx, "pg_dump", append(connection, "--clean", "--file", dump)...))
 	write()
 
@@ -64,45 +58,43 @@ func (r *release) loseWrites(write func()) {
 		return err == nil, fmt.Sprint(err)
 	})
 	r.await("the pods to end with exit code 3", func() (bool, string) {
-		goesOn := func(pod *pods.Pod) bool { return pod.Containers()[0].ExitCode != lostEntries }
-		return !slices.ContainsFunc(r.kubelet.podsIn(r.namespace), goesOn), ""
+		goesOn := func(pod corev1.Pod) bool {
+			last := pod.Status.ContainerStatuses[0].LastTerminationState.Terminated
+			return last == nil || last.ExitCode != lostEntries
+		}
+		return !slices.ContainsFunc(r.servers(), goesOn), ""
 	})
 }
 
 // expectNoEviction sees that the draining of a node would not take a pod's folder away now.
 func (r *release) expectNoEviction() {
 	r.await("the budget to see that no pod is ready", func() (bool, string) {
-		status := must.Get(r.client.PolicyV1().PodDisruptionBudgets(r.namespace).Get(r.ctx, fullName, metav1.GetOptions{})).Status
+		status := must.Get(r.cluster.PolicyV1().PodDisruptionBudgets(r.namespace).Get(r.ctx, fullName, metav1.GetOptions{})).Status
 		return status.CurrentHealthy == 0, status.String()
 	})
 	eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Name: fullName + "-0", Namespace: r.namespace}}
-	err := r.client.PolicyV1().RESTClient().Post().AbsPath("/api/v1/namespaces", r.namespace, "pods", eviction.Name, "eviction").
+	err := r.cluster.PolicyV1().RESTClient().Post().AbsPath("/api/v1/namespaces", r.namespace, "pods", eviction.Name, "eviction").
 		Body(eviction).MaxRetries(0).Do(r.ctx).Error()
 	expect(apierrors.IsTooManyRequests(err), "the eviction of a pod with the last copy was not refused: %v", err)
 }
 
 func (r *release) repairFirstPod() {
-	r.runRepair("--keep=member: goes on")
-	r.runRepair("repaired:", "--keep=member")
+	r.runScript("--keep=member: goes on", "deploy/helm/repair.sh NAMESPACE "+fullName+"-0")
+	r.runScript("repaired:", manual.Block("repair"))
 	r.awaitRollout()
 }
 
-// runRepair runs the chart's script, and then the container that it has added, until that prints the words. It fails whenever the
-// restarted server has the folder at that moment.
-func (r *release) runRepair(words string, flags ...string) {
-	name := fullName + "-0"
-	all := r.kubelet.podsIn(r.namespace)
-	pod := all[slices.IndexFunc(all, func(pod *pods.Pod) bool { return pod.Manifest.Name == name })]
+// runScript runs a call of recover.sh, and the command with which that says to read the result, which must have these words. As the
+// manual says, it does so again if the server that is being restarted had the folder at that moment.
+func (r *release) runScript(words, call string) {
+	for attempt := 1; ; attempt++ {
+		_, read, found := strings.Cut(r.follow(call), "Read the result with: ")
+		expect(found, "%s names no command to read its result", call)
 
-	script := process.Command(r.ctx, inRepository("deploy/helm/repair.sh"), append([]string{r.namespace, name}, flags...)...)
-	script.Env = append(script.Env, "HOME="+r.path("home"), "KUBECONFIG="+r.path("kubernetes", "admin.kubeconfig"),
-		"PATH="+filepath.Dir(options.Tool("kubectl"))+":"+os.Getenv("PATH"))
-	output, err := script.CombinedOutput()
-	expect(err == nil, "repair.sh: %v: %s", err, output)
-
-	added := must.Get(r.client.CoreV1().Pods(r.namespace).Get(r.ctx, name, metav1.GetOptions{})).Spec.EphemeralContainers
-	r.await("meridian repair", func() (bool, string) {
-		output, err := pod.RunEphemeral(r.ctx, added[len(added)-1])
-		return err == nil && strings.Contains(output, words), fmt.Sprint(err, output)
-	})
+		result := r.follow(read)
+		if strings.Contains(result, words) {
+			return
+		}
+		expect(attempt < 5 && strings.Contains(result, "in use"), "%s in %s has not said %q:\n%s", call, r.namespace, words, result)
+	}
 }

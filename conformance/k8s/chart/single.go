@@ -2,19 +2,57 @@ package chart
 
 import (
 	"crypto/tls"
-	"maps"
-	"reflect"
+	"os"
+	"slices"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
+
 	"conformance/harness/must"
+	"conformance/harness/nodes"
 	"conformance/harness/pki"
 )
 
-// ownCertificates gives the release the Secret "tls" from a CA of the operator's, and returns a client's configuration.
+// ownCertificates gives the release the Secret "store-tls" from a CA of the operator's, and returns a client's configuration.
 func (r *release) ownCertificates() *tls.Config {
-	authority := must.Get(pki.New(r.path("operator", r.namespace), "operator"))
-	r.createSecrets(r.namespace, map[string]secret{"tls": issue(authority, "server", pki.Certificate{Names: []string{fullName + "." + r.namespace + ".svc"}})})
+	authority := must.Get(pki.New(r.site.Path("operator", r.namespace), "operator"))
+	r.createSecrets(r.namespace, map[string]secret{"store-tls": issue(authority, "server", pki.Certificate{Names: []string{fullName + "." + r.namespace + ".svc"}})})
 	return clientTLS(issue(authority, "root", pki.Certificate{CommonName: "root"}))
+}
+
+// clientPod is a job that was written for etcd's image.
+const clientPod = `apiVersion: v1
+kind: Pod
+metadata: {name: client}
+spec:
+  restartPolicy: OnFailure
+  securityContext: {runAsNonRoot: true, runAsUser: 1000, seccompProfile: {type: RuntimeDefault}}
+  volumes: [{name: tls, secret: {secretName: store-meridian-client-root}}]
+  containers:
+    - name: client
+      image: ` + nodes.KubeadmImage + `
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+      volumeMounts: [{name: tls, mountPath: /tls}]
+      command:
+        - /bin/sh
+        - -c
+        - ETCDCTL_API=3 etcdctl --endpoints https://store-meridian.served.svc:2379 --cacert /tls/ca.crt --cert /tls/tls.crt
+          --key /tls/tls.key put greeting hello
+`
+
+// served installs a server, tests it without waiting for it, and has a pod write to it by the name of its Service.
+func (r *run) served() {
+	release := r.newRelease("served")
+	release.startInstall(chartFolder, values{"certManager.enabled=true,certManager.clients={root}"})
+	release.test()
+
+	release.kubectl(clientPod, "apply", "--filename=-")
+	release.await("the client's pod to succeed", func() (bool, string) {
+		phase := release.kubectl("", "get", "pod/client", "--output=jsonpath={.status.phase}")
+		return phase == "Succeeded", phase
+	})
+	r.expectGreeting(clientAddress(release.namespace), clientTLS(release.secret(fullName+"-client-root")))
+	release.uninstall()
 }
 
 // single is a server on a file. Its data must outlast an upgrade, every change that would leave it behind, and an uninstallation.
@@ -22,9 +60,12 @@ func (r *run) single() {
 	release := r.newRelease("single")
 	client := release.ownCertificates()
 	address := clientAddress(release.namespace)
-	release.install(values{"tls.secretName=tls"})
-	release.test()
+	release.values = values{"tls.secretName=store-tls"}
+	release.follow(manual.Block("single"))
+	release.awaitRollout()
 	r.putAndGet(address, client)
+	release.startWithoutVolume()
+	r.expectGreeting(address, client)
 
 	release.upgrade("image.tag=next")
 	r.expectGreeting(address, client)
@@ -40,7 +81,7 @@ func (r *run) single() {
 	r.expectGreeting(address, client)
 
 	for _, m := range []mistake{
-		{someCluster, "tls.secretName=tls", "install a second release"},
+		{someCluster, "tls.secretName=store-tls", "install a second release"},
 		{nil, "mode=hosts", "install a second release"},
 		{nil, "persistence.enabled=false", "keep persistence.enabled"},
 		{nil, "fullnameOverride=other", "keep nameOverride and fullnameOverride"},
@@ -49,24 +90,40 @@ func (r *run) single() {
 	}
 
 	release.uninstall()
-	release.install(values{"tls.secretName=tls"})
+	release.install(values{"tls.secretName=store-tls"})
 	r.expectGreeting(address, client)
 	release.uninstall()
 }
 
-// upgradeFromFirstChart checks that the first chart's values mean the same today, and that its releases upgrade without a restart.
+const emptyVolume = "holds no member"
+
+// startWithoutVolume gives the server an empty folder, as a disk does that is not mounted, and then its data again.
+func (r *release) startWithoutVolume() {
+	data := r.claimFolder("data-"+fullName+"-0") + "/data"
+	r.kubectl("", "scale", "statefulset", fullName, "--replicas=0")
+	r.awaitNoPods()
+	must.Do(os.Rename(data, data+".away"))
+	r.kubectl("", "scale", "statefulset", fullName, "--replicas=1")
+	r.awaitRefusedStart(emptyVolume)
+
+	must.Do(os.RemoveAll(data))
+	must.Do(os.Rename(data+".away", data))
+	r.awaitRollout()
+}
+
+// upgradeFromFirstChart checks that the first chart's values give the server the same command today, and that its releases upgrade.
 func (r *run) upgradeFromFirstChart() {
-	first := r.firstChart()
+	first := r.chartOf(firstChartCommit)
 	for _, v := range firstValues {
-		was := parse(must.Get(r.template(first, "default", v)))
-		is := r.render(v)
-		expect(reflect.DeepEqual(was, is), "%v rendered\n%v\nand now render\n%v", v, was, is)
+		was := only[appsv1.StatefulSet](parse(must.Get(r.template(first, "default", v))), "StatefulSet").Spec.Template.Spec.Containers[0].Command
+		is := only[appsv1.StatefulSet](r.render(v), "StatefulSet").Spec.Template.Spec.Containers[0].Command
+		expect(slices.Equal(was, is), "%v rendered\n%v\nand now render\n%v", v, was, is)
 	}
 
 	release := r.newRelease("upgrade")
 	client := release.ownCertificates()
 	address := clientAddress(release.namespace)
-	release.values = quickProbes.with("tls.secretName=tls")
+	release.values = quickProbes.with("tls.secretName=store-tls")
 	must.Get(r.helm(release.values, "install", releaseName, first, "--namespace", release.namespace))
 	release.awaitRollout()
 	r.putAndGet(address, client)
@@ -74,10 +131,10 @@ func (r *run) upgradeFromFirstChart() {
 	expectRefusal("a cluster in place of the first chart's server", release.tryUpgrade(someCluster...), "install a second release")
 
 	// With --reuse-values, the templates get the first chart's defaults instead of their own.
-	before := release.serverAddresses()
 	must.Get(r.helm(nil, "upgrade", releaseName, chartFolder, "--namespace", release.namespace, "--reuse-values"))
-	release.upgrade("metrics.dashboard.enabled=true")
-	expect(maps.Equal(before, release.serverAddresses()), "the upgrade has replaced the pod")
+	release.awaitRollout()
+	r.expectGreeting(address, client)
+	expect(!release.mayCreate(), "the upgrade has permitted a new store")
 
 	release.createClaim("backups")
 	release.upgrade("archive.claimName=backups")

@@ -1,7 +1,6 @@
-// Package kubeadm judges kubeadm's stacked control plane on a shared journal. The real kubeadm creates, joins, replaces, upgrades and
-// resets nodes that are namespaces, with the configuration and the commands of docs/deploy/kubernetes.md. On each node a stand-in for the kubelet
-// runs the member and a real kube-apiserver from kubeadm's manifests. A client writes throughout, and every step ends with the checks
-// of verdict.go. steps.go has the steps. With an etcd as -meridian, those that need a shared journal are left out. It needs root.
+// Package kubeadm carries out the manual's procedures for kubeadm on real nodes, with the configuration and the commands of its
+// pages. A client writes throughout, and every step ends with the checks of verdict.go. With an etcd as -meridian, the steps that
+// need Meridian are left out.
 package kubeadm
 
 import (
@@ -9,59 +8,82 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"log/slog"
-	"os"
 	"strings"
 	"time"
 
-	"k8s.io/klog/v2"
-
 	"conformance/harness/must"
+	"conformance/harness/nodes"
 	"conformance/harness/options"
-	"conformance/harness/pods"
-	"conformance/harness/process"
+)
+
+const (
+	manual    nodes.Page = "deploy/kubernetes.md"
+	migration nodes.Page = "operate/migrate.md"
+)
+
+// story begins without a node. Each of its steps goes on with the nodes that the one before has left.
+type story struct {
+	name  string
+	steps []step
+}
+
+type step struct {
+	name string
+	run  func(*site)
+	// needsMeridian marks what etcd cannot do.
+	needsMeridian bool
+}
+
+// The story "import" comes first, because the manual's commands have the addresses of a site's first three nodes.
+var stories = []story{{"import", importSteps}, {"single", singleSteps}, {"stacked", stackedSteps}}
+
+var (
+	require  = nodes.Require
+	replaced = nodes.Replaced
 )
 
 // Main is the area `kubeadm`.
-func Main(ctx context.Context) (err error) {
-	defer must.Return(&err)
-	only := flag.String("only", "", "after the first step, run only those whose name contains this")
-	keep := flag.Bool("keep", false, "keep the nodes' files and logs")
-	common := options.Parse(nil)
-	must.Do(pods.Isolate())
-
-	// client-go would report every connection that a step cuts.
-	klog.SetSlogLogger(slog.New(slog.DiscardHandler))
-
-	dir := must.Get(os.MkdirTemp("", "kubeadm-"))
-	if *keep {
-		log.Printf("the files are in %s", dir)
-	} else {
-		defer process.Discard(dir)
+func Main(ctx context.Context) error {
+	chosen := flag.String("story", "", "run only this one: import, single or stacked")
+	only := flag.String("only", "", "after a story's first step, run only those whose name contains this")
+	o := nodes.Flags()
+	o.Meridian = options.Parse(map[string]string{"story": "single"}).Meridian
+	o.Images = func(_ *nodes.Site, images *nodes.Images) {
+		images.AddEtcd()
+		images.Tag(nodes.KubeadmImage, repository+":"+nextTag)
 	}
 
-	version := must.Get(process.Run(ctx, common.Meridian, "--version"))
-	s := &site{ctx: ctx, dir: dir, binary: common.Meridian, isEtcd: !strings.Contains(strings.ToLower(version), "meridian")}
-	defer s.close()
-	s.open()
+	return nodes.Run(ctx, *o, func(around *nodes.Site) {
+		isEtcd := !strings.Contains(strings.ToLower(around.Command(o.Meridian, "--version")), "meridian")
+		told := 0
+		for _, story := range stories {
+			if *chosen == "" || *chosen == story.name {
+				tell(&site{Site: around, isEtcd: isEtcd}, story, *only)
+				told++
+			}
+		}
+		require(told > 0, "there is no story %q", *chosen)
+	})
+}
 
-	steps := fullSteps
-	if common.Quick {
-		steps = quickSteps
+func tell(s *site, story story, only string) {
+	if story.steps[0].needsMeridian && s.isEtcd {
+		return
 	}
-	for i, step := range steps {
-		if (step.needsJournal && s.isEtcd) || (i > 0 && !strings.Contains(step.name, *only)) {
+	s.writer = startWriter(s.Ctx, &s.admin)
+	defer func() { s.writer.stop() }()
+
+	for i, step := range story.steps {
+		if (step.needsMeridian && s.isEtcd) || (i > 0 && !strings.Contains(step.name, only)) {
 			continue
 		}
 		began := time.Now()
-		err := must.Try(func() { step.run(s) })
-		if ctx.Err() != nil {
-			return fmt.Errorf("%s: interrupted", step.name)
+		if err := must.Try(func() { step.run(s) }); err != nil {
+			must.Do(fmt.Errorf("%s: %s: %w", story.name, step.name, err))
 		}
-		if err != nil {
-			return fmt.Errorf("%s: %w\n%s", step.name, err, s.podLogs())
-		}
-		log.Printf("ok  %s (%v; %d writes so far)", step.name, time.Since(began).Round(time.Second), s.writer.count())
+		log.Printf("ok  %s: %s (%v; %d writes so far)", story.name, step.name, time.Since(began).Round(time.Second), s.writer.count())
 	}
-	return nil
+	for _, n := range s.Running() {
+		n.PowerOff()
+	}
 }

@@ -3,145 +3,131 @@ package kubeadm
 import (
 	"context"
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"k8s.io/client-go/kubernetes"
 
 	"conformance/harness/must"
-	"conformance/harness/options"
-	"conformance/harness/pods"
-	"conformance/harness/process"
+	"conformance/harness/nodes"
 )
 
-// site is everything around the nodes: their network, load balancer and database, and what their operator keeps.
+const (
+	dataDir    = "/var/lib/etcd"
+	manifest   = "/etc/kubernetes/manifests/etcd.yaml"
+	patchesDir = "/etc/kubernetes/patches"
+	// memberPods begins the names of the logs of a node's member.
+	memberPods = "kube-system_etcd-"
+)
+
+// site is the cluster of one story, and what its operator keeps.
 type site struct {
-	ctx    context.Context
-	dir    string
-	binary string
+	*nodes.Site
 	isEtcd bool
 
-	network  *pods.Network
-	balancer net.Listener
-	database *process.Process
-	writer   *writer
-
-	// config is the operator's kubeadm.yaml, and hasPatches tells whether the nodes get the manual's patch.
+	// config is the operator's ClusterConfiguration, and hasPatches tells whether the nodes get the manual's patch.
 	config     string
 	hasPatches bool
-	// adminConfig and certificateKey are what `kubeadm init` has left for the nodes that join.
-	adminConfig    []byte
-	certificateKey string
-	// admin calls the load balancer. It is nil while there is no cluster.
-	admin atomic.Pointer[kubernetes.Clientset]
 
-	// mu protects nodes, which only the goroutine of the steps changes.
-	mu sync.Mutex
-	// nodes are those whose kubelet runs, the oldest first.
-	nodes []*node
+	cluster *nodes.Cluster
+	// planes are the nodes of the control plane, the oldest first.
+	planes []*node
+	// admin is the writer's client, which calls the load balancer. It is nil while there is no cluster.
+	admin    atomic.Pointer[kubernetes.Clientset]
+	writer   *writer
+	workload *nodes.Workload
 }
 
-func (s *site) open() {
-	// PostgreSQL does not run as root, and must reach its folder.
-	must.Do(os.Chmod(s.dir, 0o755))
-	s.network = must.Get(pods.NewNetwork(filepath.Join(s.dir, "network")))
-	s.collectTools()
-	s.startBalancer()
-	s.startDatabase()
-	s.writer = startWriter(s.ctx, &s.admin)
+// node is a machine for the control plane.
+type node struct {
+	*nodes.Node
+	site *site
+}
 
-	s.config = fromManual("kubeadm.yaml")
-	if s.isEtcd {
-		s.config, _, _ = strings.Cut(s.config, "    extraArgs:")
+func (s *site) newNode(name string) *node { return s.equip(s.NewNode(name)) }
+
+// equip gives a machine the files that the operator brings along.
+func (s *site) equip(machine *nodes.Node) *node {
+	machine.Write(nodes.Home+"/pg-password", nodes.DatabasePassword+"\n")
+	machine.Write(nodes.Home+"/pg-ca.pem", s.Database().CA)
+	machine.Write(patchesDir+"/etcd.yaml", manual.Block("patch"))
+	return &node{Node: machine, site: s}
+}
+
+func (s *site) leave(n *node) {
+	s.planes = slices.DeleteFunc(slices.Clone(s.planes), func(other *node) bool { return other == n })
+	if len(s.planes) == 0 {
+		s.admin.Store(nil)
 	}
 }
 
-func (s *site) close() {
-	s.writer.stop()
-	for _, n := range s.running() {
-		s.halt(n)
-	}
-	if s.balancer != nil {
-		s.balancer.Close()
-	}
-	s.stopDatabase()
-	if s.network != nil {
-		s.network.Close()
-	}
+// lose switches a node off.
+func (s *site) lose(n *node) {
+	n.PowerOff()
+	s.leave(n)
 }
 
-// tools is the whole PATH of a node. It has no systemctl, so kubeadm cannot take this machine's services for the node's.
-func (s *site) tools() string { return filepath.Join(s.dir, "tools") }
+func (n *node) peerURL() string   { return "https://" + n.Address + ":2380" }
+func (n *node) clientURL() string { return "https://" + n.Address + ":2379" }
 
-func (s *site) collectTools() {
-	must.Do(os.Mkdir(s.tools(), 0o755))
-	for _, name := range []string{"kubeadm", "etcdctl"} {
-		must.Do(os.Symlink(options.Tool(name), filepath.Join(s.tools(), name)))
+// awaitReady waits for the node's member and API server.
+func (n *node) awaitReady() {
+	n.site.Eventually("the member of "+n.Name, func(context.Context) error {
+		_, err := n.page("/readyz")
+		return err
+	})
+	client := n.site.cluster.At(n.Node)
+	n.site.Eventually("the API server of "+n.Name, func(ctx context.Context) error {
+		return client.Discovery().RESTClient().Get().AbsPath("/readyz").Do(ctx).Error()
+	})
+}
+
+// page asks the port of the member's probes.
+func (n *node) page(path string) (string, error) {
+	client := http.Client{Timeout: requestLimit, Transport: &http.Transport{DialContext: n.Dial, DisableKeepAlives: true}}
+	response, err := client.Get("http://127.0.0.1:2381" + path)
+	if err != nil {
+		return "", err
 	}
-	for _, name := range []string{"awk", "cp", "install", "tar"} {
-		// A link through /etc/alternatives would be broken on a node, which has its own /etc.
-		program := must.Get(filepath.EvalSymlinks(must.Get(exec.LookPath(name))))
-		must.Do(os.Symlink(program, filepath.Join(s.tools(), name)))
+	defer response.Body.Close()
+
+	text, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s: %s", response.Status, text)
 	}
+	return string(text), err
 }
 
-// missingTag is that of an image which the operator has forgotten to load.
-const missingTag = "3.7.1-meridian.99.0.0"
-
-var storeImage = regexp.MustCompile(`^localhost/meridian/etcd:3\.7\.1-meridian\.[0-9.]+$`)
-
-// image stands for the images that are loaded on every node.
-func (s *site) image(name string) (pods.Image, error) {
-	switch {
-	case storeImage.MatchString(name) && !strings.HasSuffix(name, missingTag):
-		return pods.KubeadmImage(s.binary), nil
-	case strings.Contains(name, "/kube-apiserver:"):
-		return pods.Image{Programs: map[string]string{"/usr/local/bin/kube-apiserver": options.Tool("kube-apiserver")}}, nil
-	}
-	return pods.Image{}, fmt.Errorf("the image %s is not loaded", name)
+// awaitProgram waits until the node's member is Meridian, or until it is etcd.
+func (n *node) awaitProgram(isMeridian bool) {
+	n.site.Eventually(fmt.Sprintf("the member of %s to be Meridian: %v", n.Name, isMeridian), func(context.Context) error {
+		require(strings.Contains(must.Get(n.page("/metrics")), "\nmeridian_build_info") == isMeridian, "it is the other")
+		return nil
+	})
 }
 
-// running returns the nodes whose kubelet runs.
-func (s *site) running() []*node {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.nodes)
+// awaitEnd waits until the node has no process with this name.
+func (n *node) awaitEnd(program string) {
+	n.site.Eventually(program+" on "+n.Name+" to end", func(context.Context) error {
+		_, err := n.Try("! pgrep -x " + program)
+		return err
+	})
 }
 
-// boot starts the node's kubelet.
-func (s *site) boot(n *node) {
-	n.kubelet = startKubelet(s, n.Node)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.nodes = append(s.nodes, n)
+// awaitOutput waits until the pod of the node's member has printed these words.
+func (n *node) awaitOutput(words string) {
+	n.site.Eventually("the member of "+n.Name+" to say "+words, func(context.Context) error {
+		require(strings.Contains(n.Output(memberPods), words), "it has not")
+		return nil
+	})
 }
 
-// halt kills the node's kubelet and its pods.
-func (s *site) halt(n *node) {
-	s.mu.Lock()
-	s.nodes = slices.DeleteFunc(s.nodes, func(other *node) bool { return other == n })
-	s.mu.Unlock()
-
-	n.kubelet.stop()
-	n.kubelet.killPods()
-}
-
-// podLogs is the end of the output of every pod, for the report of a failure.
-func (s *site) podLogs() string {
-	var all strings.Builder
-	for _, n := range s.running() {
-		for _, component := range started {
-			if pod := n.kubelet.pod(component); pod != nil {
-				all.WriteString(pod.Tail(8))
-			}
-		}
-	}
-	return all.String()
+// withMemberStopped takes the node's manifest away for the time of a script.
+func (n *node) withMemberStopped(script string) {
+	n.Run("mv " + manifest + " etcd.yaml")
+	n.awaitEnd("etcd")
+	n.Run(script + "\nmv etcd.yaml " + manifest)
 }

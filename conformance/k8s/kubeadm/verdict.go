@@ -4,27 +4,34 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/tools/clientcmd"
 
 	"conformance/harness/must"
-	"conformance/harness/process"
 )
 
-// verify checks the running nodes: they take writes, each API server has all that were acknowledged, and their members are the whole
-// cluster and have the same contents.
+// verify checks the nodes of the control plane: they have all writes, and their members are the whole cluster and have the same
+// contents.
 func (s *site) verify() {
-	for _, n := range s.running() {
+	for _, n := range s.planes {
 		n.awaitReady()
 	}
+	s.verifyWrites()
+
+	store := s.planes[0].dialMember()
+	defer store.Close()
+	s.checkMembers(store)
+	s.checkHashes(store)
+}
+
+// verifyWrites sees that writes succeed, and that each API server has all that were acknowledged.
+func (s *site) verifyWrites() {
 	before := s.writer.count()
-	s.eventually("a further write", func(context.Context) error {
+	s.Eventually("a further write", func(context.Context) error {
 		if s.writer.count() == before {
 			return fmt.Errorf("still %d", before)
 		}
@@ -32,25 +39,27 @@ func (s *site) verify() {
 	})
 
 	acknowledged := s.writer.acknowledged()
-	for _, n := range s.running() {
+	for _, n := range s.planes {
 		found := n.configMaps()
 		for _, w := range acknowledged {
 			require(found[w.name] == w.resourceVersion, "%s was acknowledged with the resourceVersion %s, and %s has it with %q",
 				w.name, w.resourceVersion, n.Name, found[w.name])
 		}
 	}
+}
 
-	store := s.running()[0].dialMember()
-	defer store.Close()
-	s.checkMembers(store)
-	s.checkHashes(store)
+// requireNoWrites is for a new cluster, before its writer has started.
+func (n *node) requireNoWrites() {
+	for name := range n.configMaps() {
+		require(!strings.HasPrefix(name, "write-"), "the new cluster has %s of the old one", name)
+	}
 }
 
 // configMaps returns the resourceVersions by name, from the node's own API server and so from its own member.
 func (n *node) configMaps() map[string]string {
-	client := newClient(n.site.adminConfig, "https://"+n.Address+":6443")
+	client := n.site.cluster.At(n.Node)
 	versions := map[string]string{}
-	n.site.eventually("a list from "+n.Name, func(ctx context.Context) error {
+	n.site.Eventually("a list from "+n.Name, func(ctx context.Context) error {
 		list, err := client.CoreV1().ConfigMaps(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{})
 		if err != nil {
 			return err
@@ -65,7 +74,7 @@ func (n *node) configMaps() map[string]string {
 
 func (s *site) checkMembers(store *clientv3.Client) {
 	var expected []string
-	for _, n := range s.running() {
+	for _, n := range s.planes {
 		expected = append(expected, fmt.Sprintf("%s [%s] [%s] learner: false", n.Name, n.peerURL(), n.clientURL()))
 	}
 
@@ -80,7 +89,7 @@ func (s *site) checkMembers(store *clientv3.Client) {
 }
 
 func (s *site) members(store *clientv3.Client) (list *clientv3.MemberListResponse) {
-	s.eventually("the list of members", func(ctx context.Context) (err error) {
+	s.Eventually("the list of members", func(ctx context.Context) (err error) {
 		list, err = store.MemberList(ctx)
 		return err
 	})
@@ -90,7 +99,7 @@ func (s *site) members(store *clientv3.Client) (list *clientv3.MemberListRespons
 // checkHashes compares the members at one revision. Hashes can be compared only if no compaction lies between them.
 func (s *site) checkHashes(store *clientv3.Client) {
 	var hashes []uint32
-	s.eventually("the members' hashes", func(ctx context.Context) error {
+	s.Eventually("the members' hashes", func(ctx context.Context) error {
 		read, err := store.Get(ctx, "any key")
 		if err != nil {
 			return err
@@ -98,7 +107,7 @@ func (s *site) checkHashes(store *clientv3.Client) {
 
 		hashes = nil
 		compactions := map[int64]bool{}
-		for _, n := range s.running() {
+		for _, n := range s.planes {
 			answer, err := store.HashKV(ctx, n.clientURL(), read.Header.Revision)
 			if err != nil {
 				return err
@@ -130,27 +139,7 @@ func (n *node) memberID() uint64 {
 }
 
 func (n *node) dialMember() *clientv3.Client {
-	pki := n.path("/etc/kubernetes/pki/etcd")
+	pki := n.Path("/etc/kubernetes/pki/etcd")
 	files := transport.TLSInfo{TrustedCAFile: pki + "/ca.crt", CertFile: pki + "/healthcheck-client.crt", KeyFile: pki + "/healthcheck-client.key"}
 	return must.Get(clientv3.New(clientv3.Config{Endpoints: []string{n.clientURL()}, TLS: must.Get(files.ClientConfig()), Logger: zap.NewNop()}))
-}
-
-// newClient calls server, or the one in the kubeconfig if that is empty.
-func newClient(kubeconfig []byte, server string) *kubernetes.Clientset {
-	config := must.Get(clientcmd.RESTConfigFromKubeConfig(kubeconfig))
-	if server != "" {
-		config.Host = server
-	}
-	config.QPS = -1
-	return must.Get(kubernetes.NewForConfig(config))
-}
-
-// eventually repeats an attempt until it succeeds.
-func (s *site) eventually(what string, attempt func(context.Context) error) {
-	must.Do(process.Await(s.ctx, time.Minute, what, func(ctx context.Context) (bool, string) {
-		ctx, cancel := context.WithTimeout(ctx, requestLimit)
-		defer cancel()
-		err := attempt(ctx)
-		return err == nil, fmt.Sprint(err)
-	}))
 }

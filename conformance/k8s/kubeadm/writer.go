@@ -15,7 +15,11 @@ import (
 	"conformance/harness/process"
 )
 
-const writeInterval = 100 * time.Millisecond
+const (
+	writeInterval = 200 * time.Millisecond
+	// requestLimit is for requests that are repeated. An API server whose member is unavailable does not answer.
+	requestLimit = 10 * time.Second
+)
 
 // write is a ConfigMap whose creation was acknowledged.
 type write struct{ name, resourceVersion string }
@@ -66,10 +70,7 @@ func (w *writer) acknowledged() []write {
 
 func (w *writer) count() int { return len(w.acknowledged()) }
 
-// stop may be asked of nil.
 func (w *writer) stop() {
-	if w != nil {
-		w.cancel()
-		w.done.Wait()
-	}
+	w.cancel()
+	w.done.Wait()
 }

@@ -1,0 +1,127 @@
+package kubeadm
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"conformance/harness/must"
+	"conformance/harness/nodes"
+)
+
+// importSteps are those of "kubeadm with three nodes".
+var importSteps = []step{
+	{name: "init and join two nodes on etcd", run: (*site).createOnEtcd, needsMeridian: true},
+	{name: "import and cut over", run: (*site).importEtcd},
+	{name: "go to the ordinary manifest, and let kubeadm write it", run: (*site).handOver},
+	{name: "go back to etcd", run: (*site).goBack},
+}
+
+func (s *site) createOnEtcd() {
+	s.create(etcdConfig, "node-1", "node-2", "node-3")
+	s.workload = s.cluster.Deploy(s.planes[0].Node)
+}
+
+func (s *site) onEach(step func(*node)) { must.Do(must.Each(s.planes, len(s.planes), step)) }
+
+func (s *site) importEtcd() {
+	text := string(must.Get(os.ReadFile(nodes.InRepository("deploy/static-pod/import.yaml"))))
+	text = replaced(replaced(text, "--journal=JOURNAL", "--journal="+journalOfManual()), "-token=kubernetes", "-token=prod")
+	s.onEach(func(n *node) {
+		n.prepare()
+		n.Write(nodes.Home+"/import.yaml", text)
+		n.Run(migration.Block("stop-etcd") + migration.Block("member"))
+	})
+
+	first := s.planes[0]
+	variables := migration.Block("variables")
+	s.Eventually("three members", func(context.Context) error {
+		list := first.Run(variables + migration.Block("before"))
+		require(strings.Count(list, ":2479") == 3, "%s", list)
+		return nil
+	})
+	first.Run(variables + strings.TrimSpace(migration.Block("import")) + ` &>import.log &
+		until grep 'ready for --cut-over' import.log; do kill -0 $! || { cat import.log; exit 1; }; sleep 0.5; done
+		kill $!`)
+
+	s.installSSH(first)
+	asker := s.AskToWrite("the API servers", s.cluster.Clientset)
+	first.Run(variables + migration.Block("cut-over"))
+	log.Printf("writes during the cut-over: %v", asker.Finish())
+	s.verifyWrites()
+}
+
+// journalOfManual is the address in the manual's kubeadm.yaml.
+func journalOfManual() string {
+	var config struct {
+		Etcd struct {
+			Local struct {
+				ExtraArgs []struct{ Name, Value string }
+			}
+		}
+	}
+	must.Do(yaml.Unmarshal([]byte(manual.Block("kubeadm.yaml")), &config))
+	first := config.Etcd.Local.ExtraArgs[0]
+	require(first.Name == "journal", "the first flag in kubeadm.yaml is %s", first.Name)
+	return first.Value
+}
+
+// installSSH gives the node an `ssh -o OPTION ADDRESS COMMAND`, which has the judge run the command.
+func (s *site) installSSH(n *node) {
+	planes := s.planes
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		err := must.Try(func() {
+			target := slices.IndexFunc(planes, func(n *node) bool { return "/"+n.Address == request.URL.Path })
+			require(target >= 0, "no node has the address %s", request.URL.Path)
+			planes[target].Run(string(must.Get(io.ReadAll(request.Body))))
+		})
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+	})}
+	listener := must.Get(net.Listen("tcp", nodes.Gateway+":0"))
+	s.AtEnd(func() { server.Close() })
+	go server.Serve(listener)
+
+	n.Write("/usr/local/sbin/ssh", fmt.Sprintf("#!/bin/sh\nexec curl --silent --fail-with-body --data \"$4\" http://%s/$3\n", listener.Addr()))
+	n.Run("chmod +x /usr/local/sbin/ssh")
+}
+
+func (s *site) handOver() {
+	for _, n := range s.planes {
+		n.Run(migration.Block("ordinary"))
+		n.awaitProgram(true)
+		n.awaitReady()
+	}
+	s.verify()
+
+	s.upload(manual.Block("kubeadm.yaml") + "      - name: initial-cluster-state\n        value: existing\n")
+	n := s.planes[1]
+	n.Run(manual.Block("upgrade"))
+	require(strings.Contains(n.Read(manifest), "--retire-members-after=0"), "kubeadm has not written the manifest of %s", n.Name)
+	s.verify()
+}
+
+func (s *site) goBack() {
+	s.onEach(func(n *node) { n.Run(migration.Block("stop-api")) })
+	first := s.planes[0]
+	first.Run(migration.Block("variables") + migration.Block("snapshot"))
+	snapshot := first.Read(nodes.Home + "/back.db")
+
+	s.onEach(func(n *node) {
+		n.Write(nodes.Home+"/back.db", snapshot)
+		n.Run(migration.Block("back"))
+	})
+	s.onEach(func(n *node) { n.awaitProgram(false) })
+	s.verify()
+	s.upload(etcdConfig)
+	s.workload.Finish()
+}
