@@ -6,7 +6,8 @@
 #
 # The image has no shell and the server's container keeps ending, so `kubectl exec` cannot do that.
 # This adds an ephemeral container with the server's image, flags, variables and volumes. A restore
-# reads the release's archive. For hosts, both commands concern the catalogue.
+# reads the release's archive. For hosts, both commands concern the catalogue. The exit code is the
+# command's.
 set -eu
 
 fail() { echo "recover.sh: $*" >&2; exit 2; }
@@ -23,6 +24,16 @@ shift 3
 manifest=$(kubectl --namespace "$namespace" get pod "$pod" --output json)
 server=$(printf '%s' "$manifest" | jq '.spec.containers[] | select(.name == "meridian")')
 [ -n "$server" ] || fail "$pod has no container named meridian: name a pod of the chart's StatefulSet"
+
+# A pod that has served, or has saved its state and ended with 3, may have later writes than the archive.
+if [ "$command" = restore ] && ! printf '%s\n' "$@" | grep -qx -- --replace; then
+  selector=$(printf '%s' "$manifest" | jq --raw-output '.metadata.labels | with_entries(select(.key | test("^app.kubernetes.io/(name|instance)$")))
+    | to_entries | map("\(.key)=\(.value)") | join(",")')
+  pods=$(kubectl --namespace "$namespace" get pods --selector "$selector" --output json)
+  holders=$(printf '%s' "$pods" | jq --raw-output '[.items[] | select(any(.status.containerStatuses[]?; .name == "meridian"
+    and (.started or (.state.terminated // .lastState.terminated).exitCode == 3))) | .metadata.name] | join(", ")')
+  [ -z "$holders" ] || fail "nothing was restored, because $holders may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive"
+fi
 
 # An ephemeral container may not mount a subPath, so it gets such a volume whole, below /volumes.
 profile=$(mktemp)
@@ -77,7 +88,10 @@ IFS='
 kubectl --namespace "$namespace" debug "$pod" --container "$name" --image "$image" \
   --profile restricted --custom "$profile" -- meridian "$command" $flags "$@"
 
-# Until the container has started, it has no log.
-kubectl --namespace "$namespace" wait "pod/$pod" --timeout 2m \
-  --for "jsonpath={.status.ephemeralContainerStatuses[?(@.name==\"$name\")].containerID}" >/dev/null
-echo "Read the result with: kubectl --namespace $namespace logs --follow $pod --container $name"
+status="{.status.ephemeralContainerStatuses[?(@.name==\"$name\")]"
+await() { kubectl --namespace "$namespace" wait "pod/$pod" --timeout "$2" --for "jsonpath=$status.$1}" >/dev/null; }
+await containerID 5m
+echo "The command goes on if you leave. Read the result with: kubectl --namespace $namespace logs --follow $pod --container $name"
+kubectl --namespace "$namespace" logs --follow "$pod" --container "$name"
+await state.terminated.reason 24h
+exit "$(kubectl --namespace "$namespace" get pod "$pod" --output "jsonpath=$status.state.terminated.exitCode}")"

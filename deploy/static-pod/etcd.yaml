@@ -29,7 +29,7 @@ spec:
       image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
       imagePullPolicy: IfNotPresent
       command:
-        - sh
+        - /bin/sh
         - -c
         - |
           [ -e /var/lib/meridian/member ] || exit 0

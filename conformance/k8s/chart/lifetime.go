@@ -212,6 +212,7 @@ func (l *longLived) expectAllWrites() {
 // loseAllButArchive takes the pods with their folders, and the database or the volume. The pods stop in order, so that the archive
 // has their last writes.
 func (l *longLived) loseAllButArchive() {
+	l.expectNoRestore()
 	replicas := len(l.servers())
 	l.kubectl("", "scale", "statefulset", fullName, "--replicas=0")
 	l.awaitNoPods()

@@ -187,6 +187,10 @@ func (r *release) kubectl(input string, arguments ...string) string {
 
 // follow runs a block of the manual in a folder of its own, with the release's namespace as the current one.
 func (r *release) follow(commands string, variables ...string) string {
+	return must.Get(r.tryFollow(commands, variables...))
+}
+
+func (r *release) tryFollow(commands string, variables ...string) (string, error) {
 	const prepare = `cd "$(mktemp -d "$1/operator-XXXX")"
 ln -s "$2" deploy
 cp "$KUBECONFIG" kubeconfig
@@ -196,7 +200,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 `
 	script := prepare + strings.ReplaceAll(commands, "NAMESPACE", r.namespace)
 	arguments := append(variables, "bash", "-e", "-c", script, "bash", r.site.Dir, inRepository("deploy"), r.namespace)
-	return must.Get(r.command("", "env", arguments...))
+	return r.command("", "env", arguments...)
 }
 
 func (r *release) secret(name string) secret {

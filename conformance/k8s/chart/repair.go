@@ -30,6 +30,7 @@ func (r *run) repair() {
 		}
 	})
 	cluster.expectNoEviction()
+	cluster.expectNoRestore()
 	cluster.repairFirstPod()
 	r.expectGreeting(address, nil)
 	cluster.uninstall()
@@ -78,20 +79,24 @@ func (r *release) expectNoEviction() {
 	expect(apierrors.IsTooManyRequests(err), "the eviction of a pod with the last copy was not refused: %v", err)
 }
 
+// expectNoRestore is for a release whose pods have a store in their folders.
+func (r *release) expectNoRestore() {
+	_, err := r.tryFollow(manual.Block("restore"))
+	expectRefusal("a restore over the pods' own state", err, "may have later writes than the archive")
+}
+
 func (r *release) repairFirstPod() {
 	r.runScript("--keep=member: goes on", "deploy/helm/repair.sh NAMESPACE "+fullName+"-0")
 	r.runScript("repaired:", manual.Block("repair"))
 	r.awaitRollout()
 }
 
-// runScript runs a call of recover.sh, and the command with which that says to read the result, which must have these words. As the
-// manual says, it does so again if the server that is being restarted had the folder at that moment.
+// runScript runs a call of recover.sh, whose output must have these words. As the manual says, it does so again if the server that is
+// being restarted had the folder at that moment.
 func (r *release) runScript(words, call string) {
 	for attempt := 1; ; attempt++ {
-		_, read, found := strings.Cut(r.follow(call), "Read the result with: ")
-		expect(found, "%s names no command to read its result", call)
-
-		result := r.follow(read)
+		output, err := r.tryFollow(call)
+		result := fmt.Sprint(output, err)
 		if strings.Contains(result, words) {
 			return
 		}

@@ -35,9 +35,11 @@ spec:
       volumeMounts: [{name: tls, mountPath: /tls}]
       command:
         - /bin/sh
-        - -c
-        - ETCDCTL_API=3 etcdctl --endpoints https://store-meridian.served.svc:2379 --cacert /tls/ca.crt --cert /tls/tls.crt
-          --key /tls/tls.key put greeting hello
+        - -ec
+        - umask 077; ETCDCTL_API=3 etcdctl --endpoints https://store-meridian.served.svc:2379 --cacert /tls/ca.crt --cert /tls/tls.crt
+          --key /tls/tls.key put "$1" "$(printf '%(%F)T' -1)"
+        - job
+        - greeting
 `
 
 // served installs a server, tests it without waiting for it, and has a pod write to it by the name of its Service.

@@ -48,6 +48,7 @@ func (s *site) importEtcd() {
 		require(strings.Count(list, ":2479") == 3, "%s", list)
 		return nil
 	})
+	first.requireHarmless("step 5 before the import", migration.Block("ordinary"))
 	first.Run(variables + strings.TrimSpace(migration.Block("import")) + ` &>import.log &
 		until grep 'ready for --cut-over' import.log; do kill -0 $! || { cat import.log; exit 1; }; sleep 0.5; done
 		kill $!`)
@@ -57,6 +58,15 @@ func (s *site) importEtcd() {
 	first.Run(variables + migration.Block("cut-over"))
 	log.Printf("writes during the cut-over: %v", asker.Finish())
 	s.verifyWrites()
+}
+
+// requireHarmless runs commands at the wrong moment, in a shell that goes on after an error as an operator's does. They must fail, and
+// leave the manifests as they are.
+func (n *node) requireHarmless(what, commands string) {
+	const manifests = "grep -r . /etc/kubernetes/manifests /etc/kubernetes/aside | sort"
+	before := n.Run(manifests)
+	_, err := n.Try("set +e\n" + commands)
+	require(err != nil && n.Run(manifests) == before, "%s has succeeded, or has changed the manifests of %s", what, n.Name)
 }
 
 // journalOfManual is the address in the manual's kubeadm.yaml.
@@ -117,8 +127,10 @@ func (s *site) goBack() {
 	snapshot := first.Read(nodes.Home + "/back.db")
 
 	s.onEach(func(n *node) {
+		n.requireHarmless("the way back without the snapshot", "rm -f back.db\n"+migration.Block("back"))
 		n.Write(nodes.Home+"/back.db", snapshot)
 		n.Run(migration.Block("back"))
+		n.requireHarmless("the way back for a second time", migration.Block("back"))
 	})
 	s.onEach(func(n *node) { n.awaitProgram(false) })
 	s.verify()

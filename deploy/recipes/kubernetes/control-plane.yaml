@@ -1,47 +1,48 @@
-# The control plane of the tenant "shop", from nothing but this file, the controller and cert-manager.
-# docs/service/controller.md has the commands, which put in these three words:
+# The control plane of a tenant, from nothing but this file, the controller and cert-manager.
+# docs/service/controller.md has the commands, which put in these four words:
 #
+#   TENANT    the name of its namespace and of its account
 #   ADDRESS   the IP address of the load balancer, at which workers and administrators reach it
 #   REGISTRY  the registry of Kubernetes' images
 #   VERSION   their tag
 apiVersion: v1
 kind: Namespace
-metadata: {name: shop}
+metadata: {name: TENANT}
 ---
 apiVersion: meridian.internal/v1alpha1
 kind: Account
 metadata:
-  name: shop
+  name: TENANT
 spec:
-  secret: {namespace: shop, name: store}
+  secret: {namespace: TENANT, name: store}
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
-metadata: {namespace: shop, name: self-signed}
+metadata: {namespace: TENANT, name: self-signed}
 spec:
   selfSigned: {}
 ---
 # The tenant's CA signs its nodes and users. The store does not trust it.
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {namespace: shop, name: ca}
+metadata: {namespace: TENANT, name: ca}
 spec:
   secretName: ca
   isCA: true
-  commonName: shop
+  commonName: TENANT
   duration: 87600h
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
   issuerRef: {name: self-signed}
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
-metadata: {namespace: shop, name: ca}
+metadata: {namespace: TENANT, name: ca}
 spec:
   ca: {secretName: ca}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {namespace: shop, name: api-server}
+metadata: {namespace: TENANT, name: api-server}
 spec:
   secretName: api-server
   dnsNames: [localhost, kubernetes, kubernetes.default, kubernetes.default.svc]
@@ -53,7 +54,7 @@ spec:
 # The administrator's certificate. The parts of the control plane use it too, since they share a pod.
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {namespace: shop, name: admin}
+metadata: {namespace: TENANT, name: admin}
 spec:
   secretName: admin
   commonName: admin
@@ -65,7 +66,7 @@ spec:
 # Only its key is used, which signs the tokens of service accounts and so must never change.
 apiVersion: cert-manager.io/v1
 kind: Certificate
-metadata: {namespace: shop, name: tokens}
+metadata: {namespace: TENANT, name: tokens}
 spec:
   secretName: tokens
   commonName: tokens
@@ -75,19 +76,19 @@ spec:
 ---
 apiVersion: v1
 kind: ConfigMap
-metadata: {namespace: shop, name: kubeconfig}
+metadata: {namespace: TENANT, name: kubeconfig}
 data:
   config: |
     apiVersion: v1
     kind: Config
-    clusters: [{name: shop, cluster: {server: "https://localhost:6443", certificate-authority: /pki/admin/ca.crt}}]
+    clusters: [{name: TENANT, cluster: {server: "https://localhost:6443", certificate-authority: /pki/admin/ca.crt}}]
     users: [{name: admin, user: {client-certificate: /pki/admin/tls.crt, client-key: /pki/admin/tls.key}}]
-    contexts: [{name: shop, context: {cluster: shop, user: admin}}]
-    current-context: shop
+    contexts: [{name: TENANT, context: {cluster: TENANT, user: admin}}]
+    current-context: TENANT
 ---
 apiVersion: v1
 kind: Service
-metadata: {namespace: shop, name: control-plane}
+metadata: {namespace: TENANT, name: control-plane}
 spec:
   type: LoadBalancer
   loadBalancerIP: ADDRESS
@@ -96,7 +97,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {namespace: shop, name: control-plane}
+metadata: {namespace: TENANT, name: control-plane}
 spec:
   replicas: 1
   selector:
