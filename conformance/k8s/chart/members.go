@@ -17,7 +17,7 @@ var members = values{"mode=cluster,certManager.enabled=true,certManager.clients=
 
 // onPostgres is a cluster with all that production would have.
 func (r *run) onPostgres() {
-	release := r.newRelease("postgres")
+	release := r.newRelease("members")
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	release.createSecrets(release.namespace, map[string]secret{"keys": encryptionConfiguration("aesgcm: {keys: [{name: a, secret: " + key + "}]}")})
 	release.createClaim("backups")

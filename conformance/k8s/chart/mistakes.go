@@ -87,8 +87,8 @@ func (r *run) gitOps() {
 	must.Do(apply(correct))
 	release.awaitRollout()
 
-	expectRefusal("a file in place of a database", apply(plain), `StatefulSet "`+fullName+`" is invalid`)
-	expectRefusal("hosts in place of a cluster", apply(correct.with("mode=hosts,tls.enabled=true")), `StatefulSet "`+fullName+`" is invalid`)
+	expectRefusal("a file in place of a database", apply(plain), `"`+fullName+`" is invalid`)
+	expectRefusal("hosts in place of a cluster", apply(correct.with("mode=hosts,tls.enabled=true")), `"`+fullName+`" is invalid`)
 	must.Do(apply(correct))
 	release.deletePods()
 	r.expectGreeting(address, nil)

@@ -10,7 +10,7 @@ mkdir -p "$out"
 
 # Without optimisation, the first build takes a quarter of an hour of CPU.
 export CGO_ENABLED=0 GOGC=400
-export GOFLAGS="${GOFLAGS:-} -buildvcs=false -tags= '-gcflags=all=-N -l -dwarf=false' '-gcflags=k8s.io/...=-N -l -dwarf=false' -gcflags=std=-dwarf=false"
+export GOFLAGS="${GOFLAGS:-} -buildvcs=false -tags= '-gcflags=all=-N -l -dwarf=false' -gcflags=std=-dwarf=false"
 go test -c -vet=off -ldflags='-s -w' -o "$out/e2e.test" k8s.io/kubernetes/test/e2e
 go build -ldflags='-s -w' -o "$out/" github.com/onsi/ginkgo/v2/ginkgo k8s.io/sample-apiserver \
   k8s.io/kubernetes/test/images/agnhost k8s.io/kubernetes/test/images/nonewprivs

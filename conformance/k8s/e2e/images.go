@@ -25,8 +25,7 @@ func addImages(site *nodes.Site, images *nodes.Images) {
 	base := func() *nodes.Tree { return images.Busybox().Write("/etc/passwd", users).Write("/etc/group", groups) }
 	source := func(file string) string { return string(must.Get(os.ReadFile(suiteProgram("sources/" + file)))) }
 
-	// The shell of Debian's BusyBox drops the variables whose names it could not use itself.
-	busybox := base().Add("bash", "/bin/sh")
+	busybox := base()
 	busybox.Load(nodes.Config{Cmd: []string{"sh"}}, names["busybox"]...)
 	busybox.Load(nodes.Config{Cmd: []string{"sh"}, User: "1234"}, names["nonroot"]...)
 

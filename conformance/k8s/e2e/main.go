@@ -93,10 +93,10 @@ func judge(first, second, onEtcd results, leftOut map[string]string) error {
 		}
 	}
 
-	fmt.Printf("\n%-22s %8s %16s %8s %9s\n", "", "passed", "at second attempt", "failed", "left out")
+	fmt.Printf("\n%-22s %8s %18s %8s %9s\n", "", "passed", "at second attempt", "failed", "left out")
 	for _, group := range slices.Sorted(maps.Keys(counts)) {
 		c := counts[group]
-		fmt.Printf("%-22s %8d %17d %8d %9d\n", group, c.passed, c.again, c.failed, c.leftOut)
+		fmt.Printf("%-22s %8d %18d %8d %9d\n", group, c.passed, c.again, c.failed, c.leftOut)
 	}
 	if len(first) == 0 {
 		faults = append(faults, errors.New("no test has run"))

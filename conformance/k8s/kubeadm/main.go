@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"regexp"
 	"strings"
 	"time"
 
@@ -45,7 +46,7 @@ var (
 // Main is the area `kubeadm`.
 func Main(ctx context.Context) error {
 	chosen := flag.String("story", "", "run only this one: import, single or stacked")
-	only := flag.String("only", "", "after a story's first step, run only those whose name contains this")
+	only := flag.String("only", "", "after a story's first step, run only those whose name matches this expression")
 	o := nodes.Flags()
 	o.Meridian = options.Parse(map[string]string{"story": "single"}).Meridian
 	o.Images = func(_ *nodes.Site, images *nodes.Images) {
@@ -58,7 +59,7 @@ func Main(ctx context.Context) error {
 		told := 0
 		for _, story := range stories {
 			if *chosen == "" || *chosen == story.name {
-				tell(&site{Site: around, isEtcd: isEtcd}, story, *only)
+				tell(&site{Site: around, isEtcd: isEtcd}, story, must.Get(regexp.Compile(*only)))
 				told++
 			}
 		}
@@ -66,7 +67,7 @@ func Main(ctx context.Context) error {
 	})
 }
 
-func tell(s *site, story story, only string) {
+func tell(s *site, story story, only *regexp.Regexp) {
 	if story.steps[0].needsMeridian && s.isEtcd {
 		return
 	}
@@ -74,7 +75,7 @@ func tell(s *site, story story, only string) {
 	defer func() { s.writer.stop() }()
 
 	for i, step := range story.steps {
-		if (step.needsMeridian && s.isEtcd) || (i > 0 && !strings.Contains(step.name, only)) {
+		if (step.needsMeridian && s.isEtcd) || (i > 0 && !only.MatchString(step.name)) {
 			continue
 		}
 		began := time.Now()

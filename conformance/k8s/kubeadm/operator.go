@@ -13,7 +13,7 @@ const (
 	// etcdConfig is a cluster as kubeadm makes it by default.
 	etcdConfig = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n"
 	// shortWait is for a join beside a dead member that is still listed, for which kubeadm would wait two minutes.
-	shortWait = "timeouts: {etcdAPICall: 30s}\n"
+	shortWait = "timeouts: {etcdAPICall: 15s}\n"
 )
 
 func (n *node) prepare() { n.Run(manual.Block("prepare")) }

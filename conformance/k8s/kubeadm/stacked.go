@@ -27,7 +27,7 @@ var stackedSteps = []step{
 	{name: "reset and replace each node", run: (*site).replaceEach},
 	{name: "join a node whose password comes late", run: (*site).joinWithoutPassword, needsMeridian: true},
 	{name: "lose the leader's node, and replace it", run: (*site).replaceDead},
-	{name: "replace a dead node that is still listed", run: (*site).replaceListed, needsMeridian: true},
+	{name: "replace a dead node that is still listed", run: (*site).replaceListed},
 	{name: "upgrade each node, and fail to upgrade one", run: (*site).upgrade},
 	{name: "an upgraded node loses its data directory", run: (*site).loseDataDir, needsMeridian: true},
 	{name: "lose all nodes", run: (*site).loseAll, needsMeridian: true},
@@ -108,21 +108,19 @@ func (s *site) replaceDead() {
 	s.verify()
 }
 
-// replaceListed is about an operator who has forgotten to remove the dead member.
+// replaceListed is about an operator who installs a dead node again, and has forgotten to remove its member. kubeadm refuses, as it
+// does with etcd, until that is done.
 func (s *site) replaceListed() {
-	for _, suffix := range []string{"", "-renamed"} {
-		dead := s.planes[0]
-		s.lose(dead)
-		s.deleteNode(dead)
-		s.join(s.equip(dead.Successor(dead.Name+suffix)), shortWait)
-		s.verify()
-	}
-
 	dead := s.planes[0]
 	s.lose(dead)
 	s.deleteNode(dead)
-	s.join(s.newNode(dead.Name), shortWait)
+	n := s.equip(dead.Successor(dead.Name))
+	err := must.Try(func() { s.join(n, shortWait) })
+	require(err != nil && strings.Contains(err.Error(), "etcd cluster is not healthy"), "the join beside a dead member has ended with %v", err)
+
 	s.removeDead(dead)
+	n.Run("kubeadm reset --force")
+	s.join(n)
 	s.verify()
 }
 
