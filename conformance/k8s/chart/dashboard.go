@@ -24,7 +24,7 @@ func (r *run) dashboardMetrics() map[string]bool {
 		Data map[string]string `json:"data"`
 	}
 	names := map[string]bool{}
-	for _, text := range only[configMap](r.render(plain.with("metrics.dashboard.enabled=true")), "ConfigMap").Data {
+	for _, text := range only[configMap](r.render(plain.with("metrics.dashboard.enabled=true,persistence.enabled=false")), "ConfigMap").Data {
 		var dashboard struct {
 			Panels []struct{ Targets []struct{ Expr string } }
 		}

@@ -21,7 +21,8 @@ func (r *run) onPostgres() {
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	release.createSecrets(release.namespace, map[string]secret{"keys": encryptionConfiguration("aesgcm: {keys: [{name: a, secret: " + key + "}]}")})
 	release.createClaim("backups")
-	release.install(members.with(release.ownDatabase()...).with(monitored...).with("journal.token=prod,archive.claimName=backups,encryption.secretName=keys"))
+	release.install(members.with(release.ownDatabase()...).with(monitored...).with("journal.token=prod,archive.claimName=backups,encryption.secretName=keys",
+		"priorityClassName=system-cluster-critical,resources.requests.ephemeral-storage=1Gi"))
 	release.test()
 	release.expectSpread()
 

@@ -188,8 +188,8 @@ resources:
     cpu: 100m
     memory: 256Mi
     # A node that runs short of disk first evicts the pods that use more than they have requested.
-    # Without a volume, make this twice the size of the store.
-    ephemeral-storage: 1Gi
+    # Without a volume, also request ephemeral-storage, at twice the size of the store. There is no
+    # default, because a node that does not account for its disk would take no such pod.
 
 podAnnotations: {}
 podLabels: {}
