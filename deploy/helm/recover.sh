@@ -21,19 +21,13 @@ pod=$2
 command=$3
 shift 3
 
-manifest=$(kubectl --namespace "$namespace" get pod "$pod" --output json)
+kube() { kubectl --namespace "$namespace" "$@"; }
+given() { printf '%s\n' "$own_flags" | grep -qx -- "$1"; }
+own_flags=$(printf '%s\n' "$@")
+
+manifest=$(kube get pod "$pod" --output json)
 server=$(printf '%s' "$manifest" | jq '.spec.containers[] | select(.name == "meridian")')
 [ -n "$server" ] || fail "$pod has no container named meridian: name a pod of the chart's StatefulSet"
-
-# A pod that has served, or has saved its state and ended with 3, may have later writes than the archive.
-if [ "$command" = restore ] && ! printf '%s\n' "$@" | grep -qx -- --replace; then
-  selector=$(printf '%s' "$manifest" | jq --raw-output '.metadata.labels | with_entries(select(.key | test("^app.kubernetes.io/(name|instance)$")))
-    | to_entries | map("\(.key)=\(.value)") | join(",")')
-  pods=$(kubectl --namespace "$namespace" get pods --selector "$selector" --output json)
-  holders=$(printf '%s' "$pods" | jq --raw-output '[.items[] | select(any(.status.containerStatuses[]?; .name == "meridian"
-    and (.started or (.state.terminated // .lastState.terminated).exitCode == 3))) | .metadata.name] | join(", ")')
-  [ -z "$holders" ] || fail "nothing was restored, because $holders may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive"
-fi
 
 # An ephemeral container may not mount a subPath, so it gets such a volume whole, below /volumes.
 profile=$(mktemp)
@@ -61,8 +55,6 @@ flags=$(printf '%s' "$server" | jq --raw-output --arg command "$command" '
       | (.journal, .archive | strings) |= below($catalogue)
       | (.archive | strings | select($command == "restore" and startswith("file:"))) += "/\($catalogue).backup"
     else . end
-  # A restore into a shared journal has only temporary files, and must leave those of the pod alone.
-  | if $command == "restore" and .journal then .["data-dir"] = "/var/lib/meridian/scratch" else . end
   # The limit of the pod applies to an ephemeral container, which cannot see it.
   | .["memory-limit"] //= ([$server.resources.limits.memory // empty | bytes * 0.8 | floor] | first)
   | to_entries[]
@@ -72,26 +64,53 @@ flags=$(printf '%s' "$server" | jq --raw-output --arg command "$command" '
       ("--\(.key)=\(.value)"; split($mount.mountPath) | join("/volumes/\($mount.name)/\($mount.subPath)"))
   | if $command == "restore" then ltrimstr("--archive=") else . end')
 
-if [ "$command" = restore ] && ! printf '%s' "$server" | grep -q '"--archive='; then
-  fail "$pod has no archive to restore. If the release had one, repeat archive.url or archive.claimName in its values"
-fi
+# Runs Meridian in a pod of the release, prints its output, and returns its exit code.
+run_in() { # POD ARGUMENT...
+  target=$1
+  shift
+  # A container cannot be removed from a pod, so each run needs another name.
+  name=$1-$(kube get pod "$target" --output json | jq '.spec.ephemeralContainers | length + 1')
+  status="{.status.ephemeralContainerStatuses[?(@.name==\"$name\")]"
+  kube debug "$target" --container "$name" --image "$(printf '%s' "$server" | jq --raw-output .image)" \
+    --profile restricted --custom "$profile" -- meridian "$@" || return
+  kube wait "pod/$target" --timeout 5m --for "jsonpath=$status.containerID}" >/dev/null || return
 
-# A container cannot be removed from a pod, so each run needs another name.
-name=$command-$(printf '%s' "$manifest" | jq '.spec.ephemeralContainers | length + 1')
-image=$(printf '%s' "$server" | jq --raw-output .image)
+  echo "The command goes on if you leave. Read the result with: kubectl --namespace $namespace logs --follow $target --container $name"
+  kube logs --follow "$target" --container "$name" || return
+  kube wait "pod/$target" --timeout 24h --for "jsonpath=$status.state.terminated.reason}" >/dev/null || return
+  return "$(kube get pod "$target" --output "jsonpath=$status.state.terminated.exitCode}")"
+}
+
+# A store in a pod's folder may have later writes than the archive, and the pod would not serve the restored one.
+require_empty_folders() {
+  folder=$(printf '%s\n' "$flags" | sed -n 's/^--data-dir=//p')
+  selector=$(printf '%s' "$manifest" | jq --raw-output '.metadata.labels
+    | "app.kubernetes.io/name=\(.["app.kubernetes.io/name"]),app.kubernetes.io/instance=\(.["app.kubernetes.io/instance"])"')
+  pods=$(kube get pods --selector "$selector" --field-selector status.phase=Running --output name)
+  for each in $pods; do
+    echo "Looking at the folder of $each."
+    found=$(run_in "${each#pod/}" check "$folder" 2>&1) || true
+    case $found in
+      *"it is no data directory of Meridian"* | *"cannot use $folder: No such file"*) ;;
+      *) fail "nothing was restored, because $each may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive. \`meridian check\` there ends with: $(printf '%s\n' "$found" | tail -1)" ;;
+    esac
+  done
+}
+
+if [ "$command" = restore ]; then
+  printf '%s' "$server" | grep -q '"--archive=' ||
+    fail "$pod has no archive to restore. If the release had one, repeat archive.url or archive.claimName in its values"
+  given --replace || given --dry-run || require_empty_folders
+
+  # These have only temporary files, and must leave those of the pod alone.
+  if given --dry-run || printf '%s\n' "$flags" | grep -q '^--journal='; then
+    flags=$(printf '%s\n' "$flags" | sed 's|^--data-dir=.*|--data-dir=/var/lib/meridian/scratch|')
+  fi
+fi
 
 # Each line of $flags is one argument.
 set -f
 IFS='
 '
 # shellcheck disable=SC2086
-kubectl --namespace "$namespace" debug "$pod" --container "$name" --image "$image" \
-  --profile restricted --custom "$profile" -- meridian "$command" $flags "$@"
-
-status="{.status.ephemeralContainerStatuses[?(@.name==\"$name\")]"
-await() { kubectl --namespace "$namespace" wait "pod/$pod" --timeout "$2" --for "jsonpath=$status.$1}" >/dev/null; }
-await containerID 5m
-echo "The command goes on if you leave. Read the result with: kubectl --namespace $namespace logs --follow $pod --container $name"
-kubectl --namespace "$namespace" logs --follow "$pod" --container "$name"
-await state.terminated.reason 24h
-exit "$(kubectl --namespace "$namespace" get pod "$pod" --output "jsonpath=$status.state.terminated.exitCode}")"
+run_in "$pod" "$command" $flags "$@"

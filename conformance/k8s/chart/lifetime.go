@@ -232,6 +232,7 @@ func (l *longLived) loseAllButArchive() {
 }
 
 func (l *longLived) restore() {
+	l.runScript("reached revision", strings.TrimSpace(manual.Block("restore"))+" --dry-run")
 	l.runScript("ready:", manual.Block("restore"))
 	l.follow(manual.Block("restart"))
 	l.awaitRollout()

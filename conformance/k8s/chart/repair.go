@@ -30,7 +30,6 @@ func (r *run) repair() {
 		}
 	})
 	cluster.expectNoEviction()
-	cluster.expectNoRestore()
 	cluster.repairFirstPod()
 	r.expectGreeting(address, nil)
 	cluster.uninstall()
@@ -41,6 +40,7 @@ func (r *run) repair() {
 	service.install(service.ownDatabase().with("mode=hosts,replicas=1,shutdownDelaySeconds=0,journal.token=mended,certManager.enabled=true,archive.claimName=backups"))
 	var client *tls.Config
 	service.loseWrites(func() { client = service.createAccount("late") })
+	service.expectNoRestore()
 	service.repairFirstPod()
 	r.putAndGet(clientAddress(service.namespace), client)
 	service.uninstall()

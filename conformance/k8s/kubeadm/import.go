@@ -48,7 +48,7 @@ func (s *site) importEtcd() {
 		require(strings.Count(list, ":2479") == 3, "%s", list)
 		return nil
 	})
-	first.requireHarmless("step 5 before the import", migration.Block("ordinary"))
+	first.requireHarmless("step 5 before the import", variables+migration.Block("ordinary"))
 	first.Run(variables + strings.TrimSpace(migration.Block("import")) + ` &>import.log &
 		until grep 'ready for --cut-over' import.log; do kill -0 $! || { cat import.log; exit 1; }; sleep 0.5; done
 		kill $!`)
@@ -107,7 +107,7 @@ func (s *site) installSSH(n *node) {
 
 func (s *site) handOver() {
 	for _, n := range s.planes {
-		n.Run(migration.Block("ordinary"))
+		n.Run(migration.Block("variables") + migration.Block("ordinary"))
 		n.awaitProgram(true)
 		n.awaitReady()
 	}
@@ -121,13 +121,16 @@ func (s *site) handOver() {
 }
 
 func (s *site) goBack() {
-	s.onEach(func(n *node) { n.Run(migration.Block("stop-api")) })
+	s.planes[0].Run(migration.Block("variables") + migration.Block("snapshot"))
+	s.onEach(func(n *node) {
+		n.Run(migration.Block("stop-api"))
+		n.requireHarmless("the way back without a new snapshot", migration.Block("back"))
+	})
 	first := s.planes[0]
 	first.Run(migration.Block("variables") + migration.Block("snapshot"))
 	snapshot := first.Read(nodes.Home + "/back.db")
 
 	s.onEach(func(n *node) {
-		n.requireHarmless("the way back without the snapshot", "rm -f back.db\n"+migration.Block("back"))
 		n.Write(nodes.Home+"/back.db", snapshot)
 		n.Run(migration.Block("back"))
 		n.requireHarmless("the way back for a second time", migration.Block("back"))
