@@ -154,8 +154,8 @@ END
 # Normalizes a manifest by removing the intended differences from kubeadm's.
 normalize() {
   jq -S '.metadata |= {name, namespace, labels, annotations} | .spec.containers[0] |= (
-      del(.image, .securityContext, .command[0]) | .command |= sort | .volumeMounts |= map(del(.readOnly)))
-    | .spec.volumes |= map(select(.name != "other-data")) | .spec |= del(.initContainers, .restartPolicy,
+      del(.image, .securityContext, .command[0]) | .command |= sort | .volumeMounts |= map(del(.readOnly) | select(.name != "other-data")))
+    | .spec.volumes |= map(select(.name != "other-data")) | .spec |= del(.restartPolicy,
       .terminationGracePeriodSeconds, .dnsPolicy, .schedulerName) | del(.status)'
 }
 

@@ -22,29 +22,6 @@ spec:
   securityContext:
     seccompProfile:
       type: RuntimeDefault
-  # The manifest of release c723b8ad keeps the store in /var/lib/meridian. This one must not begin an
-  # empty store beside it.
-  initContainers:
-    - name: one-store
-      image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
-      imagePullPolicy: IfNotPresent
-      command:
-        - /bin/sh
-        - -c
-        - |
-          [ -e /var/lib/meridian/member ] || exit 0
-          echo "/var/lib/meridian holds a store. If it is this cluster's, run: mv -T /var/lib/meridian /var/lib/etcd"
-          echo "If it is that of a cluster which you have reset, delete it."
-          exit 1
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: [ALL]
-      volumeMounts:
-        - name: other-data
-          mountPath: /var/lib/meridian
-          readOnly: true
   containers:
     - name: etcd
       image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
@@ -104,6 +81,10 @@ spec:
       volumeMounts:
         - name: etcd-data
           mountPath: /var/lib/etcd
+        # The manifest of release c723b8ad keeps the store in /var/lib/meridian. Meridian begins no
+        # empty store while it sees one here. To take it over: mv /var/lib/meridian/* /var/lib/etcd/
+        - name: other-data
+          mountPath: /var/lib/etcd/data
         - name: etcd-certs
           mountPath: /etc/kubernetes/pki/etcd
           readOnly: true

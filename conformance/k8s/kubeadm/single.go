@@ -53,7 +53,7 @@ func (s *site) revert() {
 	s.workload.Finish()
 }
 
-// useOwnManifest also puts the store where the manifest of the last release has it, and follows the message of this one.
+// useOwnManifest also puts the store where the manifest of the last release has it, and follows this one's advice.
 func (s *site) useOwnManifest() {
 	n := s.planes[0]
 	s.reset(n)
@@ -71,9 +71,10 @@ func (s *site) useOwnManifest() {
 
 	n.Run("mv " + manifest + " etcd.yaml")
 	n.awaitEnd("meridian")
-	n.Run("mv -T /var/lib/etcd /var/lib/meridian; mv etcd.yaml " + manifest)
-	const remedy = "mv -T /var/lib/meridian /var/lib/etcd"
-	n.awaitOutput(remedy)
+	n.Run("rmdir /var/lib/etcd/data; mv -T /var/lib/etcd /var/lib/meridian; mv etcd.yaml " + manifest)
+	n.awaitOutput("holds no store, but")
+	const remedy = "mv /var/lib/meridian/* /var/lib/etcd/"
+	require(strings.Contains(n.Read(manifest), remedy), "the manifest lacks the remedy")
 	n.Run(remedy)
 	s.verify()
 
