@@ -26,7 +26,7 @@ func TestEveryAreaThatChecksHasAStep(t *testing.T) {
 		if a.Name == "cosmos-account" {
 			continue
 		}
-		expectStep(t, "(quick|full) "+a.Name+"$")
+		expectStep(t, "(quick|full|on_nodes) "+a.Name+"$")
 		if slices.Contains(inAccounts, a.Name) {
 			expectStep(t, "(quick|full) "+a.Name+" -account")
 		}

@@ -121,8 +121,8 @@ func (n *Node) Write(file, content string) {
 	must.Do(os.WriteFile(n.Path(file), []byte(content), 0o600))
 }
 
-// Enter is the command line that runs a program as root on the node, in Home.
-func (n *Node) Enter() []string {
+// enter is the command line that runs a program as root on the node, in Home.
+func (n *Node) enter() []string {
 	return []string{"nsenter", fmt.Sprint("--target=", n.init.Load().PID()), "--mount", "--net", "--uts", "--ipc",
 		"--pid=" + n.proc("ns/pid_for_children"), "env", "-i", "--chdir=" + Home, "PATH=" + path, "HOME=" + Home,
 		"KUBECONFIG=/etc/kubernetes/admin.conf", "COSMOS_DISABLE_IMDS=1", "NODE_IP=" + n.Address}
@@ -133,7 +133,7 @@ func (n *Node) Try(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(n.site.Ctx, process.Patient(2*time.Minute))
 	defer cancel()
 
-	words := append(n.Enter(), "bash", "-e", "-c", script)
+	words := append(n.enter(), "bash", "-e", "-c", script)
 	command := process.Command(ctx, words[0], words[1:]...)
 	command.WaitDelay = time.Second
 	output, err := command.CombinedOutput()
