@@ -225,8 +225,15 @@ async fn a_change_is_lossless_only_if_each_process_has_come_along_or_left_before
         if has_left_before {
             pair.until(0, "SELECT count(*) = 0 FROM pg_locks WHERE locktype = 'advisory'");
         }
+        let running = "split_part(name, '.', 1) FROM meridian_object \
+                       WHERE log LIKE '_registry' AND parts = 0";
+        let first = pair.ask(0, &format!("SELECT DISTINCT {running}"));
         let survivor = as_member(open(&pair).await);
         let before = survivor.lifetime().expect("a lifetime");
+        if has_left_before {
+            // Until the survivor has marked it, the writer would be counted in its place.
+            pair.until(0, &format!("SELECT '{first}' NOT IN (SELECT {running})"));
+        }
         until_registered(&pair, 1 + usize::from(!has_left_before));
 
         pair.detach_standby();
