@@ -146,7 +146,7 @@ service:
   # Further URLs to advertise, such as a load balancer's. Hosts put them into their certificates.
   externalUrls: []
   # On a shared journal and Kubernetes 1.34 or later, a client uses the pod on its own node if there
-  # is one. The loss of another node then does not cost it its connection.
+  # is one. It is then not sent to the pod of a node that has died.
   preferSameNode: true
 
 metrics:

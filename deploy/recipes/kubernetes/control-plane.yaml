@@ -113,7 +113,7 @@ spec:
         runAsUser: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-      # On the node of a host, the loss of another node does not cost the API server its connection.
+      # On the node of a host, the API server is not sent to the host of a node that has died.
       affinity:
         podAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
