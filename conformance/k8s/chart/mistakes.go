@@ -1,12 +1,14 @@
 package chart
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"conformance/harness/must"
 	"conformance/harness/nodes"
@@ -27,8 +29,9 @@ func (r *run) mistakes() {
 	release.createDatabaseSecret()
 	release.awaitRollout()
 	r.putAndGet(address, nil)
+	release.awaitEndOfPermission()
 
-	// The next upgrade takes the permission to create a store away, and restarts nothing.
+	// The next upgrade removes the Job, and restarts nothing.
 	before := release.serverIDs()
 	release.upgrade("metrics.dashboard.enabled=true")
 	expect(!release.mayCreate(), "the pods may still create a store")
@@ -79,9 +82,10 @@ func (r *run) gitOps() {
 	must.Do(apply(correct))
 	release.awaitRollout()
 	r.putAndGet(address, nil)
+	release.awaitEndOfPermission()
 
-	// kubectl goes on after the object that is refused, so the pods do get the mistake.
-	expectRefusal("a mistyped token", apply(correct.with("journal.token=gitpos")), "immutable")
+	// Each of these syncs renders the permission again.
+	must.Do(apply(correct.with("journal.token=gitpos,image.tag=next")))
 	release.awaitRefusedStart(emptyJournal)
 	r.expectGreeting(address, nil)
 	must.Do(apply(correct))
@@ -103,26 +107,41 @@ func confirmationIn(refusal error) string {
 	return regexp.MustCompile(`\w+\.replaces=[\w-]+`).FindString(refusal.Error())
 }
 
-// permission sees that the right to create a store ends with the first upgrade or the release, and that no rollback returns it.
+// permission sees that the right to create a store ends by itself, or else with the first upgrade, and that no rollback returns it.
 func (r *run) permission() {
 	release := r.newRelease("permission")
 	release.install(plainMembers.with(release.ownDatabase()...).with("replicas=1,journal.token=permission"))
-	expect(release.mayCreate(), "the installation has left no permission")
+	release.awaitEndOfPermission()
 
-	// This is what --rollback-on-failure does after a first upgrade that fails.
+	// This is what --rollback-on-failure does after a first upgrade that fails. The Job of revision 1 must not hide the result.
 	must.Do(release.tryUpgrade("image.repository=missing"))
+	release.kubectl("", "create", "quota", "no-pods", "--hard=pods=0")
 	must.Get(r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace))
 	expect(!release.mayCreate(), "the rollback has brought the permission back")
-	release.awaitRollout()
 	release.uninstall()
+	release.kubectl("", "delete", "quota", "no-pods")
 
-	must.Get(r.helm(release.values, "install", releaseName, chartFolder, "--namespace", release.namespace))
-	release.uninstall()
-	expect(!release.mayCreate(), "the permission has outlasted the release")
+	for _, end := range []func(){
+		func() { release.follow(manual.Block("end-permission")) },
+		func() { must.Do(release.tryUpgrade()) },
+	} {
+		release.install(release.values.with("firstStartJob=false"))
+		expect(release.mayCreate(), "a new installation has no permission")
+		expect(!strings.Contains(release.kubectl("", "get", "roles"), fullName), "there is a Role without the Job")
+		end()
+		expect(!release.mayCreate(), "the pods may still create a store")
+		release.uninstall()
+	}
 }
 
+// mayCreate tells what a server would be told that started now.
 func (r *release) mayCreate() bool {
-	return strings.Contains(r.kubectl("", "get", "configmaps"), "first-start")
+	start := must.Get(r.cluster.CoreV1().ConfigMaps(r.namespace).Get(r.ctx, fullName+"-start", metav1.GetOptions{})).Data
+	return cmp.Or(start["STATE_ONCE_CREATED"], start["ETCD_INITIAL_CLUSTER_STATE"]) != "existing"
+}
+
+func (r *release) awaitEndOfPermission() {
+	r.await("the permission to create a store to end", func() (bool, string) { return !r.mayCreate(), "" })
 }
 
 // omissions are upgrades that forget a value. No pod is needed, because the chart looks only at the StatefulSet.

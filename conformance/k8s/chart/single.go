@@ -47,6 +47,7 @@ func (r *run) served() {
 	release := r.newRelease("served")
 	release.startInstall(chartFolder, values{"certManager.enabled=true,certManager.clients={root}"})
 	release.test()
+	expect(!release.mayCreate(), "the server may still create a store")
 
 	release.kubectl(clientPod, "apply", "--filename=-")
 	release.await("the client's pod to succeed", func() (bool, string) {

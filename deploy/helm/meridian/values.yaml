@@ -19,10 +19,14 @@ journal:
   # The CA of the database or object store, if it is not a public one. `key` defaults to ca.crt.
   caSecret: {name: "", key: ""}
   # Whether the installation may create the store. An upgrade never does. Set it to false when you
-  # install on a store that exists, and after the first sync of Argo CD.
+  # install on a store that exists.
   create: true
   # Confirms a change of url. The upgrade that is refused without it tells you the value.
   replaces: ""
+
+# Whether a Job ends the permission of journal.create once a pod is ready. The Job has a Role, so
+# turn it off if you may not create one. You must then end the permission yourself.
+firstStartJob: true
 
 archive:
   # An s3://, az:// or gs:// address, with Secrets as for the journal.

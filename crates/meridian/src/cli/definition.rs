@@ -13,8 +13,9 @@ use crate::commands::contract::{Job, Purpose, Sources, Subcommand, UsageError, p
 use crate::commands::output::OutputFlags;
 use crate::commands::remote_flags::RemoteFlags;
 use crate::commands::{
-    account, backup, check, completion, cosmos, dashboard, doctor, drill, hosts, import, man,
-    moves, probe, repair, restore, revert, rollback, salvage, status, test_backend, version,
+    account, backup, check, completion, cosmos, dashboard, doctor, drill, first_start, hosts,
+    import, man, moves, probe, repair, restore, revert, rollback, salvage, status, test_backend,
+    version,
 };
 
 /// Every subcommand, in the order of `meridian -h`. A new one needs a line here, and nothing else
@@ -38,6 +39,7 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<probe::ProbeFlags>("probe", Other),
     Entry::new::<test_backend::TestBackendFlags>("test-backend", Other),
     Entry::new::<cosmos::CosmosFlags>("cosmos", Other),
+    Entry::new::<first_start::FirstStartFlags>("first-start", Other),
     Entry::new::<completion::CompletionFlags>("completion", Other),
     Entry::new::<man::ManFlags>("man", Other),
     Entry::new::<version::VersionFlags>("version", Other),

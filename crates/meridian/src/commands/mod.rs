@@ -18,6 +18,7 @@ mod directory;
 pub(crate) mod doctor;
 pub(crate) mod drill;
 mod findings;
+pub(crate) mod first_start;
 pub(crate) mod hosts;
 pub(crate) mod import;
 mod layout;

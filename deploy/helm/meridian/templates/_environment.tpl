@@ -14,12 +14,12 @@
 {{- end }}
 
 {{- if include "meridian.isGuarded" . }}
-{{- /* Overrides "existing" from envFrom, but only for the store that first-start.yaml names. */}}
+{{- /* Overrides the value from envFrom, as first-start.yaml explains. */}}
 - name: ETCD_INITIAL_CLUSTER_STATE
   valueFrom:
     configMapKeyRef:
-      name: {{ include "meridian.fullname" . }}-first-start
-      key: {{ include "meridian.storeId" . }}
+      name: {{ include "meridian.fullname" . }}-start
+      key: STATE_ONCE_CREATED
       optional: true
 {{- end }}
 

@@ -47,18 +47,6 @@ true
 {{- end -}}
 {{- end -}}
 
-{{/*
-Whether the pods refuse to begin an empty store without the permission of first-start.yaml. That is
-so wherever the data is meant to outlast a pod, unless the values of a single server decide it.
-*/}}
-{{- define "meridian.isGuarded" -}}
-{{- $overridden := hasKey (.Values.extraFlags | default dict) "initial-cluster-state" -}}
-{{- range .Values.extraEnv -}}
-{{- $overridden = or $overridden (eq .name "ETCD_INITIAL_CLUSTER_STATE") -}}
-{{- end -}}
-{{ if and (or (include "meridian.isShared" .) (include "meridian.hasClaim" .)) (not $overridden) }}true{{ end }}
-{{- end -}}
-
 {{/* Stands for the store that the values name. */}}
 {{- define "meridian.storeId" -}}
 {{ list (include "meridian.journal" .) ((.Values.journal).token | default "") | toJson | sha256sum | trunc 12 | print "store-" }}

@@ -1,60 +1,65 @@
 {{- /*
-Decides whether a pod may create a store. Pods start with --initial-cluster-state=existing, from the
-first ConfigMap, and so refuse an empty journal or volume. The second overrides that with "new", but
-only for the journal and token of the installation:
+Decides whether a pod may create a store. The ConfigMap gives --initial-cluster-state, which is "new"
+at the installation. Once a pod is ready, the Job adds the key STATE_ONCE_CREATED, which overrides
+that with "existing". The kubelet reads both at each start of a container, so no pod is replaced.
 
-* Its key stands for those two, and a pod looks only for the key of its own.
-* Under Helm it is a hook. That is no part of a revision, so no rollback brings it back.
-* A tool that renders every revision as an installation, as Argo CD does, would make a hook anew at
-  every sync. There it is an ordinary object, and immutable, so that a sync cannot add the key of a
-  mistyped journal.
+The chart never renders that key. Helm, Argo CD and kubectl leave alone what they have not written,
+so no rollback or sync brings the permission back, and it goes with the release.
 */ -}}
+{{- $name := include "meridian.fullname" . }}
 {{- if include "meridian.isGuarded" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
 data:
-  ETCD_INITIAL_CLUSTER_STATE: existing
+  ETCD_INITIAL_CLUSTER_STATE: {{ if include "meridian.mayCreate" . }}new{{ else }}existing{{ end }}
+{{- end }}
 
-{{- /* Even an empty list is an answer, and `helm template` gets none. */}}
-{{- $underHelm := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
-{{- if and .Release.IsInstall (.Values.journal).create }}
+{{- if include "meridian.hasFirstStartJob" . }}
+{{- $pod := include "meridian.firstStartPod" . }}
 ---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- /* A Job's pod cannot be changed, so another pod needs another Job. */}}
+  {{- include "meridian.metadata" (list . (sha256sum $pod | trunc 4 | print "-start-")) | nindent 2 }}
+spec:
+  backoffLimit: 1000000
+  template:
+    {{- $pod | nindent 4 }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ quote $name }}], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-start], verbs: [patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-start}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-start, namespace: {{ quote .Release.Namespace }}}
+{{- end }}
+
+{{- if lookup "v1" "ConfigMap" .Release.Namespace (print $name "-first-start") }}
+---
+# The pods of chart c723b8ad take their permission from this ConfigMap, also after a rollback. Helm
+# deletes it to make room for this hook, and then the hook.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "meridian.metadata" (list . "-first-start") | nindent 2 }}
   annotations:
-    {{- if $underHelm }}
-    helm.sh/hook: pre-install
-    helm.sh/hook-delete-policy: before-hook-creation
-    {{- else }}
-    # If this cannot be applied, Argo CD stops before it touches the pods.
-    argocd.argoproj.io/sync-wave: "-1"
-    {{- end }}
-immutable: true
-data:
-  {{ include "meridian.storeId" . }}: new
-{{- end }}
-
-{{- if $underHelm }}
-{{- $events := list "post-delete" }}
-{{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "meridian.fullname" .) | dig "status" "readyReplicas" 0 }}
-{{- if not (.Values.journal).create }}
-{{- $events = concat $events (list "pre-install" "pre-upgrade") }}
-{{- else if $ready }}
-{{- /* Not before, so that an installation that lacked a Secret can be repeated as an upgrade. */}}
-{{- $events = append $events "pre-upgrade" }}
-{{- end }}
----
-# Helm deletes the permission to make room for this hook, and then the hook. That restarts no pod.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "meridian.metadata" (list . "-first-start") | nindent 2 }}
-  annotations:
-    helm.sh/hook: {{ join "," $events }}
+    helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-{{- end }}
 {{- end }}

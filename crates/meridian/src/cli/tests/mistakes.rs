@@ -14,6 +14,7 @@ fn a_mistake_gets_advice_and_the_exit_code_of_its_command() {
         ("--name n status", 1, "\"status\" is not a valid flag"),
         ("--data-dri d", 2, "did you mean --data-dir?"),
         ("--endpoints h:1", 2, "flag provided but not defined: -endpoints"),
+        ("first-start store", 2, "works only in a pod"),
         ("probe --fast", 1, "unknown flag --fast"),
         ("ETCDCTL_ENDPOINTS=h:1 probe", 1, "give a URL"),
         ("probe --endpoints=", 1, "give a URL"),

@@ -28,6 +28,13 @@ spec:
         - meridian
         - probe
         - http://{{ include "meridian.fullname" . }}-metrics.{{ .Release.Namespace }}.svc:{{ .Values.metrics.port }}/readyz
+      {{- if include "meridian.mayCreate" . }}
+      # The container cannot start without this key, so the test fails while a new store is permitted.
+      env:
+        - name: STATE_ONCE_CREATED
+          valueFrom:
+            configMapKeyRef: {name: {{ include "meridian.fullname" . }}-start, key: STATE_ONCE_CREATED}
+      {{- end }}
       securityContext:
         {{- toYaml .Values.securityContext | nindent 8 }}
 {{- end }}
