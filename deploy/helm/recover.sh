@@ -86,13 +86,19 @@ require_empty_folders() {
   folder=$(printf '%s\n' "$flags" | sed -n 's/^--data-dir=//p')
   selector=$(printf '%s' "$manifest" | jq --raw-output '.metadata.labels
     | "app.kubernetes.io/name=\(.["app.kubernetes.io/name"]),app.kubernetes.io/instance=\(.["app.kubernetes.io/instance"])"')
+  # Nothing can run in a pod that has not started, and its claim may hold a store all the same.
+  unseen=$(kube get pods --selector "$selector" --field-selector status.phase!=Running --output json |
+    jq --raw-output '[.items[] | select(any(.spec.volumes[]; .name == "data" and .persistentVolumeClaim)).metadata.name] | join(", ")')
+  [ -z "$unseen" ] ||
+    fail "nothing was restored, because the folder of $unseen cannot be seen while that pod does not run: get it to start, or give up its claim as docs/deploy/helm.md#restore-from-the-archive describes"
+
   pods=$(kube get pods --selector "$selector" --field-selector status.phase=Running --output name)
   for each in $pods; do
     echo "Looking at the folder of $each."
     found=$(run_in "${each#pod/}" check "$folder" 2>&1) || true
     case $found in
       *"it is no data directory of Meridian"* | *"cannot use $folder: No such file"*) ;;
-      *) fail "nothing was restored, because $each may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive. \`meridian check\` there ends with: $(printf '%s\n' "$found" | tail -1)" ;;
+      *) fail "nothing was restored, because the folder of $each is not empty, and may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive. The report on that folder ends with: $(printf '%s\n' "$found" | tail -1)" ;;
     esac
   done
 }

@@ -81,8 +81,9 @@ spec:
       volumeMounts:
         - name: etcd-data
           mountPath: /var/lib/etcd
-        # The manifest of release c723b8ad keeps the store in /var/lib/meridian. Meridian begins no
-        # empty store while it sees one here. To take it over: mv /var/lib/meridian/* /var/lib/etcd/
+        # The manifest of release c723b8ad keeps the store in /var/lib/meridian. Meridian neither
+        # begins a store nor converts an etcd's while it sees one here. To take it over, move any
+        # files of etcd away, and run: mv /var/lib/meridian/* /var/lib/etcd/
         - name: other-data
           mountPath: /var/lib/etcd/data
         - name: etcd-certs

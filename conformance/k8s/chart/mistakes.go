@@ -1,14 +1,12 @@
 package chart
 
 import (
-	"cmp"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"conformance/harness/must"
 	"conformance/harness/nodes"
@@ -118,12 +116,22 @@ func (r *run) permission() {
 	release.kubectl("", "create", "quota", "no-pods", "--hard=pods=0")
 	must.Get(r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace))
 	expect(!release.mayCreate(), "the rollback has brought the permission back")
+
+	// This one may fail on the Job, which cannot be replaced, after it has replaced other objects.
+	_, err := r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace, "--force-replace", "--server-side=false")
+	expect(!release.mayCreate(), "the forced rollback has brought the permission back; its error: %v", err)
+	must.Get(r.helm(nil, "uninstall", releaseName, "--namespace", release.namespace, "--keep-history"))
+	must.Get(r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace))
+	expect(!release.mayCreate(), "the rollback of the uninstallation has brought the permission back")
 	release.uninstall()
 	release.kubectl("", "delete", "quota", "no-pods")
 
 	for _, end := range []func(){
 		func() { release.follow(manual.Block("end-permission")) },
-		func() { must.Do(release.tryUpgrade()) },
+		func() {
+			must.Do(release.tryUpgrade())
+			must.Get(r.helm(nil, "rollback", releaseName, "1", "--namespace", release.namespace))
+		},
 	} {
 		release.install(release.values.with("firstStartJob=false"))
 		expect(release.mayCreate(), "a new installation has no permission")
@@ -136,8 +144,8 @@ func (r *run) permission() {
 
 // mayCreate tells what a server would be told that started now.
 func (r *release) mayCreate() bool {
-	start := must.Get(r.cluster.CoreV1().ConfigMaps(r.namespace).Get(r.ctx, fullName+"-start", metav1.GetOptions{})).Data
-	return cmp.Or(start["STATE_ONCE_CREATED"], start["ETCD_INITIAL_CLUSTER_STATE"]) != "existing"
+	permission := r.kubectl("", "get", "configmap", fullName+"-permission", "--ignore-not-found", "--output=jsonpath={.data}")
+	return permission != "" && !strings.Contains(permission, "STATE_ONCE_CREATED")
 }
 
 func (r *release) awaitEndOfPermission() {

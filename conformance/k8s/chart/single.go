@@ -93,7 +93,9 @@ func (r *run) single() {
 	}
 
 	release.uninstall()
-	release.install(values{"tls.secretName=store-tls"})
+	release.startInstall(chartFolder, values{"tls.secretName=store-tls"})
+	expect(!release.mayCreate(), "an installation on the claim of an earlier one may create a store")
+	release.awaitRollout()
 	r.expectGreeting(address, client)
 	release.uninstall()
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ var importSteps = []step{
 	{name: "import and cut over", run: (*site).importEtcd},
 	{name: "go to the ordinary manifest, and let kubeadm write it", run: (*site).handOver},
 	{name: "go back to etcd", run: (*site).goBack},
+	{name: "import again", run: (*site).importAgain},
 }
 
 func (s *site) createOnEtcd() {
@@ -43,21 +45,36 @@ func (s *site) importEtcd() {
 
 	first := s.planes[0]
 	variables := migration.Block("variables")
-	s.Eventually("three members", func(context.Context) error {
-		list := first.Run(variables + migration.Block("before"))
-		require(strings.Count(list, ":2479") == 3, "%s", list)
-		return nil
-	})
+	s.awaitThreeMembers()
 	first.requireHarmless("step 5 before the import", variables+migration.Block("ordinary"))
-	first.Run(variables + strings.TrimSpace(migration.Block("import")) + ` &>import.log &
-		until grep 'ready for --cut-over' import.log; do kill -0 $! || { cat import.log; exit 1; }; sleep 0.5; done
-		kill $!`)
+	first.importUntilReady()
 
 	s.installSSH(first)
 	asker := s.AskToWrite("the API servers", s.cluster.Clientset)
 	first.Run(variables + migration.Block("cut-over"))
 	log.Printf("writes during the cut-over: %v", asker.Finish())
 	s.verifyWrites()
+}
+
+func (s *site) awaitThreeMembers() {
+	s.Eventually("three members", func(context.Context) error {
+		list := s.planes[0].Run(migration.Block("variables") + migration.Block("before"))
+		require(strings.Count(list, ":2479") == 3, "%s", list)
+		return nil
+	})
+}
+
+func (n *node) importUntilReady() {
+	n.Run(migration.Block("variables") + strings.TrimSpace(migration.Block("import")) + ` &>import.log &
+		until grep 'ready for --cut-over' import.log; do kill -0 $! || { cat import.log; exit 1; }; sleep 0.5; done
+		kill $!`)
+}
+
+// importAgain uses the first migration's import.yaml. That migration's store would refuse the import, and wait for port 2379.
+func (s *site) importAgain() {
+	s.onEach(func(n *node) { n.Run(migration.Block("member")) })
+	s.awaitThreeMembers()
+	s.planes[0].importUntilReady()
 }
 
 // requireHarmless runs commands at the wrong moment, in a shell that goes on after an error as an operator's does. They must fail, and
@@ -113,8 +130,9 @@ func (s *site) handOver() {
 	}
 	s.verify()
 
-	s.upload(manual.Block("kubeadm.yaml") + "      - name: initial-cluster-state\n        value: existing\n")
 	n := s.planes[1]
+	token := regexp.MustCompile(`prod-\d+`).FindString(n.Read(manifest))
+	s.upload(replaced(manual.Block("kubeadm.yaml"), "value: prod", "value: "+token) + "      - name: initial-cluster-state\n        value: existing\n")
 	n.Run(manual.Block("upgrade"))
 	require(strings.Contains(n.Read(manifest), "--retire-members-after=0"), "kubeadm has not written the manifest of %s", n.Name)
 	s.verify()

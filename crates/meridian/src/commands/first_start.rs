@@ -19,7 +19,7 @@ Examples:
 /// End a Helm release's permission to create a store
 ///
 /// The chart runs this in a Job. It waits until a pod of the StatefulSet is ready, and then notes
-/// in the ConfigMap NAME-start that the store exists. From then on, a pod that finds no store does
+/// in the ConfigMap NAME-permission that the store exists. From then on, a pod that finds no store does
 /// not start. The command works only in a pod, whose service account it uses.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -31,11 +31,22 @@ pub(crate) struct FirstStartFlags {
     /// The release's namespace
     #[arg(long, value_name = "NAME", default_value = "default")]
     namespace: String,
+
+    /// Only fail if a server with this container's variables could create a store
+    #[arg(long)]
+    check: bool,
 }
 
 /// What `meridian first-start` is asked to do.
 #[derive(Debug)]
-pub(crate) struct Arguments {
+pub(crate) enum Arguments {
+    End(Release),
+    Check { name: String, may_create: bool },
+}
+
+/// A release, and the way to its objects.
+#[derive(Debug)]
+pub(crate) struct Release {
     api: ApiServer,
     namespace: String,
     name: String,
@@ -50,18 +61,33 @@ impl Subcommand for FirstStartFlags {
             let value = found.map(|(_, value)| value.to_string_lossy());
             value.ok_or_else(|| format!("{name} is not set: this command works only in a pod"))
         };
+        if self.check {
+            let may_create = variable("ETCD_INITIAL_CLUSTER_STATE")? != "existing";
+            return Ok(Arguments::Check { name: self.name, may_create });
+        }
+
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let api = ApiServer::new(&host, &variable("KUBERNETES_SERVICE_PORT")?)?;
-        Ok(Arguments { api, namespace: self.namespace, name: self.name })
+        Ok(Arguments::End(Release { api, namespace: self.namespace, name: self.name }))
     }
 }
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
-        console.say(&format!("Waiting until a pod of {} is ready.", self.name));
-        match block_on(self.end_permission()) {
+        let ended = match self {
+            Self::End(release) => {
+                console.say(&format!("Waiting until a pod of {} is ready.", release.name));
+                block_on(release.end_permission())
+            }
+            Self::Check { may_create: false, .. } => Ok(()),
+            Self::Check { name, .. } => Err(format!(
+                "see why the release's Job has not finished, or once they are ready, delete the \
+                 ConfigMap {name}-permission"
+            )),
+        };
+        match ended {
             Ok(()) => {
-                let text = "The store exists, and the pods can no longer create one.\n";
+                let text = "The pods can no longer create a store.\n";
                 console.result(text, &json!({ "status": "ended" }));
                 0
             }
@@ -73,7 +99,7 @@ impl Job for Arguments {
     }
 }
 
-impl Arguments {
+impl Release {
     async fn end_permission(&self) -> Result<(), String> {
         let Self { api, namespace, name } = self;
 
@@ -86,11 +112,9 @@ impl Arguments {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        let settings = format!("/api/v1/namespaces/{namespace}/configmaps/{name}-start");
+        // If the ConfigMap is gone, so is the permission.
+        let permission = format!("/api/v1/namespaces/{namespace}/configmaps/{name}-permission");
         let note = json!({ "data": { "STATE_ONCE_CREATED": "existing" } });
-        match api.patch(&settings, &note).await? {
-            Some(_) => Ok(()),
-            None => Err(format!("there is no ConfigMap {name}-start")),
-        }
+        api.patch(&permission, &note).await.map(drop)
     }
 }

@@ -237,6 +237,10 @@ fn on_file(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start, 
     }
 
     let start = match (facts.etcd, facts.files) {
+        // The store next to it may be what was restored or imported from this etcd long ago.
+        (Etcd::Database, _) if let Some(store) = &facts.neighbour => {
+            return Err(Refusal::BesideStore(store.clone()));
+        }
         (Etcd::Database | Etcd::HalfConverted, _) if !member.is_hosted => Start::Convert,
         (Etcd::None, Files::Journal) => Start::Resume,
         (Etcd::None, Files::None) if role.is_none() => match (&facts.neighbour, member.founding) {

@@ -69,10 +69,11 @@ impl DataDir {
     }
 
     /// The unit, the image and the chart keep the store in the folder `data` of their volume, and
-    /// one is easily taken for the other.
+    /// one is easily taken for the other. The static pod sees such a volume as its own `data`.
     fn neighbour(&self) -> Option<PathBuf> {
         let above = if self.path.ends_with("data") { self.path.parent() } else { None };
-        let mut neighbours = [self.path.join("data")].into_iter().chain(above.map(Path::to_owned));
+        let below = ["data", "data/data"].map(|folder| self.path.join(folder));
+        let mut neighbours = below.into_iter().chain(above.map(Path::to_owned));
         neighbours.find(|path| Self::at(path).has_role() && Self::at(path).has_segments())
     }
 }

@@ -117,6 +117,7 @@ fn a_member_with_a_file_journal() {
         segments damaged           | serve                 | refuse Damaged
         etcd                       | serve                 | Convert
         etcd                       | serve existing        | Convert
+        etcd neighbour             | serve                 | refuse BesideStore
         etcd archive-used          | serve                 | refuse ArchiveUsed
         etcd                       | serve hosted          | refuse Etcd
         half-converted remains     | serve                 | Convert

@@ -14,13 +14,7 @@
 {{- end }}
 
 {{- if include "meridian.isGuarded" . }}
-{{- /* Overrides the value from envFrom, as first-start.yaml explains. */}}
-- name: ETCD_INITIAL_CLUSTER_STATE
-  valueFrom:
-    configMapKeyRef:
-      name: {{ include "meridian.fullname" . }}-start
-      key: STATE_ONCE_CREATED
-      optional: true
+{{ include "meridian.stateEnv" . }}
 {{- end }}
 
 {{- with include "meridian.location.s3Secret" $journal | default (include "meridian.location.s3Secret" $archive) }}
@@ -73,7 +67,6 @@
 {{ toYaml . }}
 {{- end }}
 {{- if include "meridian.isGuarded" . }}
-- configMapRef:
-    name: {{ include "meridian.fullname" . }}-start
+{{ include "meridian.stateEnvFrom" . }}
 {{- end }}
 {{- end -}}

@@ -11,15 +11,48 @@ so wherever the data is meant to outlast a pod, unless the values of a single se
 {{- end -}}
 
 {{/*
-Whether this revision permits a new store. An upgrade only passes on a permission that is unused, so
-that an installation which lacked a Secret or an image can be repeated as an upgrade.
+Whether this revision permits a new store. An installation does, unless an earlier release has left
+its volume: one that looks empty is then more likely not mounted. An upgrade only passes on a
+permission that is unused, so that an installation which lacked a Secret can be repeated as one.
 */}}
 {{- define "meridian.mayCreate" -}}
 {{- $name := include "meridian.fullname" . -}}
-{{- $start := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-start") | dig "data" dict -}}
-{{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 -}}
-{{- $isUnused := and (eq (get $start "ETCD_INITIAL_CLUSTER_STATE") "new") (not (hasKey $start "STATE_ONCE_CREATED")) (not $ready) -}}
-{{ if and (include "meridian.isGuarded" .) (.Values.journal).create (or .Release.IsInstall $isUnused) }}true{{ end }}
+{{- if not (and (include "meridian.isGuarded" .) (.Values.journal).create) -}}
+{{- else if .Release.IsInstall -}}
+  {{- if not (include "meridian.formerClaim" .) }}true{{ end -}}
+{{- else -}}
+  {{- $permission := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-permission") | dig "data" dict -}}
+  {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 -}}
+  {{- if and $permission (not (hasKey $permission "STATE_ONCE_CREATED")) (not $ready) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The name of the first pod's claim, if a StatefulSet has made it before. One made by hand lacks the label. */}}
+{{- define "meridian.formerClaim" -}}
+{{- if include "meridian.hasClaim" . -}}
+  {{- $name := printf "data-%s-0" (include "meridian.fullname" .) -}}
+  {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name -}}
+  {{- $isKept := not (dig "metadata" "deletionTimestamp" "" $claim) -}}
+  {{- if and $isKept (dig "metadata" "labels" "app.kubernetes.io/instance" "" $claim) }}{{ $name }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The sources of --initial-cluster-state, for envFrom and for env. The last one that has it wins. */}}
+{{- define "meridian.stateEnvFrom" -}}
+- configMapRef: {name: {{ include "meridian.fullname" . }}-start}
+- configMapRef: {name: {{ include "meridian.fullname" . }}-permission, optional: true}
+{{- end -}}
+
+{{- define "meridian.stateEnv" -}}
+- name: ETCD_INITIAL_CLUSTER_STATE
+  valueFrom:
+    configMapKeyRef: {name: {{ include "meridian.fullname" . }}-permission, key: STATE_ONCE_CREATED, optional: true}
+{{- end -}}
+
+{{/* What a container takes that only makes a few requests. A namespace with a quota admits none without it. */}}
+{{- define "meridian.smallResources" -}}
+requests: {cpu: 10m, memory: 32Mi}
+limits: {cpu: 100m, memory: 128Mi}
 {{- end -}}
 
 {{- define "meridian.hasFirstStartJob" -}}
@@ -53,8 +86,7 @@ spec:
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       command: [meridian, first-start, --namespace, {{ quote .Release.Namespace }}, {{ include "meridian.fullname" . | quote }}]
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {cpu: 500m, memory: 128Mi}
+        {{- include "meridian.smallResources" . | nindent 8 }}
       securityContext:
         {{- toYaml .Values.securityContext | nindent 8 }}
 {{- end -}}

@@ -1,19 +1,54 @@
 {{- /*
-Decides whether a pod may create a store. The ConfigMap gives --initial-cluster-state, which is "new"
-at the installation. Once a pod is ready, the Job adds the key STATE_ONCE_CREATED, which overrides
-that with "existing". The kubelet reads both at each start of a container, so no pod is replaced.
+Decides whether a pod may create a store. Pods start with --initial-cluster-state=existing, from the
+first ConfigMap. The second, which only an installation makes, overrides that with "new". Once a pod
+is ready, the Job adds the key STATE_ONCE_CREATED to it, which overrides both. The kubelet reads them
+at each start of a container, so no pod is replaced.
 
-The chart never renders that key. Helm, Argo CD and kubectl leave alone what they have not written,
-so no rollback or sync brings the permission back, and it goes with the release.
+* Under Helm the permission is a hook. That is no part of a revision, so no rollback touches it.
+* A tool that renders every revision as an installation, as Argo CD does, would make a hook anew at
+  every sync. There it is an ordinary object, whose added key a sync leaves alone.
 */ -}}
 {{- $name := include "meridian.fullname" . }}
+{{- /* Even an empty list is an answer, and `helm template` gets none. */}}
+{{- $underHelm := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
 {{- if include "meridian.isGuarded" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
 data:
-  ETCD_INITIAL_CLUSTER_STATE: {{ if include "meridian.mayCreate" . }}new{{ else }}existing{{ end }}
+  ETCD_INITIAL_CLUSTER_STATE: existing
+{{- end }}
+
+{{- if and .Release.IsInstall (include "meridian.mayCreate" .) }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "meridian.metadata" (list . "-permission") | nindent 2 }}
+  {{- if $underHelm }}
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-delete-policy: before-hook-creation
+  {{- end }}
+data:
+  ETCD_INITIAL_CLUSTER_STATE: new
+{{- end }}
+
+{{- if $underHelm }}
+{{- /* The pods of chart c723b8ad take their permission from the second, also after a rollback. */}}
+{{- range $suffix := list "-permission" "-first-start" }}
+{{- $isKept := and (eq $suffix "-permission") (include "meridian.mayCreate" $) }}
+---
+# Helm deletes the permission to make room for this hook, and then the hook. That restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "meridian.metadata" (list $ $suffix) | nindent 2 }}
+  annotations:
+    helm.sh/hook: {{ if not $isKept }}pre-install,pre-upgrade,{{ end }}post-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
 {{- end }}
 
 {{- if include "meridian.hasFirstStartJob" . }}
@@ -40,7 +75,7 @@ metadata:
   {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ quote $name }}], verbs: [get]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-start], verbs: [patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-permission], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -49,17 +84,4 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-start}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-start, namespace: {{ quote .Release.Namespace }}}
-{{- end }}
-
-{{- if lookup "v1" "ConfigMap" .Release.Namespace (print $name "-first-start") }}
----
-# The pods of chart c723b8ad take their permission from this ConfigMap, also after a rollback. Helm
-# deletes it to make room for this hook, and then the hook.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "meridian.metadata" (list . "-first-start") | nindent 2 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}

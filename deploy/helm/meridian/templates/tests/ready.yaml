@@ -28,13 +28,22 @@ spec:
         - meridian
         - probe
         - http://{{ include "meridian.fullname" . }}-metrics.{{ .Release.Namespace }}.svc:{{ .Values.metrics.port }}/readyz
-      {{- if include "meridian.mayCreate" . }}
-      # The container cannot start without this key, so the test fails while a new store is permitted.
-      env:
-        - name: STATE_ONCE_CREATED
-          valueFrom:
-            configMapKeyRef: {name: {{ include "meridian.fullname" . }}-start, key: STATE_ONCE_CREATED}
-      {{- end }}
+      resources:
+        {{- include "meridian.smallResources" . | nindent 8 }}
       securityContext:
         {{- toYaml .Values.securityContext | nindent 8 }}
+    {{- if include "meridian.isGuarded" . }}
+    - name: permission
+      image: {{ include "meridian.image" . | quote }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      command: [meridian, first-start, --check, {{ include "meridian.fullname" . | quote }}]
+      envFrom:
+        {{- include "meridian.stateEnvFrom" . | nindent 8 }}
+      env:
+        {{- include "meridian.stateEnv" . | nindent 8 }}
+      resources:
+        {{- include "meridian.smallResources" . | nindent 8 }}
+      securityContext:
+        {{- toYaml .Values.securityContext | nindent 8 }}
+    {{- end }}
 {{- end }}
