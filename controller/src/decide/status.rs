@@ -83,7 +83,7 @@ impl Outcome {
         self.secret_ready()?;
 
         let View { name, state, .. } = view;
-        if ["failed", "waiting", "unplaced", "leaderless", "filling"].contains(&state.as_str()) {
+        if ["failed", "waiting", "unplaced", "leaderless", "filling", "suspended"].contains(&state.as_str()) {
             let message = format!("the account is {state}: see 'meridian account show {name}'");
             return Err(Problem::new(Reason::NotServing, message));
         }

@@ -13,6 +13,7 @@ use rcgen::{
 
 use crate::id::AccountId;
 use crate::record::{KeyPair, Secret};
+use crate::serial::Serial;
 
 /// The lifetime of a CA, and so the longest one of a certificate.
 pub const MAX_VALIDITY: Duration = Duration::from_hours(100 * 365 * 24);
@@ -21,8 +22,12 @@ pub const MAX_VALIDITY: Duration = Duration::from_hours(100 * 365 * 24);
 const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 /// The longest common name that RFC 5280 allows, in characters.
 const MAX_COMMON_NAME: usize = 64;
+/// The common name of a service's CA is this and a random number.
+pub const SERVICE_PREFIX: &str = "Meridian service ";
 /// The common name of an account's CA is this and its id.
 const ACCOUNT_PREFIX: &str = "Meridian account ";
+/// The subject of a certificate that names no user.
+const NO_USER: &str = "Meridian client without a user";
 
 /// What a host uses a certificate for.
 #[derive(Clone, Copy, Debug)]
@@ -38,8 +43,8 @@ pub enum HostUse<'a> {
 pub enum AuthorityError {
     /// The user's name cannot be a common name.
     #[error(
-        "the name of a certificate's user must have 1 to {MAX_COMMON_NAME} characters, and \
-         no control character"
+        "the name of a certificate's user must have at most {MAX_COMMON_NAME} characters, \
+         and no control character"
     )]
     User,
     /// The CA's certificate or key in the catalogue cannot be read.
@@ -56,7 +61,7 @@ pub enum AuthorityError {
 /// No key could be generated.
 pub fn of_service() -> Result<KeyPair, AuthorityError> {
     // The number tells the CAs of two services apart in a client's error message.
-    new_authority(&format!("Meridian service {:016x}", rand::random::<u64>()))
+    new_authority(&format!("{SERVICE_PREFIX}{:016x}", rand::random::<u64>()))
 }
 
 /// Makes a CA for the clients of one account.
@@ -73,21 +78,27 @@ pub(crate) fn account_named_by(common_name: &str) -> Option<AccountId> {
 }
 
 /// Makes a client's key and certificate. Once the account has enabled authentication, the client is
-/// its user `user`.
+/// its user `user`. With an empty name it is nobody, and has to log in.
 ///
 /// # Errors
-/// `user` is empty, too long or has a control character, or `authority` is damaged.
+/// `user` is too long or has a control character, or `authority` is damaged.
 pub fn issue_client(
     authority: &KeyPair,
     user: &str,
     valid_for: Duration,
 ) -> Result<KeyPair, AuthorityError> {
-    let fits = (1..=MAX_COMMON_NAME).contains(&user.chars().count());
-    if !fits || user.chars().any(char::is_control) {
+    if user.chars().count() > MAX_COMMON_NAME || user.chars().any(char::is_control) {
         return Err(AuthorityError::User);
     }
 
     let mut params = parameters(user, valid_for);
+    if user.is_empty() {
+        // RFC 5280 allows neither an empty common name nor an empty subject.
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::OrganizationName, NO_USER);
+    }
+    let account = subject_of(authority).and_then(|subject| account_named_by(&subject.name));
+    params.serial_number = account.map(|account| Serial::issue(account).into());
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     sign(authority, params)
 }
@@ -149,15 +160,26 @@ fn sign(authority: &KeyPair, mut params: CertificateParams) -> Result<KeyPair, A
     Ok(KeyPair { certificate: certificate.pem(), key: Secret(key.serialize_pem()) })
 }
 
-/// Takes up a CA that [`new_authority`] has made. Its subject is only a common name.
+/// Takes up a CA that [`new_authority`] has made.
 fn issuer(authority: &KeyPair) -> Option<Issuer<'static, rcgen::KeyPair>> {
-    let certificates = tls::certificates(authority.certificate.as_bytes()).ok()?;
-    let certificate = tls::Certificate::parse(certificates.all.first()?).ok()?;
-
-    let mut params = parameters(&certificate.subject().common_name()?, Duration::ZERO);
-    let key_id = certificate.subject_key_id().to_vec();
+    let Subject { name, key_id } = subject_of(authority)?;
+    let mut params = parameters(&name, Duration::ZERO);
     params.key_identifier_method = rcgen::KeyIdMethod::PreSpecified(key_id);
     Some(Issuer::new(params, rcgen::KeyPair::from_pem(&authority.key.0).ok()?))
+}
+
+/// How the certificates of one of our CAs name it.
+struct Subject {
+    /// The common name, which is all of its subject.
+    name: String,
+    key_id: Vec<u8>,
+}
+
+fn subject_of(authority: &KeyPair) -> Option<Subject> {
+    let certificates = tls::certificates(authority.certificate.as_bytes()).ok()?;
+    let certificate = tls::Certificate::parse(certificates.all.first()?).ok()?;
+    let name = certificate.subject().common_name()?;
+    Some(Subject { name, key_id: certificate.subject_key_id().to_vec() })
 }
 
 impl From<rcgen::Error> for AuthorityError {

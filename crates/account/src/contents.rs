@@ -4,13 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use crate::document::Clients;
 use crate::host::Host;
 use crate::id::AccountId;
 use crate::name::Name;
-use crate::record::{Account, KeyPair, Phase};
+use crate::record::{Account, Phase};
+use crate::service::Service;
 use crate::usage::{Footprint, HostLoad};
 
 const SERVICE: &str = "service";
@@ -20,20 +19,6 @@ const ERASED: &str = "erased/";
 const FOOTPRINTS: &str = "footprints/";
 const LOADS: &str = "loads/";
 const PROTECTED: &str = "protected/";
-
-/// What belongs to the service as a whole. The first host writes it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Service {
-    /// The version of the catalogue's records. A host refuses a newer one than it knows.
-    pub format: u32,
-    /// The CA that signs the certificates of hosts, for clients and for each other.
-    pub authority: KeyPair,
-}
-
-impl Service {
-    /// The format that this program writes.
-    pub const FORMAT: u32 = 1;
-}
 
 /// All records of the catalogue. A clone shares them.
 #[derive(Clone, Debug, Default)]

@@ -53,6 +53,10 @@ pub struct Clients {
     /// Another account, whose clients may use this one too if they ask for it by its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<Name>,
+    /// A client that asks for the account by its name needs no certificate, but only one of the
+    /// account's users and its password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub passwords: bool,
 }
 
 impl Clients {

@@ -14,13 +14,17 @@ mod id;
 mod name;
 pub mod placement;
 mod record;
+mod serial;
+mod service;
 pub mod trust;
 mod usage;
 
-pub use contents::{Change, Contents, Service};
+pub use contents::{Change, Contents};
 pub use document::{Clients, Document, Retention, Throughput};
 pub use host::{Ailment, Host, Presence};
 pub use id::AccountId;
 pub use name::{Name, NameError};
 pub use record::{Account, AccountKey, KeyPair, Phase, Secret};
+pub use serial::Serial;
+pub use service::{Rotation, Service};
 pub use usage::{Footprint, HostLoad, Size};

@@ -1,5 +1,6 @@
 //! An account as the catalogue stores it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use base64::Engine;
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::document::Document;
 use crate::id::AccountId;
 use crate::name::Name;
+use crate::serial::Serial;
 
 /// One revocation ends two CAs at most, and every host keeps every record in memory.
 const MAX_REVOKED: usize = 2;
@@ -34,6 +36,12 @@ pub struct Account {
     /// and only tell a client that was shut out from a stranger.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked: Vec<String>,
+    /// The single certificates that it no longer trusts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub revoked_serials: BTreeSet<Serial>,
+    /// It takes no clients. All else goes on as for any account of its phase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspended: bool,
     /// Encrypts its journal, checkpoints and archive. `None` while the service has no key with
     /// which to protect it in the catalogue.
     pub key: Option<AccountKey>,
@@ -130,6 +138,8 @@ impl Account {
             is_founded: false,
             authorities: Vec::new(),
             revoked: Vec::new(),
+            revoked_serials: BTreeSet::new(),
+            is_suspended: false,
             key: None,
             is_rewritten: false,
             filler: None,
@@ -141,6 +151,12 @@ impl Account {
         let revoked = self.authorities.drain(kept..).map(|authority| authority.certificate);
         self.revoked.splice(..0, revoked);
         self.revoked.truncate(MAX_REVOKED);
+    }
+
+    /// True if clients may connect to it.
+    #[must_use]
+    pub fn takes_clients(&self) -> bool {
+        self.phase == Phase::Active && !self.is_suspended
     }
 
     /// True unless its journal and its checkpoints are known to be encrypted throughout.

@@ -71,7 +71,12 @@ impl Api {
             return None;
         }
         let contents = self.host.catalogue().contents();
-        contents.service.as_ref().map(|service| service.authority.certificate.clone())
+        contents.service.as_ref().map(|service| service.trusted())
+    }
+
+    /// Refuses what a host of an earlier release would ignore, and drop from the catalogue.
+    pub(crate) fn check_all_heed(&self, what: &str) -> Result<(), ApiError> {
+        if self.host.admits_earlier_releases() { Err(unheeded(what)) } else { Ok(()) }
     }
 
     /// The catalogue with every change that was made before this call, through any host.
@@ -93,4 +98,12 @@ impl Api {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// The refusal of [`Api::check_all_heed`].
+pub(crate) fn unheeded(what: &str) -> ApiError {
+    ApiError::conflict(format!(
+        "hosts of an earlier release can still join, and would not heed {what}: upgrade or forget \
+         every host, and start none with --hold-level"
+    ))
 }

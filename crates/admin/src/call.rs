@@ -7,21 +7,27 @@ use std::sync::Arc;
 use account::AccountId;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::rights::Rights;
+use crate::transfer::{Download, OCTETS, Pieces, REVISION, Transfer};
 
 /// One request, with its whole body. Its handler runs to the end even if the client leaves.
 pub(crate) struct Call {
     pub(crate) api: Arc<Api>,
     pub(crate) caller: Caller,
+    pub(crate) rights: Rights,
     /// What stands for `{name}` in the route's path.
     pub(crate) name: String,
     /// Only parameters that the route declares, each at most once.
     pub(crate) query: Vec<(String, String)>,
+    /// Empty if the request has a file.
     pub(crate) body: Bytes,
+    pub(crate) file: Mutex<Option<Transfer>>,
 }
 
 /// Who has asked. It is displayed for the log.
@@ -88,7 +94,11 @@ impl fmt::Display for Caller {
 }
 
 /// The answer of a handler.
-pub(crate) struct Reply(pub(crate) Response<Bytes>);
+pub(crate) struct Reply {
+    pub(crate) response: Response<Bytes>,
+    /// A file, which takes the place of the body.
+    pub(crate) pieces: Option<Pieces>,
+}
 
 impl Reply {
     /// Status 200 with a JSON body.
@@ -108,11 +118,19 @@ impl Reply {
         ] {
             response.headers_mut().insert(name, HeaderValue::from_static(value));
         }
-        Self(response)
+        Self { response, pieces: None }
+    }
+
+    /// Status 200 with a snapshot.
+    pub(crate) fn snapshot(Download { revision, file }: Download) -> Self {
+        let Self { mut response, .. } = Self::text(OCTETS, "");
+        response.headers_mut().insert(header::CONTENT_LENGTH, file.bytes.into());
+        response.headers_mut().insert(REVISION, revision.into());
+        Self { response, pieces: Some(file.pieces) }
     }
 
     pub(crate) fn with_status(mut self, status: StatusCode) -> Self {
-        *self.0.status_mut() = status;
+        *self.response.status_mut() = status;
         self
     }
 }

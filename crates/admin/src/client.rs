@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use basics::without_controls;
-use bytes::Bytes;
 use config::Url;
 use remote::{Dialer, ExchangeError, Failure, Limits, Protocol, authority, block_on};
 use security::{ClientTls, SettingNames};
@@ -13,6 +12,7 @@ use wire::grpc::ByteStream;
 
 use crate::error::ApiError;
 use crate::request::{Answer, MAX_REQUEST_BYTES, Request};
+use crate::transfer::{Download, Transfer};
 
 /// As with etcdctl, a refused connection is tried again for this long. A script may have started
 /// the host in the line before.
@@ -69,16 +69,6 @@ impl AdminClient {
 
     /// Like [`Self::call`], within a runtime.
     pub async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, ClientError> {
-        let body = self.fetch(request).await?;
-        serde_json::from_slice(&body).map_err(|why| {
-            self.unanswered(&format!(
-                "The answer cannot be read ({why}). Give the admin URL of a host of this release."
-            ))
-        })
-    }
-
-    /// Like [`Self::send`], for a body of any kind.
-    async fn fetch(&self, request: Request) -> Result<Bytes, ClientError> {
         if request.size() > MAX_REQUEST_BYTES {
             return Err(ClientError::Unanswered(format!(
                 "the request is larger than {} MiB: apply fewer accounts at a time",
@@ -86,17 +76,50 @@ impl AdminClient {
             )));
         }
 
-        let answer = self.exchange(&request).await?;
-        if answer.status.is_success() {
-            return Ok(answer.body);
+        let exchange = |stream| request.exchange(stream, authority(&self.url));
+        self.read(&self.exchange(&request, exchange).await?)
+    }
+
+    /// Like [`Self::send`], with `file` as the body.
+    pub async fn upload<T: DeserializeOwned>(
+        &self,
+        request: Request,
+        file: Transfer,
+    ) -> Result<T, ClientError> {
+        let exchange = |stream| request.upload(stream, authority(&self.url), file);
+        self.read(&self.exchange(&request, exchange).await?)
+    }
+
+    /// Like [`Self::send`], for a request that is answered by a snapshot.
+    pub async fn download(&self, request: Request) -> Result<Download, ClientError> {
+        let exchange = |stream| request.download(stream, authority(&self.url));
+        self.exchange(&request, exchange).await?.map_err(|answer| self.refusal(&answer))
+    }
+
+    fn read<T: DeserializeOwned>(&self, answer: &Answer) -> Result<T, ClientError> {
+        if !answer.status.is_success() {
+            return Err(self.refusal(answer));
         }
-        Err(match answer.error() {
-            Some(error) => ClientError::Refused(error),
-            None => self.unanswered(&format!("It answers {}. {OTHER_PORT}", answer.status)),
+        serde_json::from_slice(&answer.body).map_err(|why| {
+            self.unanswered(&format!(
+                "The answer cannot be read ({why}). Give the admin URL of a host of this release."
+            ))
         })
     }
 
-    async fn exchange(&self, request: &Request) -> Result<Answer, ClientError> {
+    fn refusal(&self, answer: &Answer) -> ClientError {
+        match answer.error() {
+            Some(error) => ClientError::Refused(error),
+            None => self.unanswered(&format!("It answers {}. {OTHER_PORT}", answer.status)),
+        }
+    }
+
+    /// Connects, and has `exchange` make the request within its time limit.
+    async fn exchange<T, F: Future<Output = Result<T, ExchangeError>>>(
+        &self,
+        request: &Request,
+        exchange: impl FnOnce(Box<dyn ByteStream>) -> F,
+    ) -> Result<T, ClientError> {
         let limits = Limits { connect: DIAL_TIMEOUT, answer: self.timeout };
         let urls = std::slice::from_ref(&self.url);
         let dialer = Dialer::with_names(&self.tls, SETTING_NAMES, limits, urls);
@@ -104,8 +127,7 @@ impl AdminClient {
         let stream = self.connect(&dialer).await.map_err(|failure| self.explain(&failure))?;
 
         let limit = request.limit().unwrap_or_default().max(self.timeout);
-        let exchange = request.exchange(stream, authority(&self.url));
-        let failure = match tokio::time::timeout(limit, exchange).await {
+        let failure = match tokio::time::timeout(limit, exchange(stream)).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(ExchangeError::NotHttp)) => {
                 return Err(self.unanswered(&format!("It does not speak HTTP/1. {OTHER_PORT}")));

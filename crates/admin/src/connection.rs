@@ -9,14 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use futures::StreamExt;
+use http::{HeaderValue, Request, StatusCode, header};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use wire::grpc::ByteStream;
 
 use crate::api::{Api, Backing};
@@ -24,6 +25,8 @@ use crate::call::{Call, Caller, Reply};
 use crate::error::{ApiError, Code};
 use crate::guard::{self, Transport};
 use crate::request::MAX_REQUEST_BYTES;
+use crate::rights::Rights;
+use crate::transfer::{Transfer, in_pieces, is_upload, whole};
 use crate::{metrics, routes};
 
 /// The bytes that the requests in progress may hold together. Further ones wait.
@@ -32,13 +35,14 @@ pub(crate) const ROOM_BYTES: usize = 4 * MAX_REQUEST_BYTES;
 const MIN_REQUEST_BYTES: usize = 64 << 10;
 const MAX_HEAD_BYTES: usize = 64 << 10;
 /// The time for each of these: to send the head, to wait for room, to send the body, and to read
-/// the answer.
+/// the answer or the next piece of a file.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client whose handshake is done.
 pub(crate) struct Connection {
     pub(crate) backing: Backing,
     pub(crate) caller: Caller,
+    pub(crate) rights: Rights,
     pub(crate) offer: Offer,
 }
 
@@ -53,19 +57,24 @@ pub(crate) enum Offer {
 
 impl Connection {
     pub(crate) async fn serve(&self, stream: Box<dyn ByteStream>) {
-        let answered = &Notify::new();
+        let progress = &Arc::new(Notify::new());
         let service = service_fn(|request| async move {
-            let response = self.respond(request).await;
-            answered.notify_one();
-            Ok::<_, Infallible>(response.map(Full::new))
+            let Reply { response, pieces } = self.respond(request).await;
+            progress.notify_one();
+
+            let progress = Arc::clone(progress);
+            Ok::<_, Infallible>(response.map(|bytes| match pieces {
+                Some(pieces) => in_pieces(pieces.inspect(move |_| progress.notify_one()).boxed()),
+                None => whole(bytes),
+            }))
         });
 
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(STEP_TIMEOUT);
         builder.keep_alive(false).max_buf_size(MAX_HEAD_BYTES);
         let unread = async {
-            answered.notified().await;
-            sleep(STEP_TIMEOUT).await;
+            progress.notified().await;
+            while timeout(STEP_TIMEOUT, progress.notified()).await.is_ok() {}
         };
         // A client that leaves needs no report.
         tokio::select! {
@@ -74,16 +83,16 @@ impl Connection {
         }
     }
 
-    async fn respond(&self, request: Request<Incoming>) -> Response<Bytes> {
+    async fn respond(&self, request: Request<Incoming>) -> Reply {
         let path = request.uri().path().to_owned();
-        let Reply(mut response) = self.handle(request).await.unwrap_or_else(Reply::from);
+        let mut reply = self.handle(request).await.unwrap_or_else(Reply::from);
 
-        if response.status() == StatusCode::METHOD_NOT_ALLOWED
+        if reply.response.status() == StatusCode::METHOD_NOT_ALLOWED
             && let Ok(methods) = HeaderValue::try_from(routes::methods_of(&path))
         {
-            response.headers_mut().insert(header::ALLOW, methods);
+            reply.response.headers_mut().insert(header::ALLOW, methods);
         }
-        response
+        reply
     }
 
     async fn handle(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
@@ -91,7 +100,7 @@ impl Connection {
         if let Offer::Api(transport) = self.offer {
             guard::check(&head.method, &head.headers, transport)?;
         }
-        if let Some(page) = metrics::page(&self.backing, &head).await {
+        if let Some(page) = metrics::page(&self.backing, &self.rights, &head).await {
             return page;
         }
         if matches!(self.offer, Offer::Pages) {
@@ -101,12 +110,17 @@ impl Connection {
 
         let (route, name) = routes::find(&head.method, head.uri.path())?;
         let query = route.read_query(head.uri.query().unwrap_or_default())?;
+        route.authorize(&self.rights, &name, &query)?;
 
         let api = self.backing.wait().await?;
-        let room = make_room(&api, &body).await?;
-        let body = read(body).await?;
-        let handling =
-            (route.handler)(Call { api, caller: self.caller.clone(), name, query, body });
+        let is_upload = is_upload(&head.method, &head.headers);
+        let declared = if is_upload { Some(0) } else { body.size_hint().exact() };
+        let room = make_room(&api, declared).await?;
+        let (body, file) =
+            if is_upload { (Bytes::new(), Transfer::of(body)) } else { (read(body).await?, None) };
+        let (caller, rights) = (self.caller.clone(), self.rights.clone());
+        let call = Call { api, caller, rights, name, query, body, file: file.into() };
+        let handling = (route.handler)(call);
 
         // hyper drops this future when the client leaves, and a change must not stop half way.
         let handled = tokio::spawn(async move {
@@ -120,8 +134,8 @@ impl Connection {
     }
 }
 
-async fn make_room(api: &Api, body: &Incoming) -> Result<OwnedSemaphorePermit, ApiError> {
-    let declared = body.size_hint().exact().unwrap_or(MAX_REQUEST_BYTES as u64);
+async fn make_room(api: &Api, declared: Option<u64>) -> Result<OwnedSemaphorePermit, ApiError> {
+    let declared = declared.unwrap_or(MAX_REQUEST_BYTES as u64);
     if declared > MAX_REQUEST_BYTES as u64 {
         return Err(too_large());
     }

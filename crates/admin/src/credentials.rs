@@ -1,13 +1,16 @@
-//! Issues client certificates from an account's own CA, and revokes them by replacing that CA.
+//! Issues client certificates from an account's own CA, and revokes them.
 //!
-//! The service keeps no list of what it has issued, so certificates are revoked together. During a
-//! rotation the account has two CAs: the first signs, and both are trusted.
+//! The service keeps no list of what it has issued. So many certificates are revoked by replacing
+//! the CA, and a single one by noting its serial number. During a rotation the account has two CAs:
+//! the first signs, and both are trusted.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use account::authority::{self, AuthorityError};
-use account::{Account, Change, Contents, KeyPair};
-use host::life::records::{check_not_deleted, find, find_expected, new_authority};
+use account::trust::Trust;
+use account::{Account, Change, Contents, KeyPair, Serial};
+use host::life::records::{check_not_deleted, find, find_expected, new_authority, now};
 use security::ClientCertificate;
 
 use crate::call::{Call, Reply};
@@ -18,6 +21,8 @@ use crate::{document, views};
 /// The user that may do everything once the account has enabled authentication.
 const DEFAULT_USER: &str = "root";
 const DEFAULT_VALIDITY: &str = "365d";
+/// Every host keeps every record in memory.
+const MAX_REVOKED_SERIALS: usize = 1000;
 
 /// `POST /v1/accounts/{name}/credentials`
 pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
@@ -60,6 +65,7 @@ pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
 
     Ok(Reply::json(&Credentials {
         user: user.to_owned(),
+        serial: facts.serial.clone(),
         expires,
         endpoints: api.host.endpoints(&account),
         ca: api.server_ca(),
@@ -70,31 +76,99 @@ pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
 
 /// `POST /v1/accounts/{name}/revoke`
 pub(crate) async fn revoke(call: Call) -> Result<Reply, ApiError> {
-    let Revocation { issued } = call.json()?;
+    let request: Revocation = call.json()?;
+    if request.issued.is_none() {
+        call.api.check_all_heed("the revocation of a single certificate")?;
+    }
 
     call.api.fresh().await?;
     let plan = |contents: &Contents| {
         let mut account = Account::clone(find(contents, call.name())?);
-        match issued {
-            // Success would let the operator believe that a leaked certificate is shut out.
-            Issued::Old if account.authorities.len() < 2 => {
-                return Err(ApiError::conflict(format!(
-                    "the account {name} is in no rotation, so nothing was revoked: begin one with \
-                     'meridian account credentials {name} --rotate', or revoke all certificates",
-                    name = account.name()
-                )));
+        let revoked = match (request.issued, &request.serial, &request.certificate) {
+            (Some(issued), None, None) => revoke_many(&mut account, issued)?,
+            (None, Some(text), None) => {
+                let serial = issued_serial(&account, text)?;
+                revoke_one(&mut account, serial)?
             }
-            Issued::Old => {}
-            Issued::All => account.authorities.insert(0, new_authority(&account)?),
-        }
-        account.revoke_authorities(1);
-        Ok((vec![Change::account(account.clone())], account))
+            (None, None, Some(pem)) => {
+                let serial = trusted_serial(&account, pem)?;
+                revoke_one(&mut account, serial)?
+            }
+            _ => return Err(ApiError::invalid("give one of issued, serial and certificate")),
+        };
+        Ok((vec![Change::account(account.clone())], (account, revoked)))
     };
-    let account = call.api.host.catalogue().change(plan).await?;
+    let (account, revoked) = call.api.host.catalogue().change(plan).await?;
 
     let (name, by) = (account.name(), &call.caller);
-    tracing::info!(account = %name, ?issued, %by, "revoked client certificates");
+    tracing::info!(account = %name, issued = revoked, %by, "revoked client certificates");
     Ok(Reply::json(&views::describe(&call.api, &account).await))
+}
+
+// Wherever nothing would be revoked, the functions below refuse. Success would let the operator
+// believe that a leaked certificate is shut out. Each returns what it has revoked, for the log.
+
+fn revoke_many(account: &mut Account, issued: Issued) -> Result<String, ApiError> {
+    match issued {
+        Issued::Old if account.authorities.len() < 2 => {
+            return Err(ApiError::conflict(format!(
+                "the account {name} is in no rotation, so nothing was revoked: begin one with \
+                 'meridian account credentials {name} --rotate', or revoke all certificates",
+                name = account.name()
+            )));
+        }
+        Issued::Old => {}
+        Issued::All => {
+            account.authorities.insert(0, new_authority(account)?);
+            let id = account.id;
+            account.revoked_serials.retain(|serial| !serial.is_issued_for(id));
+        }
+    }
+    account.revoke_authorities(1);
+    Ok(format!("{issued:?}"))
+}
+
+fn revoke_one(account: &mut Account, serial: Serial) -> Result<String, ApiError> {
+    account.revoked_serials.insert(serial.clone());
+    if account.revoked_serials.len() > MAX_REVOKED_SERIALS {
+        return Err(ApiError::conflict(format!(
+            "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates, which is \
+             its limit: revoke all with 'meridian account revoke {name} --all', or replace the CA \
+             in its document",
+            name = account.name()
+        )));
+    }
+    Ok(serial.to_string())
+}
+
+fn issued_serial(account: &Account, text: &str) -> Result<Serial, ApiError> {
+    let serial: Serial = text.parse().map_err(ApiError::invalid)?;
+    if serial.is_issued_for(account.id) {
+        return Ok(serial);
+    }
+    Err(ApiError::conflict(format!(
+        "nothing was revoked, because {serial} is not known as a serial number of {}: check both. \
+         For a certificate of your own CA, or one that an earlier release has issued, give the \
+         certificate itself",
+        account.name()
+    )))
+}
+
+fn trusted_serial(account: &Account, pem: &str) -> Result<Serial, ApiError> {
+    let unreadable = |why: &dyn Display| ApiError::invalid(format!("the certificate {why}"));
+    let chain = tls::certificates(pem.as_bytes()).map_err(|why| unreadable(&why))?.all;
+    let leaf = chain.first().and_then(|der| tls::Certificate::parse(der).ok());
+    let leaf = leaf.ok_or_else(|| unreadable(&"is damaged"))?;
+
+    let (not_before, not_after) = leaf.validity();
+    let when_valid = i64::try_from(now()).unwrap_or(i64::MAX).max(not_before).min(not_after);
+    match Trust::of(account).verify_origin(&chain, when_valid) {
+        Ok(()) => Ok(Serial::of(leaf.serial())),
+        Err(why) => Err(ApiError::conflict(format!(
+            "nothing was revoked, because that is no client of {}: its {why}",
+            account.name()
+        ))),
+    }
 }
 
 fn validity(text: &str) -> Result<Duration, ApiError> {

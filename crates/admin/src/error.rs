@@ -28,7 +28,7 @@ pub struct ApiError {
 pub enum Code {
     /// The request is wrong in itself.
     Invalid,
-    /// The request may have come from a web page.
+    /// The caller lacks the right, or the request may have come from a web page.
     Forbidden,
     /// There is no such route, account or host.
     NotFound,

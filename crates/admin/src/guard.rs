@@ -10,6 +10,7 @@ use http::uri::Authority;
 use http::{HeaderMap, Method, header};
 
 use crate::error::{ApiError, Code};
+use crate::transfer::is_upload;
 
 /// A page can neither set nor remove these. `Sec-Fetch-Mode` is not among them, because the `fetch`
 /// of Node.js sends it too.
@@ -43,7 +44,10 @@ pub(crate) fn check(
 
     // Without a CORS preflight, which is never granted, a page can send only GET, HEAD and POST,
     // and cannot declare JSON.
-    if matches!(*method, Method::POST | Method::PUT) && !is_json(headers) {
+    if matches!(*method, Method::POST | Method::PUT)
+        && !is_json(headers)
+        && !is_upload(method, headers)
+    {
         let message = "send the header 'Content-Type: application/json', also without a body";
         return Err(ApiError::new(Code::WrongContentType, message));
     }

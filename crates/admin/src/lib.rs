@@ -9,6 +9,7 @@
 
 mod api;
 mod apply;
+mod authority;
 mod call;
 mod client;
 mod connection;
@@ -28,14 +29,18 @@ mod regions;
 pub mod report;
 mod request;
 mod residents;
+mod rights;
 mod routes;
 mod serve;
+mod suspension;
+mod transfer;
 mod views;
 
 pub use client::{AdminClient, ClientError};
 pub use error::{ApiError, Code};
 pub use request::Request;
 pub use serve::Admin;
+pub use transfer::{Download, Pieces, Transfer};
 
 #[cfg(test)]
 mod schemas;

@@ -92,8 +92,9 @@ pub struct AccountView {
     pub is_encrypted: bool,
     /// The certificates that were issued before the last rotation are still trusted.
     pub is_rotating: bool,
-    /// Stands for the CA that signs now. It changes when a rotation begins and when all
-    /// certificates are revoked, so whoever holds a certificate should then get a new one.
+    /// Stands for the CA that signs now. It changes when a rotation begins, when all certificates
+    /// are revoked, and with the CAs of the hosts, so whoever holds credentials should then get new
+    /// ones.
     #[serde(default)]
     pub signer: Option<String>,
     /// As a host has last published it, which is all that is known while it is not loaded.
@@ -167,7 +168,9 @@ pub enum AccountState {
     Failed,
     /// No host of its regions runs.
     Unplaced,
-    /// Its store is being filled from an archive.
+    /// The operator has closed it to all clients.
+    Suspended,
+    /// Its store is being filled from an archive or a snapshot.
     Filling,
     /// It can be brought back.
     Deleted,
@@ -191,6 +194,7 @@ impl AccountState {
             Self::Leaderless => "leaderless",
             Self::Failed => "failed",
             Self::Unplaced => "unplaced",
+            Self::Suspended => "suspended",
             Self::Filling => "filling",
             Self::Deleted => "deleted",
             Self::Erasing => "erasing",
@@ -463,7 +467,7 @@ pub struct HostView {
 #[serde(default, deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct CredentialsRequest {
-    /// The certificate's common name; by default `root`.
+    /// The certificate's common name; by default `root`. If it is empty, the client has to log in.
     #[cfg_attr(test, schemars(extend("default" = "root")))]
     pub user: Option<String>,
     /// A duration with a unit; by default a year.
@@ -479,6 +483,9 @@ pub struct CredentialsRequest {
 pub struct Credentials {
     /// The certificate's common name.
     pub user: String,
+    /// Its serial number, by which it can be revoked.
+    #[serde(default)]
+    pub serial: String,
     /// When the certificate expires.
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub expires: String,
@@ -499,13 +506,56 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Asks that issued certificates be no longer trusted.
+/// Asks that certificates be no longer trusted. It has exactly one of its fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct Revocation {
+    /// Many of those that the service has issued.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub issued: Option<Issued>,
+    /// The one that the service has issued with this serial number, in hexadecimal digits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub serial: Option<String>,
+    /// This one, in PEM and with any intermediate CAs, whoever has issued it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
+}
+
+/// The CAs of the service, which sign the certificates of its hosts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Authority {
+    /// What clients must trust, in PEM. During a rotation these are two CAs.
+    pub ca: String,
+    /// The last step of the rotation that is under way; `None` if there is none.
+    pub rotation: Option<RotationStep>,
+    /// The hosts show clients the operator's `--cert-file`, so only the hosts use these CAs.
+    pub is_internal: bool,
+}
+
+/// Asks for a step in the rotation of the service's CA.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
-pub struct Revocation {
-    /// Which of them.
-    pub issued: Issued,
+pub struct RotationRequest {
+    /// The step.
+    pub step: RotationStep,
+}
+
+/// The steps of a rotation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub enum RotationStep {
+    /// Make a new CA, and trust both.
+    Begin,
+    /// Sign with the new one. Every client must trust it by now.
+    Switch,
+    /// Forget the old one.
+    Finish,
+    /// Go back to the old one, and forget the new.
+    Cancel,
 }
 
 /// A choice among the certificates that the service has issued for an account.

@@ -14,6 +14,7 @@ use wire::grpc::ByteStream;
 use crate::api::Api;
 use crate::error::ApiError;
 use crate::request::{Answer, Request};
+use crate::transfer::Download;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// One host that hangs must not hold up a look at all of them for long.
@@ -63,32 +64,46 @@ impl Api {
         let with_travel = limit + self.host.travel_time(host);
         let answer = tokio::time::timeout(with_travel, self.exchange(host, &request)).await;
         let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {limit:?}")));
-        let answer = answer.map_err(|why| {
-            ApiError::unavailable(format!(
-                "the host {host} does not answer ({why}): check that it runs and that its peer \
-                 URL can be reached"
-            ))
-        })?;
+        let answer = answer.map_err(|why| silent(host, &why))?;
+        if answer.status.is_success() { Ok(answer.body) } else { Err(refusal(host, &answer)) }
+    }
 
-        if answer.status.is_success() {
-            return Ok(answer.body);
-        }
-        Err(answer.error().unwrap_or_else(|| {
-            ApiError::internal(format!("the host {host} has answered {}", answer.status))
-        }))
+    /// Like [`Self::ask`], for a request that is answered by a snapshot.
+    pub(crate) async fn ask_snapshot(
+        &self,
+        host: &str,
+        request: Request,
+    ) -> Result<Download, ApiError> {
+        let stream = self.connect(host).await.map_err(|why| silent(host, &why))?;
+        let answer = request.download(stream, "localhost").await;
+        answer.map_err(|why| silent(host, &why.to_string()))?.map_err(|it| refusal(host, &it))
     }
 
     async fn exchange(&self, host: &str, request: &Request) -> Result<Answer, String> {
-        let stream: Box<dyn ByteStream> = if host == self.host.name() {
-            let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-            self.own_connections.send(theirs).await.map_err(|_| "it is stopping")?;
-            Box::new(ours)
-        } else {
-            self.host.connect_admin(host).await.map_err(|error| error.to_string())?
-        };
-
+        let stream = self.connect(host).await?;
         request.exchange(stream, "localhost").await.map_err(|error| error.to_string())
     }
+
+    async fn connect(&self, host: &str) -> Result<Box<dyn ByteStream>, String> {
+        if host != self.host.name() {
+            return self.host.connect_admin(host).await.map_err(|error| error.to_string());
+        }
+        let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
+        self.own_connections.send(theirs).await.map_err(|_| "it is stopping")?;
+        Ok(Box::new(ours))
+    }
+}
+
+fn silent(host: &str, why: &str) -> ApiError {
+    ApiError::unavailable(format!(
+        "the host {host} does not answer ({why}): check that it runs and that its peer URL can be \
+         reached"
+    ))
+}
+
+fn refusal(host: &str, answer: &Answer) -> ApiError {
+    let unknown = || ApiError::internal(format!("the host {host} has answered {}", answer.status));
+    answer.error().unwrap_or_else(unknown)
 }
 
 impl Hosts for Api {

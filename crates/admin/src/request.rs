@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 use remote::ExchangeError;
 use serde::Serialize;
 use wire::grpc::ByteStream;
 
 use crate::error::ApiError;
+use crate::transfer::{self, Download, OCTETS, Transfer};
 
 /// The largest body of a request.
 pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -47,6 +48,11 @@ impl Request {
     /// A `PUT` to `path`.
     pub fn put(path: impl Into<String>) -> Self {
         Self::new(Method::PUT, path.into())
+    }
+
+    /// A `PATCH` of `path`.
+    pub fn patch(path: impl Into<String>) -> Self {
+        Self::new(Method::PATCH, path.into())
     }
 
     /// A `DELETE` of `path`.
@@ -94,16 +100,42 @@ impl Request {
         stream: Box<dyn ByteStream>,
         authority: &str,
     ) -> Result<Answer, ExchangeError> {
-        let request = http::Request::builder()
+        let request = self.to_http(authority)?;
+        let (head, body) = remote::exchange(stream, request, MAX_ANSWER_BYTES).await?.into_parts();
+        Ok(Answer { status: head.status, body })
+    }
+
+    /// As [`Self::exchange`], with `file` as the body.
+    pub(crate) async fn upload(
+        &self,
+        stream: Box<dyn ByteStream>,
+        authority: &str,
+        file: Transfer,
+    ) -> Result<Answer, ExchangeError> {
+        let mut request = self.to_http(authority)?.map(|_| transfer::in_pieces(file.pieces));
+        request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(OCTETS));
+        request.headers_mut().insert(header::CONTENT_LENGTH, file.bytes.into());
+        transfer::read_answer(transfer::send(stream, request).await?).await
+    }
+
+    /// As [`Self::exchange`], for a request that is answered by a snapshot unless it is refused.
+    pub(crate) async fn download(
+        &self,
+        stream: Box<dyn ByteStream>,
+        authority: &str,
+    ) -> Result<Result<Download, Answer>, ExchangeError> {
+        let request = self.to_http(authority)?.map(transfer::whole);
+        transfer::read_download(transfer::send(stream, request).await?).await
+    }
+
+    fn to_http(&self, authority: &str) -> Result<http::Request<Bytes>, ExchangeError> {
+        http::Request::builder()
             .method(self.method.clone())
             .uri(&self.path)
             .header(header::HOST, authority)
             .header(header::CONTENT_TYPE, "application/json")
             .body(self.body.clone())
-            .map_err(|error| ExchangeError::Connection(error.into()))?;
-
-        let (head, body) = remote::exchange(stream, request, MAX_ANSWER_BYTES).await?.into_parts();
-        Ok(Answer { status: head.status, body })
+            .map_err(|error| ExchangeError::Connection(error.into()))
     }
 }
 

@@ -1,12 +1,17 @@
 //! The table of routes, from which requests are served and `openapi.yaml` is generated.
 
+use config::grants::Access;
 use futures::future::BoxFuture;
 use http::Method;
 use percent_encoding::percent_decode_str;
 
 use crate::call::{Call, Reply};
 use crate::error::{ApiError, Code};
-use crate::{apply, credentials, deletion, findings, history, hosts, openapi, residents, views};
+use crate::rights::{Rights, Scope};
+use crate::{
+    apply, authority, credentials, deletion, findings, history, hosts, openapi, residents,
+    suspension, views,
+};
 
 /// Stands in a route's path for one segment.
 const NAME: &str = "{name}";
@@ -15,6 +20,7 @@ const NAME: &str = "{name}";
 pub(crate) struct Route {
     method: Method,
     path: &'static str,
+    scope: Scope,
     /// The query parameters that it takes.
     parameters: &'static [&'static str],
     pub(crate) handler: fn(Call) -> BoxFuture<'static, Result<Reply, ApiError>>,
@@ -24,10 +30,11 @@ pub(crate) struct Route {
 }
 
 macro_rules! route {
-    ($method:ident $path:literal, $handler:path, $parameters:expr, $operation:expr) => {
+    ($method:ident $path:literal, $scope:ident, $handler:path, $parameters:expr, $operation:expr) => {
         Route {
             method: Method::$method,
             path: $path,
+            scope: Scope::$scope,
             parameters: &$parameters,
             handler: |call| Box::pin($handler(call)),
             #[cfg(test)]
@@ -37,97 +44,130 @@ macro_rules! route {
 }
 
 static ROUTES: &[Route] = &[
-    route!(GET "/openapi.json", openapi::serve, [],
+    route!(GET "/openapi.json", Each, openapi::serve, [],
         operation("describeApi", "This description")
             .gives::<Opaque>("An OpenAPI document.")),
-    route!(POST "/v1/apply", apply::apply, ["dry_run"],
+    route!(POST "/v1/apply", Each, apply::apply, ["dry_run"],
         operation("apply", "Create or change many accounts")
             .details("All documents are checked before any is written. Accounts that are not in \
                 the list stay as they are. After a failure, the same request does the rest.")
             .takes::<Vec<Written>>()
             .gives::<model::Plan>(PLAN)),
-    route!(GET "/v1/accounts", views::list, [],
+    route!(GET "/v1/accounts", Each, views::list, [],
         operation("listAccounts", "All accounts, with their state and use")
             .details("It loads no account.")
             .gives::<model::AccountList>("The accounts.")),
-    route!(POST "/v1/accounts", apply::create, ["dry_run"],
+    route!(POST "/v1/accounts", Each, apply::create, ["dry_run", "filling"],
         operation("createAccount", "Create an account, unless its name is taken")
             .takes::<Written>()
             .gives::<model::Plan>(PLAN)
             .may_create()),
-    route!(GET "/v1/accounts/{name}", views::show, [],
+    route!(GET "/v1/accounts/{name}", Account, views::show, [],
         operation("showAccount", "One account, with its state and use")
             .details("It does not load the account.")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(PUT "/v1/accounts/{name}", apply::put, ["dry_run", "id"],
+    route!(PUT "/v1/accounts/{name}", Each, apply::put, ["dry_run", "id"],
         operation("putAccount", "Create an account, or replace its document")
             .details("Idempotent. A field that the document leaves out gets its default.")
             .takes::<Written>()
             .gives::<model::Plan>(PLAN)
             .may_create()),
-    route!(DELETE "/v1/accounts/{name}", deletion::delete, ["erase", "id"],
+    route!(PATCH "/v1/accounts/{name}", Each, apply::patch, ["dry_run"],
+        operation("patchAccount", "Change some fields of an account's document")
+            .details("The body is merged into the document as in RFC 7386: a list is replaced \
+                whole, and null stands for the default.")
+            .takes::<Opaque>()
+            .gives::<model::Plan>("What was changed, or would be.")),
+    route!(DELETE "/v1/accounts/{name}", Account, deletion::delete, ["erase", "id"],
         operation("deleteAccount", "Stop serving an account, and erase it after its retention")
             .details("Idempotent. The account is gone once GET answers 404. A protected one gets \
                 409.")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/undelete", deletion::undelete, [],
+    route!(POST "/v1/accounts/{name}/undelete", Account, deletion::undelete, [],
         operation("undeleteAccount", "Bring a deleted account back")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/credentials", credentials::issue, ["id"],
+    route!(POST "/v1/accounts/{name}/suspend", Account, suspension::suspend, [],
+        operation("suspendAccount", "Close an account to all clients, and keep it as it is")
+            .details("Idempotent. It is no part of the document, so applying that does not end it.")
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(POST "/v1/accounts/{name}/resume", Account, suspension::resume, [],
+        operation("resumeAccount", "Let a suspended account take clients again")
+            .gives::<model::AccountView>(ACCOUNT)),
+    route!(POST "/v1/accounts/{name}/credentials", Account, credentials::issue, ["id"],
         operation("issueCredentials", "Issue a client certificate with a new key")
             .may_take::<model::CredentialsRequest>()
             .gives::<model::Credentials>("The credentials. The service keeps no copy of the key.")),
-    route!(POST "/v1/accounts/{name}/revoke", credentials::revoke, [],
-        operation("revokeCredentials", "Stop trusting certificates that the service has issued")
+    route!(POST "/v1/accounts/{name}/revoke", Account, credentials::revoke, [],
+        operation("revokeCredentials", "Stop trusting one certificate, or many that were issued")
             .takes::<model::Revocation>()
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/rollback", history::rollback, ["dry_run"],
+    route!(POST "/v1/accounts/{name}/rollback", Account, history::rollback, ["dry_run"],
         operation("rollBackAccount", "Take an account back to an earlier state from its archive")
             .details("Answers when the work is done, which goes on even if the client leaves. \
                 After the status 503 it may be unknown whether the rollback took effect; a \
                 dry run then shows whether the revision has jumped.")
             .takes::<history::model::RollbackRequest>()
             .gives::<history::model::Rollback>("What has changed, or would.")),
-    route!(POST "/v1/accounts/{name}/branch", history::branch, ["dry_run"],
+    route!(POST "/v1/accounts/{name}/branch", Account, history::branch, ["dry_run"],
         operation("branchAccount", "Make a new account from a present or earlier state of this one")
             .details("Answers when the work is done, which goes on even if the client leaves. The \
                 same request finishes a branch that a host's stop has interrupted.")
             .takes::<history::model::BranchRequest>()
             .gives::<history::model::Branch>("The new account serves.")),
-    route!(POST "/v1/accounts/{name}/restore", history::restore, ["dry_run"],
+    route!(POST "/v1/accounts/{name}/restore", Account, history::restore, ["dry_run"],
         operation("restoreAccount",
             "Bring back an account whose journal is lost, is damaged or has lost entries")
             .details("Answers when the work is done, which goes on even if the client leaves. An \
                 account that serves is left as it is.")
             .may_take::<history::model::RestoreRequest>()
             .gives::<history::model::Restore>("What was done.")),
-    route!(GET "/v1/accounts/{name}/progress", history::progress, [],
+    route!(PUT "/v1/accounts/{name}/snapshot", Account, history::import, [],
+        operation("importSnapshot", "Give a new account the state of an etcd snapshot")
+            .details("The account must have been created with filling=true. The request needs a \
+                Content-Length, and answers when the account serves.")
+            .takes_file()
+            .gives::<history::model::Import>("The account serves.")),
+    route!(POST "/v1/accounts/{name}/snapshot", Account, history::export, [],
+        operation("exportSnapshot", "Get a present or earlier state of an account as a snapshot")
+            .details("An earlier state, and that of a deleted account, comes from the archive.")
+            .may_take::<history::model::Moment>()
+            .gives_file("An etcd snapshot, which is not encrypted. The header Meridian-Revision \
+                has its revision.")),
+    route!(GET "/v1/accounts/{name}/progress", Account, history::progress, [],
         operation("showProgress", "The rollback, branch or restore that writes to an account")
             .details("For a branch, the name is that of the new account, which need not exist yet.")
             .gives::<history::model::Progress>("The job is null if there is none.")),
-    route!(GET "/v1/hosts", hosts::list, [],
+    route!(GET "/v1/hosts", Service, hosts::list, [],
         operation("listHosts", "All hosts, with their load")
             .gives::<model::HostList>(HOSTS)),
-    route!(DELETE "/v1/hosts/{name}", hosts::forget, [],
+    route!(DELETE "/v1/hosts/{name}", Service, hosts::forget, [],
         operation("forgetHost", "Remove the record of a host that is down")
             .gives::<model::HostList>(HOSTS)),
-    route!(POST "/v1/hosts/{name}/drain", hosts::drain, [],
+    route!(POST "/v1/hosts/{name}/drain", Service, hosts::drain, [],
         operation("drainHost", "Begin to move all accounts off a host")
             .details("Idempotent. The host is empty once its \"loaded\" is 0.")
             .gives::<model::HostList>(HOSTS)),
-    route!(POST "/v1/hosts/{name}/undrain", hosts::undrain, [],
+    route!(POST "/v1/hosts/{name}/undrain", Service, hosts::undrain, [],
         operation("undrainHost", "Let a host take accounts again")
             .gives::<model::HostList>(HOSTS)),
-    route!(GET "/v1/residents", residents::list, ["account"],
+    route!(GET "/v1/authority", Each, authority::show, [],
+        operation("showAuthority", "The CAs by which clients verify the hosts")
+            .gives::<model::Authority>(AUTHORITY)),
+    route!(POST "/v1/authority", Service, authority::rotate, [],
+        operation("rotateAuthority", "Take one step in the rotation of the service's CA")
+            .details("Each step can be repeated. All hosts that are not down must answer.")
+            .takes::<model::RotationRequest>()
+            .gives::<model::Authority>(AUTHORITY)),
+    route!(GET "/v1/residents", Account, residents::list, ["account"],
         operation("listResidents", "The members of accounts on the host that is asked")
             .gives::<model::HostReport>("What this host has loaded.")),
-    route!(GET "/v1/diagnosis", findings::of_service, ["account", "repeated"],
+    route!(GET "/v1/diagnosis", Account, findings::of_service, ["account", "repeated"],
         operation("diagnose",
             "What is wrong with the service, and its hosts and accounts at a glance")
             .details("It loads no account, and answers also while the database or another host is \
                 unavailable.")
             .gives::<Diagnosis>("The diagnosis.")),
-    route!(GET "/v1/diagnosis/host", findings::of_host, ["repeated"],
+    route!(GET "/v1/diagnosis/host", Service, findings::of_host, ["repeated"],
         operation("observeHost", "The part of a diagnosis that one host gives to another")
             .gives::<Opaque>("Its fields are private to the hosts.")),
 ];
@@ -154,6 +194,24 @@ pub(crate) fn methods_of(path: &str) -> String {
 }
 
 impl Route {
+    /// Refuses a caller that may not use this route. `name` is what stands in its path.
+    pub(crate) fn authorize(
+        &self,
+        rights: &Rights,
+        name: &str,
+        query: &[(String, String)],
+    ) -> Result<(), ApiError> {
+        rights.check_any()?;
+        let access = if self.method == Method::GET { Access::Read } else { Access::Write };
+        let parameter = query.iter().find(|(key, _)| key == "account").map(|(_, it)| it.as_str());
+        match self.scope {
+            Scope::Service => rights.check(access, None),
+            Scope::Account if name.is_empty() => rights.check(access, parameter),
+            Scope::Account => rights.check(access, Some(name)),
+            Scope::Each => Ok(()),
+        }
+    }
+
     /// `None` if `path` is not this route's. The name is empty if the route has none.
     fn name_in(&self, path: &str) -> Option<String> {
         let Some((before, after)) = self.path.split_once(NAME) else {
@@ -187,7 +245,7 @@ mod yaml;
 
 #[cfg(test)]
 use {
-    self::description::{ACCOUNT, HOSTS, PLAN, operation},
+    self::description::{ACCOUNT, AUTHORITY, HOSTS, PLAN, operation},
     crate::{document::Written, model, report::Diagnosis, schemas::Opaque},
 };
 

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use boxed::boxed;
+use config::grants::Grant;
 use config::{Config, HostSettings, Listen, ListenAddress, Tls};
 use futures::future::join_all;
 use host::Running;
@@ -23,6 +24,7 @@ use crate::api::{Api, Backing};
 use crate::call::Caller;
 use crate::connection::{Connection, Offer, ROOM_BYTES};
 use crate::guard::Transport;
+use crate::rights::Rights;
 
 /// The open connections of one listener, and those from all hosts. Further ones wait.
 const MAX_CONNECTIONS: usize = 256;
@@ -40,6 +42,8 @@ struct Port {
     gate: Gate,
     /// `None` without TLS.
     credentials: Option<Arc<Credentials>>,
+    /// Empty if every client may do everything.
+    grants: Arc<[Grant]>,
     offer: Offer,
 }
 
@@ -64,6 +68,7 @@ impl Admin {
             ports.push(Port {
                 gate: Gate::new(socket, Traffic::Http, MAX_CONNECTIONS),
                 credentials: if is_secure { credentials.clone() } else { None },
+                grants: if is_secure { settings.admin_grants[..].into() } else { Arc::default() },
                 offer: Offer::Api(transport),
             });
         }
@@ -115,7 +120,7 @@ fn bind_for_metrics(config: &Config) -> Result<Vec<Port>, MemberError> {
             credentials = Some(Arc::new(Credentials::open(tls).map_err(|why| refused(&why))?));
         }
         let gate = Gate::new(bind_listener(config, listen)?, Traffic::Metrics, MAX_CONNECTIONS);
-        ports.push(Port { gate, credentials, offer: Offer::Pages });
+        ports.push(Port { gate, credentials, grants: Arc::default(), offer: Offer::Pages });
     }
     Ok(ports)
 }
@@ -150,19 +155,22 @@ impl Port {
 
             let backing = admin.backing();
             let credentials = self.credentials.clone();
+            let grants = Arc::clone(&self.grants);
             let offer = self.offer;
             connections.spawn(async move {
                 let Some(opened) = arrival.open_http(credentials.as_deref()).await else { return };
                 let subject = opened.peer.certificate.as_ref().map(|it| it.subject.clone());
                 let caller = Caller::Client { address: opened.peer.address, subject };
-                Connection { backing, caller, offer }.serve(opened.stream).await;
+                let rights = Rights::of(&grants, opened.peer.common_name().map_or("", |it| it));
+                Connection { backing, caller, rights, offer }.serve(opened.stream).await;
                 drop(opened.permit);
             });
         }
     }
 }
 
-/// Serves the requests of hosts, which the links between them have authenticated.
+/// Serves the requests of hosts, which the links between them have authenticated. A host has checked
+/// the rights of an administrator before it passes a request on.
 async fn serve_hosts(
     admin: &Admin,
     api: &Api,
@@ -178,7 +186,12 @@ async fn serve_hosts(
         };
 
         let offer = Offer::Api(Transport::Protected);
-        let connection = Connection { backing: admin.backing(), caller: Caller::Host, offer };
+        let connection = Connection {
+            backing: admin.backing(),
+            caller: Caller::Host,
+            rights: Rights::All,
+            offer,
+        };
         connections.spawn(async move { connection.serve(stream).await });
     }
 }

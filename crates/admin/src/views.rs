@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use account::{Account, AccountId, Contents, Phase, placement};
 use aws_lc_rs::digest::{SHA256, digest};
+use config::grants::Access;
 use host::life::records::{find, time_text};
 
 use crate::api::{Api, Known};
@@ -36,9 +37,11 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
     let api = &call.api;
     let Known { contents, warning } = api.known().await?;
     let mut survey = Survey::take(api, "/v1/residents").await;
-    let accounts = contents.accounts().map(|it| survey.view(api, &contents, it)).collect();
+    let may_see = |name: Option<&str>| call.rights.permit(Access::Read, name);
+    let accounts = contents.accounts().filter(|it| may_see(Some(it.name().as_str())));
+    let accounts = accounts.map(|it| survey.view(api, &contents, it)).collect();
 
-    let unreadable = contents.unreadable.iter();
+    let unreadable = contents.unreadable.iter().filter(|_| may_see(None));
     let unreadable = unreadable.map(|(key, why)| format!("the record {key} is unreadable: {why}"));
     let warnings = warning.into_iter().chain(unreadable).collect();
     Ok(Reply::json(&AccountList { accounts, silent_hosts: survey.silent_hosts, warnings }))
@@ -84,6 +87,9 @@ pub(crate) fn state(
         Phase::Filling => AccountState::Filling,
         Phase::Deleted { .. } => AccountState::Deleted,
         Phase::Erasing => AccountState::Erasing,
+        Phase::Active if account.is_suspended && !has(ResidentState::Failed) => {
+            AccountState::Suspended
+        }
         Phase::Active if members.iter().any(may_lead) => AccountState::Serving,
         Phase::Active if has(ResidentState::Serving) => AccountState::Leaderless,
         // A host tries a failed account again, which must not hide the failure on another.
@@ -162,7 +168,7 @@ impl Survey {
             endpoints: api.host.endpoints(account),
             is_encrypted: account.key.is_some(),
             is_rotating: account.authorities.len() > 1,
-            signer: signer(account),
+            signer: signer(contents, account),
             last_size: size.map(|size| LastSize { size_bytes: size.bytes, keys: size.keys }),
             placement,
             regions,
@@ -172,8 +178,12 @@ impl Survey {
     }
 }
 
-/// Tells the CA that signs for `account` now from its earlier and later ones.
-fn signer(account: &Account) -> Option<String> {
-    let hash = digest(&SHA256, account.authorities.first()?.certificate.as_bytes());
+/// Tells the CAs in the credentials of `account` now from earlier and later ones.
+fn signer(contents: &Contents, account: &Account) -> Option<String> {
+    let own = &account.authorities.first()?.certificate;
+    let hash = match contents.service.as_ref()?.trust_changes {
+        0 => digest(&SHA256, own.as_bytes()),
+        changes => digest(&SHA256, format!("{own}{changes}").as_bytes()),
+    };
     Some(hash.as_ref()[..SIGNER_BYTES].iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -11,6 +11,7 @@ use rustls::CipherSuite;
 
 use crate::error::ConfigError;
 use crate::flags::Flags;
+use crate::grants::Grant;
 use crate::journal::JournalPlace;
 use crate::notice::Notice;
 use crate::place::is_word;
@@ -39,6 +40,8 @@ pub struct HostSettings {
     pub listen_admin_urls: Vec<Listen>,
     /// Present if one of them has TLS.
     pub admin_tls: Option<Tls>,
+    /// The rights of those who come through such a listener. Without any, each may do everything.
+    pub admin_grants: Vec<Grant>,
     /// Tells apart the services that share a journal backend.
     pub service: String,
     /// The DNS domain below which each account has its name, in lower case.
@@ -75,6 +78,7 @@ pub(crate) fn load(
 
     let settings = HostSettings {
         admin_tls: admin_tls(&flags, &listen_admin_urls, tls_versions, &cipher_suites)?,
+        admin_grants: admin_grants(&flags)?,
         service: service(&flags)?,
         domain: domain(&flags)?,
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
@@ -244,6 +248,15 @@ fn admin_tls(
         cipher_suites: cipher_suites.to_vec(),
         versions,
     }))
+}
+
+/// An empty flag is refused, because `--admin-grants=$UNSET` must not give everything to all.
+fn admin_grants(flags: &Flags) -> Result<Vec<Grant>, String> {
+    let mut texts = flags.list("admin-grants");
+    if flags.is_set("admin-grants") && texts.is_empty() {
+        texts.push(String::new());
+    }
+    texts.iter().map(|text| Grant::parse(text.trim())).collect()
 }
 
 fn service(flags: &Flags) -> Result<String, String> {

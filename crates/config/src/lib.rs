@@ -17,6 +17,7 @@ mod error;
 mod file;
 mod flags;
 mod gates;
+pub mod grants;
 mod help;
 mod host;
 pub mod identity;

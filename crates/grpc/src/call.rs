@@ -164,6 +164,9 @@ impl<S: Service> Call<'_, S> {
     }
 }
 
+/// How long a whole response waits for the end of its request.
+const REQUEST_END_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+
 async fn handle_http<S: Service, W: HttpHandler>(
     shared: &Shared<S, W>,
     head: Head,
@@ -175,13 +178,19 @@ async fn handle_http<S: Service, W: HttpHandler>(
         return refusal(StatusCode::TOO_MANY_REQUESTS);
     };
     let wants_body = head.method != Method::HEAD;
+    let arrival = body.arrival();
     let Some(request) = head.into_request(RequestBody::Http2(body)) else {
         return refusal(StatusCode::BAD_REQUEST);
     };
 
     let (mut head, body) = shared.http.handle(request).await.into_parts();
-    if let Some(length @ 1..) = body.size_hint().exact() {
-        head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
+    if let Some(length) = body.size_hint().exact() {
+        // A response that ends before its request is followed by a reset of the stream. That is by
+        // the standard, but curl before 8.0 then throws the response away.
+        drop(tokio::time::timeout(REQUEST_END_WAIT, arrival).await);
+        if length > 0 {
+            head.headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
+        }
     }
     let body = (wants_body && !body.is_end_stream())
         .then(|| ResponseBody::Http(Box::new(Page { body, _charge: charge })));

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use account::{Account, Contents, Phase};
+use account::{Account, Contents, Name, Phase};
 use backup::{Catalog, Restored, Selection, Store, Target};
 use config::ArchiveUrl;
 use observe::progress::Lines;
@@ -18,7 +18,7 @@ use crate::catalogue::read_all;
 use crate::tenant::keys_of;
 
 /// The `--service` of hosts that are given none.
-const DEFAULT_NAME: &str = "meridian";
+pub const DEFAULT_NAME: &str = "meridian";
 
 /// The archive of a service.
 pub struct Service<'a> {
@@ -65,6 +65,14 @@ impl<'a> Service<'a> {
         Ok((restored, contents))
     }
 
+    fn archive_of(&self, drill: &Drill<'_>, account: &Account) -> Result<Store, backup::Error> {
+        let keys = keys_of(account).encryption(drill.keys);
+        let keys = keys.map_err(|error| backup::Error::Refused(error.to_string()))?;
+        let token = StoreName::Account(account.id.0).token(self.name);
+        let backups = archive::of_hosted(self.url, &token)?;
+        Ok(Store::new(backups, keys).of_service(&self.catalogue))
+    }
+
     /// Recovers one account into `folder`. `None` for one that had no data yet.
     pub fn recover(
         &self,
@@ -74,12 +82,7 @@ impl<'a> Service<'a> {
         folder: Option<&Path>,
         lines: &mut Lines<'_>,
     ) -> Result<Option<Recovered>, StoreError> {
-        let keys = keys_of(account).encryption(drill.keys);
-        let keys = keys.map_err(|error| StoreError(error.to_string()))?;
-        let token = StoreName::Account(account.id.0).token(self.name);
-        let backups = archive::of_hosted(self.url, &token);
-        let backups = backups.map_err(|error| StoreError(error.to_string()))?;
-        let archive = Store::new(backups, keys).of_service(&self.catalogue);
+        let archive = self.archive_of(drill, account).map_err(|why| StoreError(why.to_string()))?;
 
         // The catalogue may lack its last second, in which an account was first used.
         let has_backup_of_target = |listed: Catalog| {
@@ -93,6 +96,23 @@ impl<'a> Service<'a> {
         }
         drill.recover(&archive, Selection { target, timeline: None }, folder, lines).map(Some)
     }
+}
+
+/// The backups of the account that has this `name` in the newest state of the catalogue.
+pub fn archive_of_account(
+    drill: &Drill<'_>,
+    url: &ArchiveUrl,
+    service: &str,
+    name: &Name,
+    lines: &mut Lines<'_>,
+) -> Result<Store, backup::Error> {
+    let service = Service::find(drill, url, Some(service))?.expect("a name was given");
+    let (_, contents) = service.read_catalogue(drill, Selection::default(), lines)?;
+    let Some(account) = accounts(&contents).find(|account| account.name() == name) else {
+        let why = format!("the backup of the catalogue has no account {name}");
+        return Err(backup::Error::Refused(why));
+    };
+    service.archive_of(drill, account)
 }
 
 /// The accounts that a recovery of the service must be able to bring back. A deleted one is among

@@ -199,7 +199,7 @@ impl Running {
             return None;
         }
         let contents = self.host.catalogue().contents();
-        Some(contents.service.as_ref()?.authority.certificate.clone())
+        Some(contents.service.as_ref()?.trusted())
     }
 }
 

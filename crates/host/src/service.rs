@@ -18,7 +18,7 @@ pub(crate) async fn establish(catalogue: &Catalogue) -> Result<bool, String> {
     // A write that reports a failure may have taken effect, so the CA is made only once, and the
     // record shows whose it is.
     let authority = authority::of_service().map_err(|error| error.to_string())?;
-    let own = Service { format: Service::FORMAT, authority };
+    let own = Service::new(authority);
     let mut has_warned = false;
     loop {
         let contents = catalogue.contents();
@@ -83,7 +83,8 @@ mod tests {
         assert_eq!(check(&contents), Ok(()));
 
         let authority = authority::of_service().unwrap();
-        contents.apply(&Change::Service(Service { format: Service::FORMAT + 1, authority }));
+        let newer = Service { format: Service::FORMAT + 1, ..Service::new(authority) };
+        contents.apply(&Change::Service(newer));
         assert!(check(&contents).unwrap_err().contains("this release knows only"));
 
         contents.set(Contents::SERVICE, Some(b"{}"));

@@ -17,5 +17,5 @@ mod tests;
 pub use error::{Error, ErrorCode, Violation};
 pub use fields::{Fields, Headers};
 pub use head::Head;
-pub use server::{Body, Canceled, Part, RequestBody, Response, serve};
+pub use server::{Arrival, Body, Canceled, Part, RequestBody, Response, serve};
 pub use settings::Settings;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use config::Url;
 use futures::future::join_all;
 use observe::progress::Lines;
-use remote::{Client, Failure, Remote};
+use remote::{Client, Failure, Refusal, Remote};
 use state::Revision;
 use tokio::time::timeout;
 use wire::etcdserverpb as pb;
@@ -29,6 +29,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// An address that has not answered a probe by then is asked again.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const SILENT: &str = "(which is silent)";
 
 /// The members of the source that are to stop.
 pub(super) struct Departure<'a> {
@@ -138,7 +139,14 @@ impl Departure<'_> {
             };
             let limit = self.settings.stop_timeout;
             if began.elapsed() >= limit {
-                return Err(Halt::Refused(format!("gave up after {limit:?} on {waiting_for}")));
+                let remedy = if has_stopped && remaining.iter().all(|it| it.ends_with(SILENT)) {
+                    ". If your --stop-command returns only when all members are gone, add \
+                     --trust-stop-command"
+                } else {
+                    ""
+                };
+                let why = format!("gave up after {limit:?} on {waiting_for}{remedy}");
+                return Err(Halt::Refused(why));
             }
             if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 reported = Some(Instant::now());
@@ -158,7 +166,7 @@ impl Departure<'_> {
         let found = self.driver.wait(join_all(probes))?;
         let remaining = self.addresses.iter().zip(found).filter_map(|(url, found)| match found {
             Presence::Answers => Some(url.to_string()),
-            Presence::Unknown if !is_trusted => Some(format!("{url} (which is silent)")),
+            Presence::Unknown if !is_trusted => Some(format!("{url} {SILENT}")),
             Presence::Gone | Presence::Unknown => None,
         });
         Ok(remaining.collect())
@@ -167,7 +175,10 @@ impl Departure<'_> {
     async fn probe(&self, url: &Url) -> Presence {
         let mut channel = match self.prober.open(url).await {
             Ok(channel) => channel,
-            Err(Failure::NotListening) => return Presence::Gone,
+            // A host goes on listening for its other accounts when this one is suspended.
+            Err(Failure::NotListening | Failure::ClientCertificate(Refusal::Denied)) => {
+                return Presence::Gone;
+            }
             Err(_) => return Presence::Unknown,
         };
         match channel.unary::<PositionResponse>(POSITION, &()).await {

@@ -22,6 +22,7 @@ mod plan;
 pub mod repair;
 pub mod risk;
 mod sessions;
+pub mod snapshot;
 pub mod sources;
 mod takeover;
 pub mod targets;

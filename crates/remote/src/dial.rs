@@ -202,8 +202,8 @@ impl<'a> Dialer<'a> {
             AlertDescription::BadCertificate
             | AlertDescription::CertificateRevoked
             | AlertDescription::CertificateUnknown
-            | AlertDescription::UnsupportedCertificate
-            | AlertDescription::AccessDenied => Some(Refusal::Other),
+            | AlertDescription::UnsupportedCertificate => Some(Refusal::Other),
+            AlertDescription::AccessDenied => Some(Refusal::Denied),
             _ => None,
         }
     }

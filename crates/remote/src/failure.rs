@@ -55,6 +55,8 @@ pub enum Refusal {
     Untrusted,
     /// The certificate has expired.
     Expired,
+    /// The certificate opens no account of a service: that is deleted or suspended, for example.
+    Denied,
     /// The alert does not tell why.
     Other,
 }
@@ -235,7 +237,7 @@ impl Refusal {
             Self::Expired => {
                 "By the server's clock, the client certificate has expired or is not valid yet."
             }
-            Self::Other => "The server has refused the client certificate.",
+            Self::Denied | Self::Other => "The server has refused the client certificate.",
         }
     }
 
@@ -244,7 +246,7 @@ impl Refusal {
             Self::Missing => "Give --cert and --key, or set ETCDCTL_CERT and ETCDCTL_KEY.",
             Self::Untrusted => "Give a --cert that a CA in the member's --trusted-ca-file signed.",
             Self::Expired => "Renew --cert, or correct the clock.",
-            Self::Other => {
+            Self::Denied | Self::Other => {
                 "The member's log says why. Give a --cert that is valid for clients, is not \
                  revoked, and has a name that the member allows."
             }

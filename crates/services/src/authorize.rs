@@ -30,6 +30,12 @@ const GATEWAY_MARKER: &str = "grpcgateway-accept";
 /// Leased keys checked in one access to the state machine, so that commits are not delayed.
 const KEYS_PER_BATCH: usize = 1000;
 
+/// The answer to a client with only a password, in an account whose authentication is off.
+pub(super) const NEEDS_CERTIFICATE: Status = Status::fixed(
+    grpc::Code::PermissionDenied,
+    "meridian: authentication is off in this account, so its clients need a certificate",
+);
+
 /// The token and certificate name of a request, kept to identify the caller later in a stream.
 pub(super) struct StreamCredentials {
     token: Option<HeaderValue>,
@@ -122,6 +128,19 @@ pub(super) fn check_method(
         Access::Authenticated => check(server, context, Auth::is_authenticated),
         Access::Root => may_administer(server, context),
     }
+}
+
+/// Refuses the caller of a connection that no certificate has vouched for, unless it has logged in.
+///
+/// etcd answers everybody while authentication is off, and some methods even while it is on. Here
+/// the password is all that keeps a stranger out of an account, so neither holds.
+pub(super) fn require_login(server: &ServerState, context: &Context) -> Result<(), Status> {
+    let auth = server.engine.auth();
+    if !auth.is_enabled() {
+        return Err(NEEDS_CERTIFICATE);
+    }
+    let caller = identity(server, &auth, context)?;
+    Ok(auth.is_authenticated(caller.as_ref())?)
 }
 
 /// The caller's identity; `None` if the request is anonymous or authentication is disabled.

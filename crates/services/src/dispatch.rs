@@ -10,7 +10,7 @@ use budget::MemoryBudget;
 use bytes::Bytes;
 use diagnosis::{Asker, Examiner, Surroundings};
 use engine::Engine;
-use futures::{FutureExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::{
     CallMemory, Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service,
     Status,
@@ -235,9 +235,15 @@ impl Services {
         self.pacing().admit_page(path).await
     }
 
-    /// Returns true if the peer's certificate would authenticate a user in a gRPC request.
-    pub fn authenticates_by_certificate(&self, peer: &Peer) -> bool {
-        authorize::authenticates_by_certificate(self, peer)
+    /// Returns true if the gateway refuses this peer as etcd's does, because its certificate names
+    /// a user. An account's certificate also selects the account, so there the name is just ignored.
+    pub fn gateway_refuses(&self, peer: &Peer) -> bool {
+        self.audience.sees_host() && authorize::authenticates_by_certificate(self, peer)
+    }
+
+    /// Returns true for a client of an account that has shown no certificate. Anybody can be one.
+    pub fn is_stranger(&self, peer: &Peer) -> bool {
+        !self.audience.sees_host() && peer.certificate.is_none()
     }
 
     /// Checks that the caller has the root role, if authentication is enabled.
@@ -254,6 +260,7 @@ impl Services {
         context: &Context,
         message: Bytes,
     ) -> Result<Payload, Status> {
+        self.check_stranger(method, context)?;
         self.check_learner(method, &message)?;
         if self.engine.is_importing() {
             Box::pin(self.wait_for_import(method, context)).await?;
@@ -292,6 +299,7 @@ impl Services {
         context: &Context,
         message: Bytes,
     ) -> Result<Messages, Status> {
+        self.check_stranger(method, context)?;
         self.check_learner(method, &message)?;
         if self.engine.is_importing() {
             Box::pin(self.wait_for_import(method, context)).await?;
@@ -300,7 +308,7 @@ impl Services {
         usage::count(self, method, context, message.len());
         self.pacing().admit_request(method, &message).await?;
         let responses = self.dispatch_server_stream(method, context, message).await?;
-        Ok(self.pacing().pace_stream(responses))
+        Ok(self.pacing().pace_stream(self.while_logged_in(context, responses)))
     }
 
     async fn dispatch_server_stream(
@@ -339,6 +347,7 @@ impl Services {
         context: &Context,
         requests: Requests,
     ) -> Result<Messages, Status> {
+        self.check_stranger(method, context)?;
         self.check_learner(method, &Bytes::new())?;
         if !self.engine.is_importing() {
             return self.open_bidirectional(method, context, requests);
@@ -370,6 +379,7 @@ impl Services {
             Method::LeaseKeepAlive => keep_alive::keep_alive(&self.server, context, requests),
             other => return Err(other.misrouted()),
         };
+        let responses = self.while_logged_in(context, responses);
         Ok(self.shutdown.interrupt_stream(leader::require_for_stream(self, context, responses)))
     }
 
@@ -388,6 +398,25 @@ impl Services {
             Method::Range if serializable() => Ok(()),
             _ => Err(status::NOT_FOR_LEARNERS),
         }
+    }
+
+    /// Comes before everything else that a call does or tells.
+    fn check_stranger(&self, method: Method, context: &Context) -> Result<(), Status> {
+        if method == Method::Authenticate || !self.is_stranger(&context.peer) {
+            return Ok(());
+        }
+        authorize::require_login(self, context)
+    }
+
+    /// Ends a stranger's stream once authentication is off, and so no permission is checked.
+    fn while_logged_in(&self, context: &Context, responses: Messages) -> Messages {
+        if !self.is_stranger(&context.peer) {
+            return responses;
+        }
+        let engine = self.engine.clone();
+        Box::pin(responses.map(move |response| {
+            if engine.auth().is_enabled() { response } else { Err(authorize::NEEDS_CERTIFICATE) }
+        }))
     }
 
     /// The work of etcd's interceptor: counts the client version and checks `hasleader`.

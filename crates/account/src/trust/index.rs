@@ -18,7 +18,7 @@ use crate::authority;
 use crate::contents::Contents;
 use crate::id::AccountId;
 use crate::name::Name;
-use crate::record::{Account, Phase};
+use crate::record::Account;
 
 /// The most accounts that are tried for one client. Each costs a signature check, and the client
 /// chooses what its certificate says.
@@ -90,6 +90,9 @@ pub enum Refusal {
          or clients.names with no name in common"
     )]
     Ambiguous(Name, Name),
+    /// The client has no certificate, and this account does not take passwords.
+    #[error("the account {0} does not have clients.passwords, so its clients need a certificate")]
+    NoCertificate(Name),
     /// Too many accounts have a CA with the name of its issuer.
     #[error(
         "more than {MAX_CANDIDATES} accounts have a CA with the name of its issuer; \
@@ -106,7 +109,7 @@ pub enum Refusal {
 pub enum Lapse {
     /// It has expired, or is not valid yet.
     OutOfDate,
-    /// The CA that has issued it was revoked.
+    /// It was revoked, or the CA that has issued it.
     Revoked,
 }
 
@@ -134,7 +137,7 @@ impl Index {
         }
 
         for account in contents.accounts() {
-            if account.phase == Phase::Active && !self.entries.contains_key(&account.id) {
+            if account.takes_clients() && !self.entries.contains_key(&account.id) {
                 self.insert(account);
             }
         }
@@ -165,7 +168,15 @@ impl Index {
         }
     }
 
-    /// Checks that the account `id` is active and admits the client, as its own or as a guest.
+    /// The account `name`, if it admits a client without a certificate.
+    #[must_use]
+    pub fn open_for_password(&self, name: &str) -> Option<AccountId> {
+        let id = *self.by_name.get(name)?;
+        self.verify(id, &[], 0).is_ok().then_some(id)
+    }
+
+    /// Checks that the account `id` is active and admits the client, as its own or as a guest. An
+    /// empty `chain` stands for a client that has to log in with a password.
     ///
     /// # Errors
     /// It is not, or it does not.
@@ -175,7 +186,13 @@ impl Index {
         chain: &[CertificateDer<'_>],
         now: Seconds,
     ) -> Result<(), Refusal> {
-        self.home(id, chain, now).map(drop)
+        match self.entries.get(&id).map(|entry| &entry.account) {
+            Some(account) if chain.is_empty() && account.document.clients.passwords => Ok(()),
+            Some(account) if chain.is_empty() => {
+                Err(Refusal::NoCertificate(account.name().clone()))
+            }
+            _ => self.home(id, chain, now).map(drop),
+        }
     }
 
     /// The account to which a client of `id` belongs: `id` itself, or the one whose guest it is.
@@ -241,6 +258,14 @@ impl Index {
             && let Ok(id) = self.find(chain, when_valid)
         {
             return Some((id, Lapse::OutOfDate));
+        }
+
+        let has_revoked_it = |id: &AccountId| {
+            let trust = &self.entries[id].trust;
+            trust.has_revoked(leaf) && trust.verify_origin(chain, when_valid).is_ok()
+        };
+        if let Some(id) = self.candidates(chain, &parsed).ok()?.into_iter().find(has_revoked_it) {
+            return Some((id, Lapse::Revoked));
         }
 
         let id = authority::account_named_by(&leaf.issuer().common_name()?)?;
@@ -333,7 +358,8 @@ fn parse<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Certificate<'a>>, Re
 }
 
 fn trusts_the_same(one: &Account, other: &Account) -> bool {
-    one.phase == other.phase
+    one.takes_clients() == other.takes_clients()
+        && one.revoked_serials == other.revoked_serials
         && one.name() == other.name()
         && one.document.clients == other.document.clients
         && one.authorities == other.authorities

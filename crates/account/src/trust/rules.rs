@@ -1,10 +1,13 @@
 //! What one account trusts: its own CAs, pinned certificates, and CAs of the operator's.
 
+use std::collections::BTreeSet;
+
 use rustls::pki_types::CertificateDer;
 use tls::{Cause, Certificate, Purpose, Roots, Seconds, VerifyError};
 
 use crate::document::Clients;
 use crate::record::Account;
+use crate::serial::Serial;
 
 /// One certificate is in use, and the other one replaces it.
 const MAX_PINNED: usize = 2;
@@ -17,6 +20,7 @@ const MAX_NAMES: usize = 64;
 pub struct Trust {
     pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) signers: Vec<Signer>,
+    revoked: BTreeSet<Serial>,
 }
 
 /// A CA whose certificates are trusted.
@@ -116,7 +120,12 @@ impl Trust {
         for certificate in clients.ca.iter().flat_map(|text| read(text)) {
             signers.push(Signer { certificate, names: clients.names.clone() });
         }
-        Self { pinned, signers }
+        Self { pinned, signers, revoked: account.revoked_serials.clone() }
+    }
+
+    /// True if this very certificate was revoked.
+    pub(super) fn has_revoked(&self, leaf: &Certificate<'_>) -> bool {
+        self.revoked.contains(&Serial::of(leaf.serial()))
     }
 
     /// Checks what a client has presented: its certificate, then intermediate CAs in any order.
@@ -124,6 +133,24 @@ impl Trust {
     /// # Errors
     /// The certificate does not open this account at the time `now`.
     pub fn verify(&self, chain: &[CertificateDer<'_>], now: Seconds) -> Result<(), VerifyError> {
+        self.verify_origin(chain, now)?;
+        match chain.first().and_then(|leaf| Certificate::parse(leaf).ok()) {
+            Some(leaf) if self.has_revoked(&leaf) => {
+                Err(VerifyError::new(Cause::NotPermitted, Some(&leaf), "it was revoked"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// As [`Trust::verify`], whether or not the certificate itself was revoked.
+    ///
+    /// # Errors
+    /// The certificate is none of this account's at the time `now`.
+    pub fn verify_origin(
+        &self,
+        chain: &[CertificateDer<'_>],
+        now: Seconds,
+    ) -> Result<(), VerifyError> {
         let presented: Vec<_> = chain.iter().collect();
 
         // A pinned certificate is a root only for itself. Many self-signed ones are marked as CAs,

@@ -15,18 +15,25 @@ use std::sync::Arc;
 use account::{Change, Contents, Document};
 use basics::human_size;
 use budget::Seat;
+use bytes::Bytes;
+use config::grants::Access;
+use host::CatalogueError;
+use host::life::records::find;
 use http::StatusCode;
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 use self::planner::{Existing, Planner, Step};
 use crate::call::{Call, Reply};
-use crate::document::{self, Files, Located};
+use crate::document::{self, Files, Located, NoNames, Written};
 use crate::error::{ApiError, Code};
 use crate::model::{Action, Plan, PlannedAccount};
 
 /// Below the default limits of a transaction: 128 operations and 1.5 MiB.
 const BATCH_CHANGES: usize = 100;
 const BATCH_BYTES: usize = 512 << 10;
+/// How often a change of some fields is merged anew before it gives way to the others.
+const PATCH_ATTEMPTS: usize = 16;
 /// The memory that a value of a document takes while it is read.
 const VALUE_BYTES: usize = 64;
 /// A full host must still take the documents that make room on it.
@@ -41,21 +48,62 @@ pub(crate) async fn apply(call: Call) -> Result<Reply, ApiError> {
 /// `POST /v1/accounts`
 pub(crate) async fn create(call: Call) -> Result<Reply, ApiError> {
     let document = single_document(&call).await?;
-    Ok(reply_for_one(&carry_out(&call, vec![document], Existing::Refused).await?))
+    let existing = if call.switch("filling")? { Existing::Filling } else { Existing::Refused };
+    Ok(reply_for_one(&carry_out(&call, vec![document], existing).await?))
 }
 
 /// `PUT /v1/accounts/{name}`
 pub(crate) async fn put(call: Call) -> Result<Reply, ApiError> {
     let document = single_document(&call).await?;
-    let name = &document.document.name;
-    if name.as_str() != call.name() {
-        return Err(ApiError::invalid(format!(
-            "the document is that of {name}: use the same name in the path; an account cannot be \
-             renamed"
-        )));
-    }
+    check_name(&call, &document)?;
     let existing = call.expected_id()?.map_or(Existing::Changed, Existing::Required);
     Ok(reply_for_one(&carry_out(&call, vec![document], existing).await?))
+}
+
+/// `PATCH /v1/accounts/{name}`
+pub(crate) async fn patch(call: Call) -> Result<Reply, ApiError> {
+    call.rights.check(Access::Read, Some(call.name()))?;
+    let _room = reserve_for_reading(&call)?;
+    let fields = Value::Object(call.json()?);
+
+    // Two changes of different fields that come together must both take effect.
+    let contended = ApiError::from(CatalogueError::Contended).message;
+    let mut attempts = 1..PATCH_ATTEMPTS;
+    loop {
+        let base = Arc::clone(find(&*call.api.fresh().await?, call.name())?);
+        let mut merged = Written::from(&base.document).to_json(NoNames::Omitted);
+        merge(&mut merged, &fields);
+        let document = only(read(merged.to_string().into(), None).await?)?;
+        check_name(&call, &document)?;
+
+        match carry_out(&call, vec![document], Existing::Patched(base)).await {
+            Err(error) if error.message == contended && attempts.next().is_some() => {}
+            plan => return Ok(Reply::json(&plan?)),
+        }
+    }
+}
+
+/// A null stays in the document, where it means the default, so that a mistyped field is refused.
+fn merge(document: &mut Value, fields: &Value) {
+    match (document, fields) {
+        (Value::Object(document), Value::Object(fields)) => {
+            for (name, value) in fields {
+                merge(document.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        (old, new) => *old = new.clone(),
+    }
+}
+
+fn check_name(call: &Call, located: &Located) -> Result<(), ApiError> {
+    let name = &located.document.name;
+    if name.as_str() == call.name() {
+        return Ok(());
+    }
+    Err(ApiError::invalid(format!(
+        "the document is that of {name}: use the same name in the path; an account cannot be \
+         renamed"
+    )))
 }
 
 fn reply_for_one(plan: &Plan) -> Reply {
@@ -64,7 +112,11 @@ fn reply_for_one(plan: &Plan) -> Reply {
 }
 
 async fn single_document(call: &Call) -> Result<Located, ApiError> {
-    match <[Located; 1]>::try_from(documents(call).await?) {
+    only(documents(call).await?)
+}
+
+fn only(documents: Vec<Located>) -> Result<Located, ApiError> {
+    match <[Located; 1]>::try_from(documents) {
         Ok([document]) => Ok(document),
         Err(_) => Err(ApiError::invalid("send one document here, or a list to /v1/apply")),
     }
@@ -74,8 +126,10 @@ async fn documents(call: &Call) -> Result<Vec<Located>, ApiError> {
     // The reader takes YAML too, whose aliases can blow a small body up.
     call.json::<IgnoredAny>()?;
 
-    let room = reserve_for_reading(call)?;
-    let body = call.body.clone();
+    read(call.body.clone(), reserve_for_reading(call)?).await
+}
+
+async fn read(body: Bytes, room: Option<Seat>) -> Result<Vec<Located>, ApiError> {
     let read = off_the_runtime(move || {
         let _room = room;
         let all = document::read_all(&String::from_utf8_lossy(&body), Files::Refused);
@@ -107,6 +161,15 @@ async fn carry_out(
     existing: Existing,
 ) -> Result<Plan, ApiError> {
     let dry_run = call.switch("dry_run")?;
+    for Located { document, .. } in &request {
+        let access = if dry_run { Access::Read } else { Access::Write };
+        call.rights.check(access, Some(document.name.as_str()))?;
+        // The field ties up the other account's name, and shows whether it exists.
+        if let Some(other) = &document.clients.of {
+            call.rights.check(Access::Read, Some(other.as_str()))?;
+        }
+    }
+
     let contents = call.api.fresh().await?;
     let warnings = warnings::of(&call.api, &contents, &request);
 

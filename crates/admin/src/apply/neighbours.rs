@@ -81,7 +81,7 @@ impl Neighbours {
 }
 
 fn ties(account: &Account) -> Vec<(Tie, Admitted)> {
-    let Clients { certificates, ca, names, of: _ } = &account.document.clients;
+    let Clients { certificates, ca, names, of: _, passwords: _ } = &account.document.clients;
     let mut ties = Vec::new();
 
     for authority in &account.authorities {

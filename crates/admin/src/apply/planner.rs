@@ -3,25 +3,30 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use account::{Account, AccountId, Change, Clients, Contents, Document, Name, trust};
+use account::{Account, AccountId, Change, Clients, Contents, Document, Name, Phase, trust};
+use host::CatalogueError;
 use host::life::guests;
 use host::life::records::{
     check_count, check_not_deleted, check_vacancy, find_expected, new_account,
 };
 
 use super::neighbours::Neighbours;
-use crate::api::Api;
+use crate::api::{Api, unheeded};
 use crate::document::{self, Located, NoNames};
 use crate::error::ApiError;
 use crate::model::{Action, PlannedAccount};
 
 /// What happens to an account that exists already.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) enum Existing {
     Changed,
     Refused,
     /// It is changed if it has this id, and no account is created.
     Required(AccountId),
+    /// It is changed if it still has this id and this document, from which the new one was made.
+    Patched(Arc<Account>),
+    /// It is refused unless it waits for its first state, as the new one will.
+    Filling,
 }
 
 /// The record of one account before and after its document.
@@ -105,6 +110,13 @@ impl Planner {
             find_expected(contents, document.name.as_str(), Some(id))?;
         }
 
+        if let Existing::Patched(base) = &self.existing
+            && find_expected(contents, document.name.as_str(), Some(base.id))?.document
+                != base.document
+        {
+            return Err(CatalogueError::Contended.into());
+        }
+
         let old = contents.account(document.name.as_str());
         if old.is_none_or(|old| old.document.regions != document.regions) {
             check_regions(contents, document)?;
@@ -115,19 +127,25 @@ impl Planner {
         let old_clients = old.map(|old| &old.document.clients);
         check_names(old_clients, document, self.no_names[&document.name])?;
 
-        if let Some(old) = old
-            && self.existing != Existing::Refused
-        {
+        let may_change = |old: &&Arc<Account>| match self.existing {
+            Existing::Refused => false,
+            Existing::Filling => old.phase == Phase::Filling && !old.is_founded,
+            Existing::Changed | Existing::Required(_) | Existing::Patched(_) => true,
+        };
+        if let Some(old) = old.filter(may_change) {
             check_not_deleted(old)?;
             let new = Account { document: document.clone(), ..Account::clone(old) };
             return Ok(Step { old: Some(Arc::clone(old)), new });
         }
 
         check_vacancy(contents, &document.name)?;
-        let new = match self.made.get(&document.name) {
+        let mut new = match self.made.get(&document.name) {
             Some(made) => made.clone(),
             None => new_account(&self.api.life, document.clone())?,
         };
+        if self.existing == Existing::Filling {
+            new.phase = Phase::Filling;
+        }
         self.made.insert(document.name.clone(), new.clone());
         Ok(Step { old: None, new })
     }
@@ -241,20 +259,20 @@ fn check_names(old: Option<&Clients>, new: &Document, no_names: NoNames) -> Resu
     }
 }
 
-/// A host of an earlier release would erase a protected account, and drop `memory` from the record.
+/// A host of an earlier release would erase a protected account, and drop the other fields from
+/// the record.
 fn check_no_new_fields(old: Option<&Document>, new: &Document) -> Result<(), ApiError> {
     let field = if new.is_protected && !old.is_some_and(|old| old.is_protected) {
         "protected"
     } else if new.memory_bytes.is_some_and(|it| old.is_none_or(|old| old.memory_bytes != Some(it)))
     {
         "memory"
+    } else if new.clients.passwords && !old.is_some_and(|old| old.clients.passwords) {
+        "clients.passwords"
     } else {
         return Ok(());
     };
-    Err(ApiError::conflict(format!(
-        "hosts of an earlier release can still join, and would not heed '{field}': upgrade or \
-         forget every host, and start none with --hold-level"
-    )))
+    Err(unheeded(&format!("'{field}'")))
 }
 
 /// A mistyped region would take a serving account off all hosts, and with only observers it could
@@ -291,7 +309,7 @@ fn check_not_service_ca(contents: &Contents, account: &Account) -> Result<(), Ap
     let (Some(service), Some(ca)) = (&contents.service, &account.document.clients.ca) else {
         return Ok(());
     };
-    if !ca.contains(service.authority.certificate.trim()) {
+    if !service.authorities().any(|own| ca.contains(own.certificate.trim())) {
         return Ok(());
     }
     Err(ApiError::conflict(format!(

@@ -74,6 +74,10 @@ fn of_one(api: &Api, contents: &Contents, document: &Document) -> Vec<String> {
         warnings.push("it would be led far from the journal, which slows every write".into());
     }
 
+    if document.clients.passwords && api.host.domain().is_none() {
+        warnings.push("clients need a certificate until the hosts have a --domain".into());
+    }
+
     if document.retention.backup_seconds.is_some() && api.config.archive.is_none() {
         warnings.push("there is no backup to retain until the hosts have an --archive".into());
     }

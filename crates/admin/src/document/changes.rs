@@ -58,6 +58,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         ("clients.ca", list(&describe(clients.ca.as_deref().unwrap_or_default()))),
         ("clients.names", names),
         ("clients.of", clients.of.as_ref().map_or(NONE.into(), ToString::to_string)),
+        ("clients.passwords", clients.passwords.to_string()),
         ("quota", quota.clone()),
         ("memory", memory.as_deref().unwrap_or("as the hosts").into()),
         ("throughput.floor", throughput.floor.to_string()),

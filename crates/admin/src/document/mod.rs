@@ -16,6 +16,6 @@ mod written;
 
 pub use self::changes::{FieldChange, changes, summary};
 pub use self::fields::DocumentError;
-pub use self::read::{Files, Located, read, read_all};
+pub use self::read::{Files, Located, certificates_in, read, read_all};
 pub(crate) use self::units::seconds;
 pub use self::written::{NoNames, Written, WrittenRetention};

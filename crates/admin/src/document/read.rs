@@ -28,8 +28,16 @@ pub(super) const FIELDS: [&str; 9] = [
 /// No request could carry more. Many documents can name one file, so their size is no limit.
 const MAX_PEM_MIB: usize = 16;
 
-pub(super) const CLIENT_FIELDS: [&str; 7] =
-    ["certificates", "certificate_files", "ca", "ca_file", "names", "unrestricted", "of"];
+pub(super) const CLIENT_FIELDS: [&str; 8] = [
+    "certificates",
+    "certificate_files",
+    "ca",
+    "ca_file",
+    "names",
+    "unrestricted",
+    "of",
+    "passwords",
+];
 
 /// A smaller quota is a number whose unit was forgotten.
 pub(super) const MIN_QUOTA: u64 = 64 << 10;
@@ -211,6 +219,9 @@ fn clients(field: &Field<'_>, fields: &Section<'_>, files: Files<'_>) -> Read<Cl
     if let Some(of) = fields.get("of") {
         clients.of = Some(of.text()?.parse().map_err(|why| of.error(why))?);
     }
+    if let Some(passwords) = fields.get("passwords") {
+        clients.passwords = passwords.switch()?;
+    }
     account::trust::check_clients(&clients).map_err(|why| field.error(why))?;
     Ok(clients)
 }
@@ -239,9 +250,17 @@ fn in_file(field: &Field<'_>, files: Files<'_>, read_pem: ReadPem) -> Read<Strin
         return Err(field.error("expected the name of a file; PEM belongs into certificates or ca"));
     }
 
-    let path = folder.join(name);
-    let bytes = text::read_bytes(&path).map_err(|why| field.error(format!("cannot read {why}")))?;
-    read_pem(&bytes).map_err(|why| field.error(format!("{}: {why}", path.display())))
+    read_file(&folder.join(name), read_pem).map_err(|why| field.error(why))
+}
+
+/// The certificates of a file in PEM, without anything else that it has.
+pub fn certificates_in(path: &Path) -> Result<String, String> {
+    read_file(path, certificates::bundle)
+}
+
+fn read_file(path: &Path, read_pem: ReadPem) -> Result<String, String> {
+    let bytes = text::read_bytes(path).map_err(|why| format!("cannot read {why}"))?;
+    read_pem(&bytes).map_err(|why| format!("{}: {why}", path.display()))
 }
 
 fn size(field: &Field<'_>, least: u64) -> Read<u64> {

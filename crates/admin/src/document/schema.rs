@@ -30,7 +30,7 @@ impl JsonSchema for Written {
 
         json_schema!({
             "description": "What an operator declares. In an answer, every field is filled in, \
-                except clients.of, memory and protected if they are not set, and \
+                except clients.of, clients.passwords, memory and protected if they are not set, and \
                 clients.unrestricted.",
             "type": "object",
             "additionalProperties": false,
@@ -80,6 +80,11 @@ fn clients() -> Value {
         "of": {
             "description": "Another account, which must exist, whose clients may use this one too.",
             "type": ["string", "null"],
+        },
+        "passwords": {
+            "description": "A client needs no certificate if it connects to the account's host \
+                name and logs in as one of its users.",
+            "type": "boolean",
         },
     });
     section("The clients that are trusted beside those with issued credentials.", &properties)

@@ -102,7 +102,7 @@ impl Written {
     pub fn to_yaml(&self) -> String {
         let mut lines = vec![format!("name: {}", json!(self.name))];
 
-        let Clients { certificates, ca, names, of } = &self.clients;
+        let Clients { certificates, ca, names, of, passwords } = &self.clients;
         if self.clients != Clients::default() {
             lines.push("clients:".into());
         }
@@ -121,6 +121,7 @@ impl Written {
             lines.push(format!("  names: {}", json!(names)));
         }
         lines.extend(of.as_ref().map(|account| format!("  of: {}", json!(account))));
+        lines.extend(passwords.then(|| "  passwords: true".into()));
 
         lines.push(format!("quota: {}", self.quota));
         lines.extend(self.memory.as_ref().map(|memory| format!("memory: {memory}")));

@@ -89,9 +89,10 @@ fn check_interruption(account: &Account, interruption: &Interruption, out: &mut 
         Interruption::Filling { .. } => out.add(
             Warning,
             Check::Interrupted,
-            "The branch that was to fill it was interrupted, so it does not serve.",
+            "The branch or snapshot that was to fill it has not arrived, so it does not serve.",
             format!(
-                "Run the same `meridian account branch` again, or `meridian account delete {name}`."
+                "Run the same `meridian account branch` or `create` again, or `meridian account \
+                 delete {name}`."
             ),
         ),
         Interruption::Rollback { finish, undo } if account.phase == Phase::Active => out.add(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use account::Name;
 use backup::timestamp;
+use config::grants::Access;
 use host::life::history::branch::{self, Branched};
 use host::life::records::find;
 
@@ -16,6 +17,7 @@ use crate::error::ApiError;
 pub(crate) async fn branch(call: Call) -> Result<Reply, ApiError> {
     let body: BranchRequest = call.json()?;
     let name = body.name.parse::<Name>().map_err(|why| ApiError::invalid(why.to_string()))?;
+    call.rights.check(Access::Write, Some(name.as_str()))?;
     let selection = common::selection(&body.at)?;
     let is_dry_run = call.switch("dry_run")?;
     let contents = call.api.fresh().await?;

@@ -16,7 +16,7 @@ use crate::request::Request;
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
 /// Has the account's first host do the request, and returns its answer. `None` if this host is to
-/// do it. A request is passed on only once, even if the hosts disagree.
+/// do it.
 pub(super) async fn pass_on(
     call: &Call,
     contents: &Contents,
@@ -24,18 +24,24 @@ pub(super) async fn pass_on(
     route: &str,
     body: &(impl Serialize + Sync),
 ) -> Result<Option<Reply>, ApiError> {
-    if matches!(call.caller, Caller::Host) {
-        return Ok(None);
-    }
-    let Some(first) = first_host(contents, account).filter(|it| *it != call.api.host.name()) else {
-        return Ok(None);
-    };
+    let Some(first) = other_host(call, contents, account) else { return Ok(None) };
 
     let path = format!("/v1/accounts/{}/{route}", account.name());
     tracing::info!(path, host = first, by = %call.caller, "passing a request on");
     let request = Request::post(path).json(body).within(TIMEOUT);
     let answer: Value = call.api.ask(first, request).await?;
     Ok(Some(Reply::json(&answer)))
+}
+
+/// The host to which a request about `account` is passed on, if any. That happens only once, even
+/// if the hosts disagree.
+pub(super) fn other_host<'a>(
+    call: &Call,
+    contents: &'a Contents,
+    account: &Account,
+) -> Option<&'a str> {
+    let is_passed_on = matches!(call.caller, Caller::Host);
+    first_host(contents, account).filter(|first| !is_passed_on && *first != call.api.host.name())
 }
 
 /// The name of the host that does the jobs of `account`; `None` if no host may run it.

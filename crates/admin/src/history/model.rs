@@ -52,6 +52,21 @@ pub struct ArchivedState {
     pub timeline: u32,
 }
 
+/// What a new account has got from a snapshot.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Import {
+    /// The account's name.
+    pub name: String,
+    /// The revision of the snapshot.
+    pub snapshot_revision: i64,
+    /// The revision at which the account goes on. Everything before it is compacted.
+    pub revision: i64,
+    /// Reasons to check the result.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
+    pub warnings: Vec<String>,
+}
+
 /// The body of a rollback.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::{Contents, Phase};
+use config::grants::Access;
 use diagnosis::Asker;
 use host::life::agenda::Task;
 use http::request::Parts;
@@ -25,6 +26,7 @@ use crate::call::Reply;
 use crate::error::ApiError;
 use crate::findings::{Facts, HOST_STATES, Observation, conclude, observe, off_the_runtime};
 use crate::report::Diagnosis;
+use crate::rights::Rights;
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -32,7 +34,11 @@ const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 ///
 /// These are no routes of the API. Probes that were written for etcd have parameters such as
 /// `?verbose`, which a route would refuse.
-pub(crate) async fn page(backing: &Backing, head: &Parts) -> Option<Result<Reply, ApiError>> {
+pub(crate) async fn page(
+    backing: &Backing,
+    rights: &Rights,
+    head: &Parts,
+) -> Option<Result<Reply, ApiError>> {
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return None;
     }
@@ -40,7 +46,10 @@ pub(crate) async fn page(backing: &Backing, head: &Parts) -> Option<Result<Reply
     let api = backing.present();
     let host = api.as_ref().map(|api| &api.host);
     Some(match head.uri.path() {
-        "/metrics" => scrape(backing, head.headers.clone()).await,
+        "/metrics" => match rights.check(Access::Read, None) {
+            Ok(()) => scrape(backing, head.headers.clone()).await,
+            Err(refusal) => Err(refusal),
+        },
         "/livez" => Ok(probes::livez()),
         "/readyz" => Ok(probes::readyz(host).await),
         "/health" => Ok(probes::health(host).await),
@@ -60,8 +69,8 @@ async fn scrape(backing: &Backing, headers: HeaderMap) -> Result<Reply, ApiError
 
     let own = observe(&api, Asker::Scrape).await?;
     off_the_runtime(move || {
-        let Reply(plain) = Reply::text(CONTENT_TYPE, text(&api, &own, started));
-        Reply(server::http::compress(&headers, plain))
+        let plain = Reply::text(CONTENT_TYPE, text(&api, &own, started));
+        Reply { response: server::http::compress(&headers, plain.response), ..plain }
     })
     .await
 }

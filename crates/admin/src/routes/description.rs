@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{NAME, ROUTES, Route, yaml};
 use crate::error::ApiError;
 use crate::schemas::Name;
+use crate::transfer::OCTETS;
 
 const COMMAND: &str = "UPDATE=1 cargo test -p admin openapi_yaml";
 
@@ -17,6 +18,7 @@ const COMMAND: &str = "UPDATE=1 cargo test -p admin openapi_yaml";
 pub(super) const PLAN: &str =
     "What was changed, or would be. The status 201 says that the account is new.";
 pub(super) const ACCOUNT: &str = "The account as it is now.";
+pub(super) const AUTHORITY: &str = "The CAs as they are now.";
 pub(super) const HOSTS: &str = "All hosts as they are now.";
 
 /// Gives the schema of a type, and adds the named ones that it refers to to the generator.
@@ -30,6 +32,8 @@ pub(super) struct Operation {
     details: Option<&'static str>,
     body: Option<SchemaOf>,
     needs_body: bool,
+    takes_file: bool,
+    /// `None` for a file.
     answer: Option<SchemaOf>,
     meaning_of_answer: &'static str,
     may_create: bool,
@@ -56,6 +60,14 @@ impl Operation {
     pub(super) fn gives<T: JsonSchema>(self, meaning: &'static str) -> Self {
         let answer: SchemaOf = SchemaGenerator::subschema_for::<T>;
         Self { answer: Some(answer), meaning_of_answer: meaning, ..self }
+    }
+
+    pub(super) fn takes_file(self) -> Self {
+        Self { takes_file: true, ..self }
+    }
+
+    pub(super) fn gives_file(self, meaning: &'static str) -> Self {
+        Self { meaning_of_answer: meaning, ..self }
     }
 
     /// The answer may also have the status 201.
@@ -88,7 +100,7 @@ fn description() -> Value {
             "version": "that of the program",
             "description": "Manages the accounts and hosts of a service. Every host serves the \
                 same API. POST and PUT need the header \"Content-Type: application/json\", also \
-                without a body. Requests from browsers are refused. Later releases may add fields \
+                without a body, unless they take a file. Requests from browsers are refused. Later releases may add fields \
                 to answers.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
@@ -126,7 +138,12 @@ fn describe(route: &Route, generator: &mut SchemaGenerator) -> Value {
             json!({ "required": operation.needs_body, "content": content(body, generator) });
     }
 
-    let answer = content(operation.answer.expect("every route gives an answer"), generator);
+    let file = json!({ OCTETS: { "schema": { "type": "string", "format": "binary" } } });
+    if operation.takes_file {
+        described["requestBody"] = json!({ "required": true, "content": file });
+    }
+
+    let answer = operation.answer.map_or(file, |answer| content(answer, generator));
     let answer = json!({ "description": operation.meaning_of_answer, "content": answer });
     described["responses"] =
         json!({ "200": answer, "default": { "$ref": "#/components/responses/Error" } });
@@ -156,6 +173,7 @@ fn query_parameter(name: &str, generator: &mut SchemaGenerator) -> Value {
     let switch = json!({ "type": "boolean", "default": false });
     let (schema, description) = match name {
         "dry_run" => (switch, "Check and plan, but change nothing."),
+        "filling" => (switch, "The account takes no client until it is given a snapshot."),
         "erase" => (switch, "Begin to erase it now. That cannot be undone."),
         "repeated" => (
             switch,

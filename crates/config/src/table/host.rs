@@ -34,6 +34,7 @@ pub(crate) const OWN: &[Flag] = &[
     used("admin-key-file", Path, "", "Key of --admin-cert-file"),
     used("admin-trusted-ca-file", Path, "", "CAs of administrators"),
     used("admin-allowed-cn", List, "", "Admit only these common names"),
+    used("admin-grants", List, "", "Rights, as NAME=read|write[:ACCOUNT]"),
     used("admin-crl-file", Path, "", "Revocation list for administrators"),
 ];
 

@@ -20,8 +20,8 @@ const CLOCK_STEP: Seconds = 10 * 60;
 pub(super) struct Renewed<T>(Mutex<Option<Issued<T>>>);
 
 struct Issued<T> {
-    /// The certificate of the CA.
-    by: String,
+    /// The certificates of the CAs that it depends on.
+    authorities: String,
     at: Seconds,
     value: T,
 }
@@ -33,20 +33,21 @@ impl<T: Clone> Renewed<T> {
 
     pub(super) fn get(
         &self,
-        authority: &KeyPair,
+        authorities: &str,
         now: Seconds,
         make: impl FnOnce() -> Result<T, String>,
     ) -> Result<T, String> {
         let mut issued = self.0.lock();
-        if let Some(Issued { by, at, value }) = &*issued
-            && *by == authority.certificate
+        if let Some(Issued { authorities: known, at, value }) = &*issued
+            && known == authorities
             && (at - CLOCK_STEP..at + RENEW_AFTER).contains(&now)
         {
             return Ok(value.clone());
         }
 
         let value = make()?;
-        *issued = Some(Issued { by: authority.certificate.clone(), at: now, value: value.clone() });
+        *issued =
+            Some(Issued { authorities: authorities.to_owned(), at: now, value: value.clone() });
         Ok(value)
     }
 }
@@ -75,15 +76,13 @@ mod tests {
     #[test]
     fn a_certificate_is_renewed_for_age_for_a_clock_step_and_for_another_ca() {
         const DAY: Seconds = 24 * 60 * 60;
-        let one = authority::of_service().unwrap();
-        let other = authority::of_service().unwrap();
         let renewed = Renewed::new();
         let made_on = |authority, day: Seconds| renewed.get(authority, day * DAY, || Ok(day));
 
-        assert_eq!(made_on(&one, 0), Ok(0));
-        assert_eq!(made_on(&one, 119), Ok(0));
-        assert_eq!(made_on(&one, 120), Ok(120));
-        assert_eq!(made_on(&one, 119), Ok(119));
-        assert_eq!(made_on(&other, 130), Ok(130));
+        assert_eq!(made_on("one", 0), Ok(0));
+        assert_eq!(made_on("one", 119), Ok(0));
+        assert_eq!(made_on("one", 120), Ok(120));
+        assert_eq!(made_on("one", 119), Ok(119));
+        assert_eq!(made_on("other", 130), Ok(130));
     }
 }

@@ -3,6 +3,9 @@
 //! A client that is refused learns nothing about the accounts. The host's certificate is the same
 //! for every server name, the request for the client's certificate names no CA, and every refusal
 //! is the alert `access_denied`. The reason goes to the log.
+//!
+//! Only an account with `clients.passwords` lets a client in that shows no certificate. Its member
+//! then answers nothing but a login, and the calls of a user who has logged in.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -127,7 +130,7 @@ impl ClientDoor {
 
         let contents = self.host.catalogue().contents();
         let service = contents.service.as_ref().ok_or("the catalogue has no CA of the service")?;
-        let issued = renewed.get(&service.authority, certificate::now(), || {
+        let issued = renewed.get(&service.authority.certificate, certificate::now(), || {
             let mut names = self.names.clone();
             names.extend(self.host.domain().map(|domain| format!("*.{domain}")));
             certificate::issue(&service.authority, self.host.name(), HostUse::Clients(&names))
@@ -181,9 +184,16 @@ struct Handshake<'a> {
 
 impl Terms for Handshake<'_> {
     fn config(&self, server_name: &str) -> Arc<ServerConfig> {
+        // This verdict holds unless the client shows a certificate, which the verifier then judges.
+        let account = self.door.account_in(server_name);
+        let by_password = account.as_ref().and_then(|name| self.door.roster.judge_stranger(name));
+        let needs_certificate = by_password.is_none();
+        *self.outcome.lock() = by_password.map(Ok);
+
         let verifier = Verifier {
             roster: Arc::clone(&self.door.roster),
-            account: self.door.account_in(server_name),
+            account,
+            needs_certificate,
             outcome: Arc::clone(&self.outcome),
         };
         let builder = self.door.builder.clone().with_client_cert_verifier(Arc::new(verifier));
@@ -215,10 +225,15 @@ struct Verifier {
     roster: Arc<Roster>,
     /// The account that the client has asked for by its server name.
     account: Option<String>,
+    needs_certificate: bool,
     outcome: Arc<Outcome>,
 }
 
 impl ClientCertVerifier for Verifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.needs_certificate
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use account::authority::HostUse;
-use account::{Contents, KeyPair};
+use account::{Contents, Service};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use grpc::ByteStream;
@@ -128,8 +128,8 @@ impl Links {
         }
 
         let service = catalogue.borrow().service.clone().ok_or(NO_AUTHORITY)?;
-        let make = || Configs::new(&service.authority, &self.0.name);
-        self.0.configs.get(&service.authority, certificate::now(), make)
+        let make = || Configs::new(&service, &self.0.name);
+        self.0.configs.get(&service.trusted(), certificate::now(), make)
     }
 }
 
@@ -144,10 +144,10 @@ fn session_key(address: &str, port: u16) -> io::Result<ServerName<'static>> {
 impl Configs {
     /// Sessions may be resumed: only these configurations know them, nothing withdraws the trust in
     /// one host, and another CA gives new configurations.
-    fn new(authority: &KeyPair, name: &str) -> Result<Self, String> {
-        let own = certificate::issue(authority, name, HostUse::Links)?;
+    fn new(service: &Service, name: &str) -> Result<Self, String> {
+        let own = certificate::issue(&service.authority, name, HostUse::Links)?;
         let mut roots = Roots::default();
-        let certificates = tls::certificates(authority.certificate.as_bytes());
+        let certificates = tls::certificates(service.trusted().as_bytes());
         for certificate in certificates.map_err(|error| format!("the service's CA {error}"))?.all {
             roots.add(certificate).map_err(|error| format!("the service's CA: {error}"))?;
         }

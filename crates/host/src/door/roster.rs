@@ -138,6 +138,14 @@ impl Roster {
         Ok(Verdict { account: account?, chain, at: now, revision })
     }
 
+    /// The verdict on a client without a certificate, if the account `name` admits such clients.
+    pub(super) fn judge_stranger(&self, name: &str) -> Option<Verdict> {
+        self.update();
+        let known = self.known.read();
+        let account = known.index.open_for_password(name)?;
+        Some(Verdict { account, chain: Vec::new(), at: 0, revision: known.contents.revision })
+    }
+
     /// Counts a connection whose handshake has succeeded. The error is for the log.
     pub(super) fn enter(&self, verdict: Verdict) -> Result<(Pass, Place), String> {
         let account = verdict.account;

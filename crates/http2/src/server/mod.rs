@@ -10,5 +10,5 @@ mod response;
 mod turns;
 
 pub use driver::serve;
-pub use request::{Canceled, RequestBody};
+pub use request::{Arrival, Canceled, RequestBody};
 pub use response::{Body, Part, Response};

@@ -1,5 +1,6 @@
 //! Passes the body of a request from the connection to its handler.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -38,6 +39,26 @@ struct PipeState {
     end: Option<Result<(), Canceled>>,
     reader: Option<Waker>,
     discards: bool,
+    /// Waits in [`Arrival`].
+    awaits_end: Option<Waker>,
+}
+
+/// Completes when the client has sent all of a request or has given it up, whether or not the body
+/// is read.
+pub struct Arrival(Option<Arc<Pipe>>);
+
+impl Future for Arrival {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(pipe) = &self.0 else { return Poll::Ready(()) };
+        let mut state = pipe.state.lock();
+        if state.end.is_some() {
+            return Poll::Ready(());
+        }
+        state.awaits_end = Some(cx.waker().clone());
+        Poll::Pending
+    }
 }
 
 impl Pipe {
@@ -62,6 +83,15 @@ impl RequestBody {
         let state = Mutex::new(PipeState { unread, ..PipeState::default() });
         let pipe = Arc::new(Pipe { state, mailbox, key, id });
         (Self(Source::Streamed(Arc::clone(&pipe))), BodyWriter(pipe))
+    }
+
+    /// Tells when the request has ended, also after this is dropped.
+    #[must_use]
+    pub fn arrival(&self) -> Arrival {
+        Arrival(match &self.0 {
+            Source::Complete(_) => None,
+            Source::Streamed(pipe) => Some(Arc::clone(pipe)),
+        })
     }
 
     /// Lets the client send as much at a time as any stream may, so that a large request needs few
@@ -99,9 +129,12 @@ impl RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         if let Source::Streamed(pipe) = &self.0 {
-            let discarding = PipeState { discards: true, ..PipeState::default() };
-            let before = std::mem::replace(&mut *pipe.state.lock(), discarding);
-            pipe.release(before.unread.len());
+            let mut state = pipe.state.lock();
+            state.discards = true;
+            state.reader = None;
+            let unread = std::mem::take(&mut state.unread);
+            drop(state);
+            pipe.release(unread.len());
         }
     }
 }
@@ -112,17 +145,18 @@ pub(super) struct BodyWriter(Arc<Pipe>);
 impl BodyWriter {
     pub(super) fn write(&self, bytes: &[u8], end: Option<Result<(), Canceled>>) {
         let mut state = self.0.state.lock();
-        if state.discards {
-            drop(state);
-            return self.0.release(bytes.len());
-        }
-        state.unread.extend_from_slice(bytes);
+        let discarded = if state.discards {
+            bytes.len()
+        } else {
+            state.unread.extend_from_slice(bytes);
+            0
+        };
         state.end = state.end.or(end);
-        let reader = state.reader.take();
+        let wakers = [state.reader.take(), state.awaits_end.take()];
         drop(state);
-        if let Some(reader) = reader {
-            reader.wake();
-        }
+
+        self.0.release(discarded);
+        wakers.into_iter().flatten().for_each(Waker::wake);
     }
 }
 

@@ -35,6 +35,7 @@ pub(crate) mod revert;
 pub(crate) mod rollback;
 pub(crate) mod salvage;
 mod selection;
+mod snapshot_file;
 pub(crate) mod status;
 pub(crate) mod test_backend;
 pub(crate) mod version;

@@ -95,7 +95,8 @@ impl Loaded {
         let entered = door.clone();
         connection.spawn(async move {
             let (socket, _) = listener.accept().await.unwrap();
-            entered.serve_client(Box::new(socket), Peer::default(), pending()).await;
+            let peer = Peer { address: None, certificate: Some(Arc::default()) };
+            entered.serve_client(Box::new(socket), peer, pending()).await;
         });
         Self { door, client: Client::of(address).await, stop, ended, connection }
     }

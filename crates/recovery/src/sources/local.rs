@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use config::Identity;
@@ -116,6 +117,33 @@ impl LocalSource<'_> {
             lines.phase("reading the snapshot", |step| Database::open(self.path)?.load(step));
         checksum.end().and(loaded)
     }
+}
+
+/// Checks that `path` is a whole snapshot of an etcd, without loading its keys.
+///
+/// # Errors
+/// If it is none, or its checksum is wrong.
+pub fn check_snapshot(path: &Path) -> Result<(), StoreError> {
+    let checksum = Checksum::begin(path, false)?;
+    let opened = Database::open(path).map(drop);
+    checksum.end().and(opened)
+}
+
+/// Loads the snapshot in a file that may have no path. An error calls it `name`.
+///
+/// # Errors
+/// If it is no snapshot, or is damaged.
+pub fn load_snapshot(
+    file: &File,
+    name: &Path,
+    progress: backup::Progress<'_>,
+) -> Result<Loaded, StoreError> {
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    let loaded = Checksum::begin(path.as_ref(), false).and_then(|checksum| {
+        let loaded = Database::open(path.as_ref()).and_then(|database| database.load(progress));
+        checksum.end().and(loaded)
+    });
+    loaded.map_err(|error| StoreError(error.0.replace(&path, &name.to_string_lossy())))
 }
 
 fn is_checkpoint(path: &Path) -> Result<bool, StoreError> {

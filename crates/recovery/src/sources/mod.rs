@@ -6,7 +6,7 @@ mod checksum;
 mod local;
 mod packed;
 
-pub use self::local::LocalSource;
+pub use self::local::{LocalSource, check_snapshot, load_snapshot};
 pub use self::packed::{Unpacked, unpack};
 
 /// The first bytes of a checkpoint file.

@@ -71,6 +71,10 @@ impl Pages {
     }
 
     async fn page(&self, method: &Method, path: &str, query: Query<'_>) -> Response<Bytes> {
+        // Clients of the gateway ask for the version before they log in.
+        if self.services.is_stranger(&self.peer) && path != "/version" {
+            return error(StatusCode::FORBIDDEN, "this page needs a client certificate");
+        }
         if let Err(refusal) = self.services.admit_page(path).await {
             return error(StatusCode::TOO_MANY_REQUESTS, &refusal.message);
         }
@@ -104,7 +108,7 @@ impl Pages {
         let path = without_beta(request.uri().path()).into_owned();
         if cleaned(&path).is_none() && self.is_for_gateway(&path) {
             let gateway = Gateway { services: self.services.clone(), peer: self.peer.clone() };
-            if self.services.authenticates_by_certificate(&self.peer) {
+            if self.services.gateway_refuses(&self.peer) {
                 gateway.report_certificate(&path, COMMON_NAME_IGNORED);
                 return error(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED).map(ReplyBody::plain);
             }

@@ -137,6 +137,11 @@ spec:
                     of:
                       description: Another account, whose clients may use this one too.
                       type: string
+                    passwords:
+                      description: >-
+                        A client needs no certificate if it connects to the account's host name
+                        and logs in as one of its users.
+                      type: boolean
                 clientCASecret:
                   description: Gives clients.ca from a Secret. Only its certificates are sent.
                   type: object

@@ -83,7 +83,8 @@ pub async fn run(
     claim.run(job).await
 }
 
-const fn is_unfinished(account: &Account) -> bool {
+/// True for a new account whose first state has yet to be stored.
+pub(super) const fn is_unfinished(account: &Account) -> bool {
     matches!(account.phase, Phase::Filling) && !account.is_founded
 }
 
@@ -136,7 +137,7 @@ async fn copy(
     let account = reserve(claim, document).await?;
     let store = common::store_of(life, &account)?;
     claim.confirm(account.id).await?;
-    let filled = store.fill_as_branch(plan, &mut claim.step(Step::Writing)).await;
+    let filled = store.fill_as_new(plan, &mut claim.step(Step::Writing)).await;
     filled.map_err(|why| {
         LifeError::unavailable(format!(
             "the branch is unfinished: {why}. Run the same command again, or delete {}",
@@ -147,7 +148,7 @@ async fn copy(
 }
 
 /// Rebuilds the selected state, once the archive has all that the source has acknowledged.
-async fn read(
+pub(super) async fn read(
     claim: &Claim,
     source: &Account,
     mut selection: Selection,

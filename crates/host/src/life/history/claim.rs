@@ -90,6 +90,19 @@ impl Claim {
         })
     }
 
+    /// As [`Claim::reserve_copy`], for a snapshot of this size, whose keys take no more.
+    pub(super) fn reserve_snapshot(&self, bytes: u64) -> Result<Seat, LifeError> {
+        let host = &self.life.host;
+        host.memory().reserve(bytes).ok_or_else(|| {
+            LifeError::unavailable(format!(
+                "reading the snapshot may need {} of memory, which the host {} does not have free: \
+                 ask another host, or raise its --memory-limit",
+                human_size(bytes),
+                host.name()
+            ))
+        })
+    }
+
     /// Begins a step that has no measure.
     pub(super) fn begin(&self, step: Step) {
         self.report(step, 0, 0);

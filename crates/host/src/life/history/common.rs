@@ -44,8 +44,8 @@ pub(super) fn require_active(account: &Account) -> Result<(), LifeError> {
              restore {name}' again"
         ))),
         Phase::Filling => Err(LifeError::conflict(format!(
-            "the account {name} is an unfinished branch: if that was interrupted, run the same \
-             'meridian account branch' again, or delete {name}"
+            "the account {name} has not got its first state: if that was interrupted, run the same \
+             'meridian account branch' or 'meridian account create' again, or delete {name}"
         ))),
         _ => Ok(()),
     }

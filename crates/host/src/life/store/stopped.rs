@@ -14,6 +14,7 @@ use offline::restore::{Destination, EmptyJournal, StoreError};
 use recovery::targets::{Directory, Journal};
 use recovery::{Installed, Plan, install};
 use server::hosted::{Keys, Site, StoreName, remove_store_folder};
+use state::Revision;
 
 /// The ending of the folder for temporary files, beside the store's own.
 pub(super) const WORK: &str = "work";
@@ -127,19 +128,19 @@ impl StoppedStore {
         Ok(restored)
     }
 
-    /// Makes this new store the copy of another one that `plan` has. It replaces what an
-    /// interrupted attempt has left.
+    /// Gives this new store the state that `plan` has, and returns the revision at which it goes
+    /// on. It replaces what an interrupted attempt has left.
     ///
     /// # Errors
     /// If the journal or the disk fails. No member can start on what is left then.
     #[boxed(local)]
-    pub(crate) async fn fill_as_branch(
+    pub(crate) async fn fill_as_new(
         &self,
         plan: Plan,
         progress: Progress<'_>,
-    ) -> Result<(), HistoryError> {
+    ) -> Result<Revision, HistoryError> {
         self.site.remove_folder(self.name).await.map_err(HistoryError::failed)?;
-        self.fill(plan, progress).await.map(drop)
+        Ok(self.fill(plan, progress).await?.revision)
     }
 
     /// Makes the state of `plan` the store's first. A shared journal is erased first; the folder of

@@ -113,7 +113,7 @@ fn read_standard_input() -> Result<String, Cause> {
     if bytes.len() as u64 > text::LIMIT { Err(Cause::TooLarge) } else { text::to_text(bytes) }
 }
 
-fn describe(plan: &Plan) -> String {
+pub(super) fn describe(plan: &Plan) -> String {
     let mut lines = Vec::new();
     for account in &plan.accounts {
         match account.action {

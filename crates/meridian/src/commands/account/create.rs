@@ -1,6 +1,6 @@
 //! `meridian account create`: makes a document of its flags, and creates that account.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use account::Name;
 use admin::document::{self, Files, Located};
@@ -9,23 +9,31 @@ use admin::{AdminClient, Request};
 use clap::ValueHint;
 use config::node::{Entry, Node};
 
+use super::snapshot::Opened;
 use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\
 Examples:
   meridian account create shop
-  meridian account create blog --quota 8GiB --ceiling 500";
+  meridian account create blog --quota 8GiB --ceiling 500
+  meridian account create wiki --from snapshot.db";
 
 /// Create an account
 ///
 /// It fails if the name is taken. The flags are the fields of the account's document; to change
-/// them later, use "account export" and "account apply".
+/// them later, use "account set".
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Create {
     /// Lower-case letters, digits and hyphens
     name: Name,
+
+    /// Begin with the state of this etcd snapshot
+    ///
+    /// The account takes no client before it has that. If the command is interrupted, run it again.
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    from: Option<PathBuf>,
 
     /// The size at which writes are refused [default: 2GiB]
     #[arg(long, value_name = "SIZE")]
@@ -78,14 +86,30 @@ pub(super) struct Create {
     /// Only those with one of these common names
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', hide_short_help = true)]
     client_names: Vec<String>,
+
+    /// Admit its users by password, without a certificate
+    #[arg(long, hide_short_help = true)]
+    client_passwords: bool,
 }
 
 impl Task for Create {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let document = self.document()?.to_json();
-        let plan: Plan = admin.call(Request::post("/v1/accounts").json(&document))?;
+        let document = self.document()?;
+        let open = |path| Opened::of(path, document.document.quota_bytes, console.err);
+        let snapshot = self.from.as_deref().map(open).transpose()?;
 
+        let path = if snapshot.is_some() { "/v1/accounts?filling=true" } else { "/v1/accounts" };
+        let plan: Plan = admin.call(Request::post(path).json(&document.to_json()))?;
         warn(console, &plan.warnings);
+        if let Some(snapshot) = snapshot {
+            let import = snapshot.send(admin, &self.name, console.err)?;
+            warn(console, &import.warnings);
+            console.say(&format!(
+                "The snapshot has revision {}, and the account goes on at revision {}.",
+                import.snapshot_revision, import.revision
+            ));
+        }
+
         let name = &self.name;
         let text = format!(
             "Created the account {name}. To get a client certificate for it:\n\n  \
@@ -105,6 +129,7 @@ impl Create {
         let mut clients = vec![
             ("certificate_files", list(&self.client_cert)),
             ("ca_file", text(&self.client_ca)),
+            ("passwords", Node::Bool(self.client_passwords)),
         ];
         if !self.client_names.is_empty() {
             clients.push(("names", list(&self.client_names)));

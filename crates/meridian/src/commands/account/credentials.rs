@@ -42,6 +42,8 @@ pub(super) struct Issue {
     out: PathBuf,
 
     /// The user, once etcd's auth is on [default: root]
+    ///
+    /// With an empty name the certificate is nobody's, as a proxy's must be.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 
@@ -67,6 +69,8 @@ struct WrittenFiles<'a> {
     account: &'a Name,
     /// The certificate's common name.
     user: &'a str,
+    /// Its serial number, for `account revoke --serial`.
+    serial: &'a str,
     /// When the certificate expires.
     expires: &'a str,
     /// Where to connect.
@@ -156,10 +160,13 @@ impl Issue {
         let of_apiserver = ["etcd-servers", "etcd-cafile", "etcd-certfile", "etcd-keyfile"];
         let of_etcdctl = ["endpoints", "cacert", "cert", "key"];
 
+        let holder = match issued.user.as_str() {
+            "" => "no user".to_owned(),
+            user => format!("the user {}", without_controls(user)),
+        };
         let mut text = format!(
-            "Wrote a certificate for the user {} of {}, valid until {}.\n\n\
+            "Wrote a certificate for {holder} of {}, valid until {}.\n\n\
              For kube-apiserver:\n  {}\n\nFor etcdctl:\n  {}\n",
-            without_controls(&issued.user),
             self.name,
             without_controls(&issued.expires),
             flags(of_apiserver, for_shell).join(" \\\n  "),
@@ -181,6 +188,7 @@ impl Issue {
         let json = WrittenFiles {
             account: &self.name,
             user: &issued.user,
+            serial: &issued.serial,
             expires: &issued.expires,
             endpoints: &issued.endpoints,
             ca_file: ca,

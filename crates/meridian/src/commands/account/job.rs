@@ -21,11 +21,21 @@ pub(super) fn run<T: DeserializeOwned + Send>(
     request: Request,
     err: &mut dyn Write,
 ) -> Result<T, String> {
+    watch(admin, account, || admin.call::<T>(request.within(TIMEOUT)), err)
+}
+
+/// As [`run`], for a request that `call` makes.
+pub(super) fn watch<T: Send>(
+    admin: &AdminClient,
+    account: &str,
+    call: impl FnOnce() -> Result<T, ClientError> + Send,
+    err: &mut dyn Write,
+) -> Result<T, String> {
     let mut lines = progress::open("account", err, &[])?;
     let (sender, answered) = mpsc::channel();
 
     std::thread::scope(|scope| {
-        scope.spawn(move || drop(sender.send(admin.call::<T>(request.within(TIMEOUT)))));
+        scope.spawn(move || drop(sender.send(call())));
 
         let mut answer = None;
         let mut next = || match answered.recv_timeout(POLL) {
@@ -53,8 +63,8 @@ fn with_remedy(error: &ClientError, account: &str, flags: &str) -> String {
     match error {
         ClientError::Refused(refusal) if refusal.code != Code::Unavailable => error.to_string(),
         _ => format!(
-            "{error}\nIf `meridian account list{flags}` shows {account} as filling, its branch or \
-             restore is unfinished: run that command again."
+            "{error}\nIf `meridian account list{flags}` shows {account} as filling, its branch, \
+             restore or creation is unfinished: run that command again."
         ),
     }
 }
@@ -93,7 +103,7 @@ fn job_of(admin: &AdminClient, account: &str) -> Option<Job> {
 const fn words(step: Step) -> &'static str {
     match step {
         Step::Waiting => "waiting for the account and its archive",
-        Step::Reading => "reading the archive",
+        Step::Reading => "reading the state",
         Step::Writing => "storing the state",
         Step::Loading => "loading the account",
     }

@@ -76,7 +76,7 @@ fn state(account: &AccountView) -> Cell {
         | AccountState::Waiting
         | AccountState::Failed
         | AccountState::Unplaced => BAD,
-        AccountState::Unknown => DOUBTFUL,
+        AccountState::Suspended | AccountState::Unknown => DOUBTFUL,
         _ => PLAIN,
     };
     Cell::new(account.state.as_str(), style)

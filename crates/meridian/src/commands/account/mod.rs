@@ -11,7 +11,10 @@ mod list;
 mod restore;
 mod revoke;
 mod rollback;
+mod set;
 mod show;
+mod snapshot;
+mod suspend;
 
 use super::admin_flags::AdminFlags;
 use super::admin_task::{AdminJob, Task};
@@ -44,13 +47,17 @@ enum Action {
     Create(Box<create::Create>),
     Credentials(credentials::Issue),
     Apply(apply::Apply),
+    Set(set::SetFlags),
     Export(export::Export),
+    Snapshot(snapshot::SnapshotFlags),
     List(list::List),
     Show(show::Show),
     Revoke(revoke::Revoke),
     Rollback(rollback::RollbackFlags),
     Branch(branch::BranchFlags),
     Restore(restore::RestoreFlags),
+    Suspend(suspend::Suspend),
+    Resume(suspend::Resume),
     Delete(delete::Delete),
     Undelete(delete::Undelete),
 }
@@ -62,6 +69,10 @@ impl Action {
             Self::Credentials(task) => Box::new(task),
             Self::Apply(task) => Box::new(task),
             Self::Export(task) => Box::new(task),
+            Self::Set(flags) => Box::new(flags.resolve()?),
+            Self::Snapshot(flags) => Box::new(flags.resolve()?),
+            Self::Suspend(task) => Box::new(task),
+            Self::Resume(task) => Box::new(task),
             Self::List(task) => Box::new(task),
             Self::Show(task) => Box::new(task),
             Self::Revoke(task) => Box::new(task.checked()?),

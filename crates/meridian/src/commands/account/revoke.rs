@@ -1,8 +1,12 @@
-//! `meridian account revoke`: shuts out certificates that `account credentials` has issued.
+//! `meridian account revoke`: shuts out one certificate, or many that the service has issued.
 
-use account::{Clients, Name};
+use std::path::PathBuf;
+
+use account::{Clients, Name, Serial};
+use admin::document::certificates_in;
 use admin::model::{AccountView, Issued, Revocation};
 use admin::{AdminClient, Request};
+use clap::ValueHint;
 
 use crate::commands::admin_task::Task;
 use crate::commands::contract::UsageError;
@@ -10,18 +14,27 @@ use crate::commands::output::Console;
 
 const EXAMPLES: &str = "\
 Examples:
+  meridian account revoke shop --certificate anna/client.crt
   meridian account revoke shop --old
   meridian account revoke shop --all";
 
-/// Stop trusting certificates that were issued
+/// Stop trusting one certificate, or many
 ///
-/// Their connections are closed. The certificates in the account's document are not affected:
-/// remove those from the document.
+/// Their connections are closed. --old and --all are for the certificates that "account
+/// credentials" has issued, and do not affect those that the account's document admits.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Revoke {
     /// The account
     name: Name,
+
+    /// This one, whoever has issued it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    certificate: Option<PathBuf>,
+
+    /// The issued one with this number, which the host has logged
+    #[arg(long, value_name = "HEX")]
+    serial: Option<Serial>,
 
     /// Those from before "credentials --rotate"
     #[arg(long)]
@@ -34,8 +47,11 @@ pub(super) struct Revoke {
 
 impl Revoke {
     pub(super) fn checked(self) -> Result<Self, UsageError> {
-        if self.old == self.all {
-            return Err("give either --old, which ends a rotation, or --all".into());
+        let choices = [self.certificate.is_some(), self.serial.is_some(), self.old, self.all];
+        if choices.into_iter().filter(|is_given| *is_given).count() != 1 {
+            let why = "give either --old, which ends a rotation, or --all, or for a single \
+                       certificate --certificate or --serial";
+            return Err(why.into());
         }
         Ok(self)
     }
@@ -44,10 +60,18 @@ impl Revoke {
 impl Task for Revoke {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let name = &self.name;
-        let issued = if self.all { Issued::All } else { Issued::Old };
+        let revocation = Revocation {
+            issued: self.all.then_some(Issued::All).or(self.old.then_some(Issued::Old)),
+            serial: self.serial.as_ref().map(Serial::to_string),
+            certificate: self.certificate.as_deref().map(certificates_in).transpose()?,
+        };
         let request = Request::post(format!("/v1/accounts/{name}/revoke"));
-        let view: AccountView = admin.call(request.json(&Revocation { issued }))?;
+        let view: AccountView = admin.call(request.json(&revocation))?;
 
+        let Some(issued) = revocation.issued else {
+            console.result(&format!("Revoked that certificate of {name}."), &view);
+            return Ok(());
+        };
         let mut text = match issued {
             Issued::Old => format!("Revoked the certificates of {name} from before the rotation."),
             Issued::All => format!(

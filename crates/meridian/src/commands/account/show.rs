@@ -110,7 +110,10 @@ fn state(account: &AccountView, flags: &str) -> String {
             "No host of its regions runs. Start one, or change the regions.".into()
         }
         AccountState::Unknown => "Its host has not said whether it has it loaded.".into(),
-        AccountState::Filling => "It serves once it is filled from the archive.".into(),
+        AccountState::Suspended => {
+            format!("It takes no clients until `meridian account resume {name}{flags}`.")
+        }
+        AccountState::Filling => "It serves once it is filled from a backup or a snapshot.".into(),
         AccountState::Deleted => format!(
             "Until {}, `meridian account undelete {name}{flags}` brings it back.",
             account.erase_at.as_deref().unwrap_or("it is erased")

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use account::Name;
 use backup::{Selection, TimelineId};
 use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
@@ -28,7 +29,8 @@ Examples:
 const EXPORT_EXAMPLES: &str = "\
 Examples:
   meridian backup export file:///mnt/backup backup.db
-  meridian backup export s3://bucket/prod backup.db --at 2026-03-01T14:30:00Z";
+  meridian backup export s3://bucket/prod backup.db --at 2026-03-01T14:30:00Z
+  meridian backup export s3://bucket/service shop.db --account shop";
 const ABANDON_EXAMPLES: &str = "\
 Examples:
   meridian backup abandon file:///mnt/backup --timeline 2";
@@ -48,6 +50,16 @@ pub(crate) struct BackupFlags {
     /// The keys of an encrypted archive
     #[arg(long, global = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     encryption_config: Option<OsString>,
+
+    /// In the archive of a service, this account
+    ///
+    /// Its key is taken from the backup of the catalogue, so no host needs to run.
+    #[arg(long, global = true, value_name = "NAME")]
+    account: Option<Name>,
+
+    /// The hosts' --service [default: meridian]
+    #[arg(long, global = true, value_name = "NAME", requires = "account", hide_short_help = true)]
+    service: Option<String>,
 
     #[command(flatten)]
     memory: MemoryFlags,
@@ -123,6 +135,8 @@ pub(super) enum Action {
 pub(crate) struct Arguments {
     pub(super) action: Action,
     pub(super) url: ArchiveUrl,
+    pub(super) account: Option<Name>,
+    pub(super) service: Option<String>,
     pub(super) dashboard: Vec<Listen>,
     pub(super) encryption_config: Option<PathBuf>,
     pub(super) scratch: Scratch,
@@ -143,6 +157,8 @@ impl Subcommand for BackupFlags {
         Ok(Arguments {
             action,
             url: ArchiveUrl::parse(&url).map_err(String::from)?,
+            account: self.account,
+            service: self.service,
             scratch: self.memory.resolve(None, sources),
             dashboard: self.progress.resolve()?,
             encryption_config: self.encryption_config.map(PathBuf::from),

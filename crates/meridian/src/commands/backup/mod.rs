@@ -3,7 +3,6 @@
 mod arguments;
 mod json;
 mod report;
-mod snapshot;
 
 use std::path::Path;
 
@@ -18,10 +17,13 @@ use tokio::runtime::Runtime;
 pub(crate) use self::arguments::BackupFlags;
 use self::arguments::{Action, Arguments};
 use self::json::{Document, Listing, Moment, Verification};
-use self::snapshot::SnapshotFile;
 use super::contract::Job;
 use super::output::Console;
+use super::snapshot_file::SnapshotFile;
 use crate::commands::progress;
+use host::drill;
+use recovery::drill::Drill;
+use recovery::snapshot::Snapshot;
 
 /// The result of a command, in both formats.
 struct Outcome {
@@ -69,9 +71,20 @@ impl Arguments {
             .map_err(|error| BackupError::Local(format!("cannot start threads: {error}")))?;
         let encryption = keys::load(self.encryption_config.as_deref())
             .map_err(|error| BackupError::Local(error.to_string()))?;
-        let store = Store::new(archive::find(&self.url)?, encryption);
         let mut lines =
             progress::open("backup", console.err, &self.dashboard).map_err(BackupError::Local)?;
+        let store = match &self.account {
+            Some(account) => {
+                let drill = Drill {
+                    runtime: &runtime,
+                    keys: &encryption,
+                    is_catalogue: host::is_catalogue,
+                };
+                let service = self.service.as_deref().unwrap_or(drill::DEFAULT_NAME);
+                drill::archive_of_account(&drill, &self.url, service, account, &mut lines)?
+            }
+            None => Store::new(archive::find(&self.url)?, encryption),
+        };
 
         match &self.action {
             Action::List => list(&runtime, &store),
@@ -127,7 +140,11 @@ fn export(
     let snapshot = SnapshotFile::create(file).map_err(unwritable)?;
     let Restored { state, timeline, time, .. } =
         archived::rebuild(runtime, store, selection, lines)?;
-    lines.phase("writing", |step| snapshot.write(&state, step)).map_err(unwritable)?;
+    let written = lines.phase("writing", |step| {
+        Snapshot::of(state.checkpoint())?.write(&mut snapshot.file(), step)?;
+        snapshot.finish()
+    });
+    written.map_err(unwritable)?;
 
     let revision = state.revision();
     let json = Document::Exported {

@@ -3,6 +3,7 @@
 
 mod drain;
 mod list;
+mod rotate_ca;
 
 use super::admin_flags::AdminFlags;
 use super::admin_task::{AdminJob, Task};
@@ -36,6 +37,7 @@ enum Action {
     Drain(drain::DrainFlags),
     Undrain(drain::Undrain),
     Forget(drain::Forget),
+    RotateCa(rotate_ca::RotateCa),
 }
 
 impl Subcommand for HostFlags {
@@ -47,6 +49,7 @@ impl Subcommand for HostFlags {
             Action::Drain(flags) => Box::new(flags.resolve()?),
             Action::Undrain(task) => Box::new(task),
             Action::Forget(task) => Box::new(task),
+            Action::RotateCa(task) => Box::new(task),
         };
         Ok(AdminJob { admin: self.admin.resolve(sources)?, task })
     }
