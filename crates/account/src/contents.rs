@@ -8,6 +8,7 @@ use crate::document::Clients;
 use crate::host::Host;
 use crate::id::AccountId;
 use crate::name::Name;
+use crate::place::Relocation;
 use crate::record::{Account, Phase};
 use crate::service::Service;
 use crate::usage::{Footprint, HostLoad};
@@ -92,6 +93,12 @@ impl Contents {
     /// All accounts, in the order of their names.
     pub fn accounts(&self) -> impl ExactSizeIterator<Item = &Arc<Account>> {
         self.accounts.values()
+    }
+
+    /// The move of the default backend, if one is under way.
+    #[must_use]
+    pub fn relocation(&self) -> Option<&Relocation> {
+        self.service.as_ref()?.relocation.as_ref()
     }
 
     /// The footprint of an account, which is empty if nothing is known.

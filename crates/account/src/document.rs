@@ -31,6 +31,10 @@ pub struct Document {
     pub copies: usize,
     /// The regions in which it runs. Empty means on any hosts, and near the journal if it can.
     pub regions: Vec<String>,
+    /// The backend in which it is to be. `None` leaves it where it is, and puts a new account where
+    /// there is room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend: Option<String>,
     /// How long the past is kept.
     pub retention: Retention,
     /// The account cannot be deleted. This is stored under a key of its own, by
@@ -99,6 +103,7 @@ impl Document {
             throughput: Throughput { floor: 100, ceiling: None },
             copies: 1,
             regions: Vec::new(),
+            backend: None,
             retention: Retention {
                 history_seconds: 60 * 60,
                 backup_seconds: None,

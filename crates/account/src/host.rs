@@ -1,5 +1,7 @@
 //! A host as the catalogue stores it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// What a host has published about itself, and what the others have found.
@@ -31,6 +33,9 @@ pub struct Host {
     /// Why it was marked down although its process runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ailment: Option<Ailment>,
+    /// The addresses that it has for the backends, by their names and without parameters.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub backends: BTreeMap<String, String>,
 }
 
 /// Why a host that runs cannot serve its accounts.
@@ -74,6 +79,7 @@ impl Host {
             is_observer: false,
             detour_ms: None,
             ailment: None,
+            backends: BTreeMap::new(),
         }
     }
 

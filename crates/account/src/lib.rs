@@ -12,6 +12,7 @@ mod document;
 mod host;
 mod id;
 mod name;
+pub mod place;
 pub mod placement;
 mod record;
 mod serial;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::document::Document;
 use crate::id::AccountId;
 use crate::name::Name;
+use crate::place::Place;
 use crate::serial::Serial;
 
 /// One revocation ends two CAs at most, and every host keeps every record in memory.
@@ -26,6 +27,9 @@ pub struct Account {
     pub created: u64,
     /// Whether it serves.
     pub phase: Phase,
+    /// Where its store is.
+    #[serde(default, skip_serializing_if = "Place::is_default")]
+    pub place: Place,
     /// Its store exists. From then on an empty journal means that data is missing, and no host
     /// creates the store again.
     pub is_founded: bool,
@@ -135,6 +139,7 @@ impl Account {
             document,
             created,
             phase: Phase::Active,
+            place: Place::default(),
             is_founded: false,
             authorities: Vec::new(),
             revoked: Vec::new(),

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::place::Relocation;
 use crate::record::KeyPair;
 
 /// What belongs to the service as a whole. The first host writes it.
@@ -17,6 +18,9 @@ pub struct Service {
     /// How often the set of trusted CAs has changed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub trust_changes: u32,
+    /// The move of the default backend, while it is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relocation: Option<Relocation>,
 }
 
 /// How far a rotation of the service's CA is.
@@ -40,7 +44,7 @@ impl Service {
     /// The record of a new service.
     #[must_use]
     pub const fn new(authority: KeyPair) -> Self {
-        Self { format: Self::FORMAT, authority, rotation: None, trust_changes: 0 }
+        Self { format: Self::FORMAT, authority, rotation: None, trust_changes: 0, relocation: None }
     }
 
     /// The CAs that a host's certificate may have, the one that signs first.

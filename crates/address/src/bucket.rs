@@ -97,6 +97,14 @@ impl Address {
         Self { prefix: format!("{}{}/", self.prefix, escape(segment)), ..self.clone() }
     }
 
+    /// The reverse of [`Address::join`]. A prefix that does not end with `segment` stays.
+    #[must_use]
+    pub fn without(&self, segment: &str) -> Self {
+        let above = self.prefix.strip_suffix(&format!("{}/", escape(segment)));
+        let above = above.filter(|above| above.is_empty() || above.ends_with('/'));
+        Self { prefix: above.unwrap_or(&self.prefix).to_owned(), ..self.clone() }
+    }
+
     /// The value of a parameter, if the URL has it.
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.get(name).map(String::as_str)

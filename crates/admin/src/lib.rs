@@ -10,6 +10,7 @@
 mod api;
 mod apply;
 mod authority;
+pub mod backends;
 mod call;
 mod client;
 mod connection;

@@ -100,6 +100,12 @@ pub struct AccountView {
     /// As a host has last published it, which is all that is known while it is not loaded.
     #[serde(default)]
     pub last_size: Option<LastSize>,
+    /// The backend that has its journal.
+    #[serde(default)]
+    pub backend: Option<String>,
+    /// The backend to which it is moving.
+    #[serde(default)]
+    pub moving_to: Option<String>,
     /// The hosts that are meant to run it, the first choice first.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub placement: Vec<String>,
@@ -109,7 +115,7 @@ pub struct AccountView {
     pub regions: Vec<RegionView>,
     /// Its member on each host that has one.
     pub members: BTreeMap<String, ResidentReport>,
-    /// Why this may be incomplete or out of date, and what holds up its erasure.
+    /// Why this may be incomplete or out of date, and what holds up its erasure or its move.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
@@ -274,6 +280,10 @@ pub struct HostReport {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub erasures: BTreeMap<AccountId, String>,
+    /// By account id, why each of its moves to another backend has failed.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
+    pub moves: BTreeMap<AccountId, String>,
     /// Its round trip to the journal.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]

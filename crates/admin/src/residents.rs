@@ -5,7 +5,9 @@ use std::time::Duration;
 use account::AccountId;
 use diagnosis::Asker;
 use host::Resident;
+use host::life::jobs::MoveReport;
 use host::life::missing::{self, Missing};
+use server::hosted::StoreName;
 use services::Services;
 use state::AlarmType;
 
@@ -59,8 +61,21 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
 
     let mut erasures = api.life.obstacles.all();
     erasures.retain(|id, _| is_wanted(*id));
+    let obstacle = |(store, report): (&StoreName, &MoveReport)| match *store {
+        StoreName::Account(id) if is_wanted(AccountId(id)) => {
+            Some((AccountId(id), report.obstacle.clone()?))
+        }
+        _ => None,
+    };
+    let moves = api.life.moves.lock().iter().filter_map(obstacle).collect();
     let journal_distance_seconds = api.host.journal_distance().as_ref().map(Duration::as_secs_f64);
-    HostReport { host: api.host.name().to_owned(), residents, erasures, journal_distance_seconds }
+    HostReport {
+        host: api.host.name().to_owned(),
+        residents,
+        erasures,
+        moves,
+        journal_distance_seconds,
+    }
 }
 
 fn describe_resident(resident: &Resident, name: String) -> ResidentReport {

@@ -9,8 +9,8 @@ use crate::call::{Call, Reply};
 use crate::error::{ApiError, Code};
 use crate::rights::{Rights, Scope};
 use crate::{
-    apply, authority, credentials, deletion, findings, history, hosts, openapi, residents,
-    suspension, views,
+    apply, authority, backends, credentials, deletion, findings, history, hosts, openapi,
+    residents, suspension, views,
 };
 
 /// Stands in a route's path for one segment.
@@ -150,6 +150,22 @@ static ROUTES: &[Route] = &[
     route!(POST "/v1/hosts/{name}/undrain", Service, hosts::undrain, [],
         operation("undrainHost", "Let a host take accounts again")
             .gives::<model::HostList>(HOSTS)),
+    route!(GET "/v1/backends", Service, backends::list, [],
+        operation("listBackends", "All backends, with their accounts and the moves between them")
+            .gives::<backends::model::BackendList>(BACKENDS)),
+    route!(GET "/v1/backends/host", Service, backends::of_host, [],
+        operation("observeBackends", "The part of that list which one host gives to another")
+            .gives::<Opaque>("Its fields are private to the hosts.")),
+    route!(POST "/v1/move", Service, backends::relocate, [],
+        operation("moveService", "Begin to move the default backend, with its accounts")
+            .details("Idempotent. The hosts go on by themselves, also after a restart. The move has \
+                ended when the list of backends has no relocation.")
+            .takes::<backends::model::MoveRequest>()
+            .gives::<backends::model::BackendList>(BACKENDS)),
+    route!(POST "/v1/move/prepare", Service, backends::prepare, [],
+        operation("prepareMove", "The check that one host asks of another before a move")
+            .takes::<backends::model::MoveRequest>()
+            .gives::<Opaque>("The host reaches the target.")),
     route!(GET "/v1/authority", Each, authority::show, [],
         operation("showAuthority", "The CAs by which clients verify the hosts")
             .gives::<model::Authority>(AUTHORITY)),
@@ -245,7 +261,7 @@ mod yaml;
 
 #[cfg(test)]
 use {
-    self::description::{ACCOUNT, AUTHORITY, HOSTS, PLAN, operation},
+    self::description::{ACCOUNT, AUTHORITY, BACKENDS, HOSTS, PLAN, operation},
     crate::{document::Written, model, report::Diagnosis, schemas::Opaque},
 };
 

@@ -9,7 +9,7 @@ use config::grants::Grant;
 use config::{Config, HostSettings, Listen, ListenAddress, Tls};
 use futures::future::join_all;
 use host::Running;
-use host::life::{Life, erasure, upkeep};
+use host::life::{Life, erasure, moves, upkeep};
 use observe::process::Started;
 use security::Credentials;
 use server::member::MemberError;
@@ -99,8 +99,12 @@ impl Admin {
         self.api.send_replace(Some(Arc::clone(&api)));
 
         let hosts = serve_hosts(self, &api, own_connections);
-        let (never, ..) =
-            tokio::join!(hosts, erasure::run(&api.life), upkeep::run(&api.life, &*api));
+        let (never, ..) = tokio::join!(
+            hosts,
+            erasure::run(&api.life),
+            moves::run(&api.life),
+            upkeep::run(&api.life, &*api)
+        );
         never
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use account::{Account, AccountId, Contents, Phase, placement};
+use account::{Account, AccountId, Contents, Phase, place, placement};
 use aws_lc_rs::digest::{SHA256, digest};
 use config::grants::Access;
 use host::life::records::{find, time_text};
@@ -25,8 +25,8 @@ type Members = BTreeMap<String, ResidentReport>;
 #[derive(Default)]
 struct Survey {
     members: HashMap<AccountId, Members>,
-    /// What holds up the erasure of an account, and on which host.
-    erasures: HashMap<AccountId, String>,
+    /// What holds up the erasure or the move of an account, and on which host.
+    obstacles: HashMap<AccountId, String>,
     answered: Answered,
     /// The others, each with the reason.
     silent_hosts: BTreeMap<String, String>,
@@ -118,7 +118,11 @@ impl Survey {
                     }
                     for (id, why) in report.erasures {
                         let text = format!("the erasure is held up on host {host}: {why}");
-                        survey.erasures.insert(id, text);
+                        survey.obstacles.insert(id, text);
+                    }
+                    for (id, why) in report.moves {
+                        let text = format!("its move is held up on host {host}: {why}");
+                        survey.obstacles.insert(id, text);
                     }
                 }
                 Err(error) => {
@@ -141,7 +145,7 @@ impl Survey {
             (false, false) => Hosts::Silent,
             (false, true) => Hosts::Answered,
         };
-        warnings.extend(self.erasures.remove(&account.id));
+        warnings.extend(self.obstacles.remove(&account.id));
 
         let briefs = members.iter().map(|(host, member)| Member {
             host,
@@ -170,6 +174,8 @@ impl Survey {
             is_rotating: account.authorities.len() > 1,
             signer: signer(contents, account),
             last_size: size.map(|size| LastSize { size_bytes: size.bytes, keys: size.keys }),
+            backend: Some(place::shown(&account.place.backend).to_owned()),
+            moving_to: place::destination(contents, account).map(|to| place::shown(to).to_owned()),
             placement,
             regions,
             members,

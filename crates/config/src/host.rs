@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustls::CipherSuite;
@@ -44,6 +45,10 @@ pub struct HostSettings {
     pub admin_grants: Vec<Grant>,
     /// Tells apart the services that share a journal backend.
     pub service: String,
+    /// The file that names the backends beside `--journal`.
+    pub backends: Option<PathBuf>,
+    /// Why no other host could reach this one. Only a host on files starts with such settings.
+    pub peer_problem: Option<String>,
     /// The DNS domain below which each account has its name, in lower case.
     pub domain: Option<String>,
     /// An account without connections and leases is unloaded after this time.
@@ -61,7 +66,7 @@ pub(crate) fn load(
         return Err("a host needs --data-dir, the directory for the files of its accounts".into());
     }
     check_listeners(&flags)?;
-    fill_in_defaults(&mut flags)?;
+    let peer_problem = fill_in_defaults(&mut flags)?;
 
     let mut notices = flags.take_notices();
     let (mut member, more) = resolve::resolve(&flags, false)?;
@@ -80,6 +85,8 @@ pub(crate) fn load(
         admin_tls: admin_tls(&flags, &listen_admin_urls, tls_versions, &cipher_suites)?,
         admin_grants: admin_grants(&flags)?,
         service: service(&flags)?,
+        backends: flags.path("backends"),
+        peer_problem,
         domain: domain(&flags)?,
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
         member,
@@ -120,19 +127,25 @@ fn check_listeners(flags: &Flags) -> Result<(), String> {
     }
 }
 
-fn fill_in_defaults(flags: &mut Flags) -> Result<(), ConfigError> {
+/// Returns [`HostSettings::peer_problem`].
+fn fill_in_defaults(flags: &mut Flags) -> Result<Option<String>, ConfigError> {
     advertise(flags, "listen-client-urls", "advertise-client-urls")?;
 
     let mut name = "default".to_owned();
+    let mut peer_problem = None;
     if JournalPlace::parse(&flags.text("journal")).map_err(|error| error.to_string())?.is_shared() {
         let url = fill_in_peer_urls(flags)?;
         // The name must differ between hosts and outlast a restart, as this URL does.
         let host = url.host().replace(':', "-");
         name = format!("{}-{}", host.trim_start_matches('-'), url.port());
-    } else if flags.urls("initial-advertise-peer-urls").is_empty() {
-        // Nothing listens there, but the ids of members are derived from it.
-        let url = format!("https://localhost:{PEER_PORT}");
-        flags.set_os("initial-advertise-peer-urls", url.as_ref())?;
+    } else if let Err(problem) = fill_in_peer_urls(flags) {
+        // Nothing listens for other hosts before the service leaves its files, but the ids of
+        // members are derived from the URL.
+        peer_problem = Some(problem.to_string());
+        if flags.urls("initial-advertise-peer-urls").is_empty() {
+            let url = format!("https://localhost:{PEER_PORT}");
+            flags.set_os("initial-advertise-peer-urls", url.as_ref())?;
+        }
     }
 
     if flags.text("name").is_empty() {
@@ -146,7 +159,7 @@ fn fill_in_defaults(flags: &mut Flags) -> Result<(), ConfigError> {
         )
         .into());
     }
-    Ok(())
+    Ok(peer_problem)
 }
 
 /// Returns the URL at which other hosts reach this one.

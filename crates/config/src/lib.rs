@@ -7,6 +7,7 @@
 mod aliases;
 mod archive;
 mod auth;
+pub mod backends;
 mod command_line;
 mod compaction;
 mod dashboard;

@@ -72,7 +72,9 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
     };
 
     let peer_tls_if_shared = match journal {
-        JournalPlace::File => peers::resolve(flags, from_file, &data_dir(flags), &mut Vec::new()),
+        JournalPlace::File if flags.program != Program::Host => {
+            peers::resolve(flags, from_file, &data_dir(flags), &mut Vec::new())
+        }
         _ => Ok(peer_tls.clone()),
     };
 
@@ -341,7 +343,8 @@ fn note_ignored_flags(flags: &Flags, shared: bool, notices: &mut Vec<Notice>) {
             Some(Effect::Ignored(why)) => {
                 Some(Notice::info(name, &format!("flag has no effect: {why}")))
             }
-            Some(Effect::Shared(_)) if !shared => {
+            // A host fills in its peer URLs for the day on which it leaves its files.
+            Some(Effect::Shared(_)) if !shared && flags.program != Program::Host => {
                 Some(Notice::info(name, crate::NO_EFFECT_ON_A_FILE))
             }
             Some(Effect::Used(_) | Effect::Shared(_) | Effect::Refused(_)) | None => None,

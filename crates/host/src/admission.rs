@@ -148,7 +148,7 @@ impl<'a> Admission<'a> {
     /// True if an account of this size is a large one, and would leave little for others.
     fn would_crowd_out(&self, needed: u64) -> bool {
         let pool = self.entry.budget.pool();
-        self.context.parts.is_shared
+        self.context.is_shared()
             && needed > pool.room() / 32
             && pool.claimed() + needed > pool.room() / 2
     }

@@ -281,6 +281,11 @@ fn transaction(contents: &Contents, changes: &[Change]) -> Result<Txn, Catalogue
     if changes.iter().any(|change| contents.is_trust_changed_by(change)) {
         txn.compare.push(not_written_since(with_prefix(Contents::ACCOUNTS)));
     }
+
+    // Where a new account is put depends on whether the service is moving.
+    if changes.iter().any(|it| matches!(it, Change::Account(_)) && !contents.has_record_of(it)) {
+        txn.compare.push(not_written_since(KeyRange::point(Bytes::from(Contents::SERVICE))));
+    }
     Ok(txn)
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use account::{Account, AccountId, Contents, Host, Phase, Presence, placement};
+use account::{Account, AccountId, Contents, Host, Phase, Presence, place, placement};
 use budget::{MemoryBudget, MemoryPool};
 use config::Url;
 use fairness::Scheduler;
@@ -41,7 +41,7 @@ pub struct Parts {
     pub members: Arc<dyn Members>,
     /// Connects to the peer address of another host, and has authenticated it as one.
     pub network: Arc<dyn Network>,
-    /// The journals are in a shared backend. Otherwise there is no other host.
+    /// The catalogue is in a shared backend at the start. Otherwise there is no other host yet.
     pub is_shared: bool,
     /// The catalogue is encrypted, and so can keep the keys of accounts.
     pub is_encrypted: bool,
@@ -96,6 +96,8 @@ pub(crate) struct Context {
     /// True while this host would hear of it if another took over one of its accounts. An idle
     /// member then need not watch its journal.
     pub(crate) may_rest: watch::Sender<bool>,
+    /// True until other hosts can join, which is so from the beginning of a move away from files.
+    pub(crate) is_alone: watch::Sender<bool>,
     pub(crate) moves: Semaphore,
     pub(crate) far_loads: Semaphore,
     pub(crate) loads: Loads,
@@ -129,6 +131,7 @@ impl Context {
             has_measured: Notify::new(),
             crash_noticed: OnceLock::new(),
             link_shares: Shares::new(parts.incoming_links),
+            is_alone: watch::Sender::new(!parts.is_shared),
             parts,
             catalogue: Arc::clone(&links.catalogue),
             neighbours: Arc::clone(&links.neighbours),
@@ -151,6 +154,14 @@ impl Context {
         &self.parts.identity.region
     }
 
+    pub(crate) fn is_shared(&self) -> bool {
+        !*self.is_alone.borrow()
+    }
+
+    pub(crate) async fn shared(&self) {
+        drop(self.is_alone.subscribe().wait_for(|is_alone| !is_alone).await);
+    }
+
     pub(crate) fn stage(&self) -> Stage {
         *self.stage.borrow()
     }
@@ -164,10 +175,11 @@ impl Context {
         drop(self.stage.subscribe().wait_for(|present| *present >= stage).await);
     }
 
-    /// `None` unless the account is active.
+    /// `None` unless the account is active, or needs a member for a move.
     pub(crate) fn orders(&self, contents: &Contents, id: AccountId) -> Option<Orders> {
-        let account =
-            contents.account_by_id(id).filter(|account| account.phase == Phase::Active)?;
+        let account = contents.account_by_id(id).filter(|account| {
+            account.phase == Phase::Active || place::destination(contents, account).is_some()
+        })?;
         // Without the database, this host's contents may never show that it was marked down.
         let hosts = match self.health.has_given_up() {
             true => placement::hosts_without(contents, account, self.name()),

@@ -146,9 +146,7 @@ impl Host {
 
         let follow = context.catalogue.follow().then(|()| pending::<Infallible>());
         let among_others = async {
-            if !context.parts.is_shared {
-                return pending().await;
-            }
+            context.shared().await;
             context.reached(Stage::Serving).await;
             tokio::select! {
                 biased;
@@ -159,7 +157,7 @@ impl Host {
             }
         };
         let stay_up = async {
-            if context.parts.is_shared {
+            if context.is_shared() {
                 detour::measure_first(context).await;
             }
             presence::stay_up(context).await
@@ -175,7 +173,7 @@ impl Host {
         };
         context.catalogue.detach();
         // Nobody watches the journal for the accounts now.
-        context.may_rest.send_replace(!context.parts.is_shared);
+        context.may_rest.send_replace(!context.is_shared());
         stopped
     }
 
@@ -239,7 +237,7 @@ impl Host {
         let process = self.context.parts.identity.process;
         let is_listed = contents.hosts.values().any(|host| host.process == process);
         let has_others = contents.hosts.keys().any(|name| name != self.context.name());
-        !is_listed && has_others && self.context.parts.is_shared
+        !is_listed && has_others && self.context.is_shared()
     }
 
     /// The service's catalogue.
@@ -266,10 +264,15 @@ impl Host {
         self.context.parts.domain.as_deref()
     }
 
-    /// See [`Parts::is_shared`].
+    /// Begins to look out for other hosts, because the service is leaving its files.
+    pub(crate) fn admit_others(&self) {
+        self.context.is_alone.send_if_modified(std::mem::take);
+    }
+
+    /// True if other hosts can join, or soon can.
     #[must_use]
     pub fn is_shared(&self) -> bool {
-        self.context.parts.is_shared
+        self.context.is_shared()
     }
 
     /// See [`Parts::is_encrypted`].

@@ -27,6 +27,7 @@ mod incoming;
 pub mod life;
 mod link;
 mod loads;
+mod locator;
 mod measurement;
 mod members;
 mod neighbours;

@@ -1,5 +1,6 @@
 //! Starts members, in a way that the simulation replaces, and runs them.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 
 use futures::FutureExt;
@@ -29,6 +30,16 @@ pub trait Members: Send + Sync + 'static {
         false
     }
 
+    /// See [`Backends::addresses`](server::hosted::Backends::addresses).
+    fn backend_addresses(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
+    /// See [`Backends::outage_of`](server::hosted::Backends::outage_of).
+    fn outage_of(&self, _store: StoreName) -> BoxFuture<'_, String> {
+        pending().boxed()
+    }
+
     /// See [`Site::check_disk`].
     fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>>;
 }
@@ -52,6 +63,14 @@ impl Members for Site {
 
     fn keeps_lost_entries(&self, store: StoreName) -> bool {
         Site::keeps_lost_entries(self, store)
+    }
+
+    fn backend_addresses(&self) -> BTreeMap<String, String> {
+        self.backends().addresses()
+    }
+
+    fn outage_of(&self, store: StoreName) -> BoxFuture<'_, String> {
+        self.backends().outage_of(store).boxed()
     }
 
     fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>> {

@@ -33,11 +33,13 @@ pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(),
         let listed = contents.hosts.get(context.name());
         let is_drained = listed.is_some_and(|listed| listed.is_drained);
         let detour_ms = context.neighbours.own_detour_ms();
-        let own = Host { presence, is_drained, detour_ms, ..context.parts.identity.clone() };
+        let backends = context.parts.members.backend_addresses();
+        let own =
+            Host { presence, is_drained, detour_ms, backends, ..context.parts.identity.clone() };
 
         // Without a shared journal, any other host is this one under an earlier name.
         let mut changes = Vec::new();
-        if !context.parts.is_shared {
+        if !context.is_shared() {
             let others = contents.hosts.keys().filter(|name| **name != own.name);
             changes.extend(others.cloned().map(Change::RemoveHost));
         }
@@ -76,7 +78,7 @@ pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(),
 pub(crate) async fn stay_up(context: &Context) -> Infallible {
     // If the catalogue's member has started again, it may have missed a verdict on this host.
     let mut alert_until = Instant::now();
-    if context.parts.is_shared && context.stage() == Stage::Serving {
+    if context.is_shared() && context.stage() == Stage::Serving {
         alert_until += ALERT_TIME;
     }
 
@@ -98,11 +100,18 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
         if door.is_some_and(|door| door.services().engine.cluster().has_leader()) {
             leader_seen = Instant::now();
         }
-        if context.parts.is_shared && (is_doubted || leader_seen.elapsed() > LEADERLESS_TIME) {
+        if context.is_shared() && (is_doubted || leader_seen.elapsed() > LEADERLESS_TIME) {
             alert_until = Instant::now() + ALERT_TIME;
         }
         let may_rest = Instant::now() >= alert_until;
         context.may_rest.send_if_modified(|known| std::mem::replace(known, may_rest) != may_rest);
+
+        let has_moved = |own: &Arc<Host>| own.backends != context.parts.members.backend_addresses();
+        if presence == Some(Presence::Up)
+            && hosts.borrow().get(context.name()).is_some_and(has_moved)
+        {
+            drop(publish(context, Presence::Up).await);
+        }
 
         if is_doubted
             && !checks::stays_down(context)
@@ -112,10 +121,14 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
                 "this host was not listed as up, and has registered again; if this repeats, check \
                  that the other hosts can reach its peer URL, and that it reaches the database"
             );
-        } else if is_doubted || context.parts.is_shared {
+        } else if is_doubted || context.is_shared() {
             drop(timeout(PROBE_INTERVAL, hosts.changed()).await);
         } else {
-            drop(hosts.changed().await);
+            tokio::select! {
+                biased;
+                _ = hosts.changed() => {}
+                () = context.shared() => {}
+            }
         }
     }
 }

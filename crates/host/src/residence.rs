@@ -210,6 +210,10 @@ impl Residence {
             biased;
             () = self.context.reached(Stage::Closing) => Ok(None),
             () = self.given_up() => Ok(None),
+            // Only a few accounts load at a time, and those of other backends must get their turns.
+            why = self.context.parts.members.outage_of(StoreName::Account(account.id.0)) => {
+                Err(Obstacle::NotAdmitted(why))
+            }
             loaded = Box::pin(self.load(account, admission)) => loaded,
         };
         admission.conclude().await;

@@ -1,10 +1,14 @@
 //! A host in a real process: its data directory, its sockets and its TLS.
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
 use std::sync::Arc;
 
 use account::Presence;
 use boxed::boxed;
-use config::{HostSettings, Listen, Url};
+use config::backends::Backends;
+use config::{HostSettings, Url};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use server::announce::{Origin, VERSION};
@@ -17,8 +21,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::context::Parts;
-use crate::door::{ClientDoor, Links};
+use crate::door::{ClientDoor, Links, PeerPort};
 use crate::host::Host;
+use crate::locator::ByCatalogue;
 use crate::service;
 
 /// Of the descriptors that a single server has for connections, a third are for clients, because
@@ -34,18 +39,13 @@ pub struct Running {
     host: Host,
     door: Arc<ClientDoor>,
     links: Links,
-    /// Taken by [`Running::run`].
-    gates: Mutex<Gates>,
+    pub(crate) peer_port: Arc<PeerPort>,
+    /// Those for clients. Taken by [`Running::run`].
+    gates: Mutex<Vec<Gate>>,
     /// The data directory had a member of the catalogue before this start.
     has_run_before: bool,
     /// Known once the catalogue has the service's record.
     origin: watch::Sender<Option<Origin>>,
-}
-
-#[derive(Default)]
-struct Gates {
-    clients: Vec<Gate>,
-    links: Vec<Gate>,
 }
 
 impl Running {
@@ -57,25 +57,27 @@ impl Running {
     #[boxed]
     pub async fn start(settings: HostSettings) -> Result<Self, MemberError> {
         let config = &settings.member;
-        let is_shared = config.journal.is_shared();
-        let bind = |listeners: &[Listen], traffic, connections| {
-            let sockets = listeners.iter().map(|listen| bind_listener(config, listen));
-            let sockets = sockets.collect::<Result<_, _>>()?;
-            Ok::<_, MemberError>(Gate::of_each(sockets, traffic, connections))
-        };
 
         // A mistake in an address or a certificate must leave no data directory behind.
         let clients = connection_limit() / CLIENTS_DIVISOR;
+        let sockets = config.listen_client_urls.iter().map(|listen| bind_listener(config, listen));
+        let gates = Gate::of_each(sockets.collect::<Result<_, _>>()?, Traffic::All, clients);
         let incoming_links = connection_limit() / LINKS_DIVISOR;
-        let peer_urls = if is_shared { &config.listen_peer_urls[..] } else { &[] };
-        let gates = Gates {
-            clients: bind(&config.listen_client_urls, Traffic::All, clients)?,
-            links: bind(peer_urls, Traffic::Peers, incoming_links)?,
-        };
+        let peer_port = Arc::new(PeerPort::new(&settings, incoming_links));
+        if config.journal.is_shared() {
+            peer_port.bind()?;
+        }
+        let backends = settings.backends.as_deref().map(read_backends).transpose()?;
         let files = config.tls.as_ref().map(security::Credentials::open).transpose();
         let files = files.map_err(MemberError::refused)?;
 
-        let site = Arc::new(Site::open(config, &settings.service).await?);
+        let site =
+            Arc::new(Site::open(config, &settings.service, backends.unwrap_or_default()).await?);
+        // The service may have left the files that --journal still names.
+        let is_shared = site.backends().is_shared(StoreName::Catalogue);
+        if is_shared {
+            peer_port.bind()?;
+        }
         let links = Links::new(&config.flags.name).map_err(MemberError::refused)?;
         let host = Host::new(Parts {
             identity: identity(&settings),
@@ -89,6 +91,7 @@ impl Running {
             incoming_links,
         });
         links.attach(&host);
+        site.backends().locate_by(Box::new(ByCatalogue(host.catalogue().subscribe())));
         let door = ClientDoor::new(host.clone(), &settings, files, clients);
 
         Ok(Self {
@@ -100,6 +103,7 @@ impl Running {
             site,
             host,
             links,
+            peer_port,
         })
     }
 
@@ -125,9 +129,11 @@ impl Running {
         // last account has moved.
         let mut background = JoinSet::new();
         background.spawn(Arc::clone(&self.door).follow_catalogue());
-        for gate in gates.links {
-            background.spawn(self.links.clone().accept(self.host.clone(), gate));
-        }
+        let (port, links, host) =
+            (Arc::clone(&self.peer_port), self.links.clone(), self.host.clone());
+        background.spawn(async move { port.serve(&links, &host).await });
+        let site = Arc::clone(&self.site);
+        background.spawn(async move { match site.backends().keep_checking().await {} });
 
         let mut refusal = None;
         let stop = async {
@@ -136,7 +142,7 @@ impl Running {
             tokio::select! {
                 biased;
                 reason = stop => reason,
-                why = self.serve_clients(gates.clients) => {
+                why = self.serve_clients(gates) => {
                     refusal = Some(why);
                     "the catalogue cannot be used"
                 }
@@ -203,6 +209,13 @@ impl Running {
     }
 }
 
+fn read_backends(path: &Path) -> Result<Backends, MemberError> {
+    let refused =
+        |why: &dyn Display| MemberError::refused(format!("--backends {}: {why}", path.display()));
+    let text = text::read(path).map_err(|error| refused(&error.cause))?;
+    Backends::parse(&text).map_err(|why| refused(&why))
+}
+
 fn identity(settings: &HostSettings) -> account::Host {
     let config = &settings.member;
     let peer_url = config.initial_advertise_peer_urls.first().map(Url::to_string);
@@ -218,5 +231,6 @@ fn identity(settings: &HostSettings) -> account::Host {
         is_observer: config.is_observer,
         detour_ms: None,
         ailment: None,
+        backends: BTreeMap::new(),
     }
 }

@@ -29,7 +29,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         network: network(context, None),
         // The accounts can rest because this member does not: it finds out that the journal is
         // away, or that this host was taken for dead.
-        may_rest: (!context.parts.is_shared).then(|| context.may_rest.subscribe()),
+        may_rest: (!context.is_shared()).then(|| context.is_alone.subscribe()),
         defers: false,
     }
 }

@@ -159,8 +159,7 @@ fn load_change(context: &Context, contents: &Contents, load: HostLoad) -> Option
     let is_due = load.room.is_some_and(|room| known.claimed.abs_diff(load.claimed) > room / 64)
         || capacity::is_crowded(known) != capacity::is_crowded(&load)
         || known.is_congested != load.is_congested
-        || context.parts.is_shared
-            && differ(known.units, load.units, LEAST_UNITS.max(known.units / 3));
+        || context.is_shared() && differ(known.units, load.units, LEAST_UNITS.max(known.units / 3));
     is_due.then(|| Change::Load(context.name().to_owned(), Some(load)))
 }
 
@@ -187,7 +186,7 @@ fn forgotten_trials<'a>(
 
 /// Passes an account on if that helps. Returns true if it has.
 async fn relieve(context: &Context, load: &HostLoad, work: &Work) -> bool {
-    if !context.parts.is_shared || !(capacity::is_crowded(load) || load.is_congested) {
+    if !context.is_shared() || !(capacity::is_crowded(load) || load.is_congested) {
         return false;
     }
 

@@ -331,7 +331,8 @@ impl Services {
                 Ok(rollback::encode(self.begin_rollback(request).await?))
             }
             Method::Move => {
-                let steps = moves::begin(self, self.mover.clone(), context, decode(message)?)?;
+                let mover = self.mover.clone().filter(|_| self.audience.sees_host());
+                let steps = moves::begin(self, mover, context, decode(message)?)?;
                 Ok(self.shutdown.interrupt_stream(steps))
             }
             Method::HealthWatch => {

@@ -31,7 +31,8 @@ pub(super) fn begin(
     request: MoveRequest,
 ) -> Result<Messages, Status> {
     let Some(mover) = mover else {
-        let why = "meridian: an account stays in the journal of its service; use `meridian import`";
+        let why = "meridian: an account stays in the backends of its service, whose operator moves \
+                   it; to take it elsewhere, use `meridian import`";
         return Err(Status::fixed(Code::FailedPrecondition, why));
     };
 

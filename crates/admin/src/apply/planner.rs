@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use account::place::{self, Rooms};
 use account::{Account, AccountId, Change, Clients, Contents, Document, Name, Phase, trust};
 use host::CatalogueError;
 use host::life::guests;
 use host::life::records::{
-    check_count, check_not_deleted, check_vacancy, find_expected, new_account,
+    check_backend, check_count, check_not_deleted, check_vacancy, find_expected, new_account, rooms,
 };
 
 use super::neighbours::Neighbours;
@@ -73,9 +74,10 @@ impl Planner {
             added => check_count(contents.accounts().len() + added)?,
         }
 
+        let mut rooms = rooms(&self.api.life, contents);
         let mut steps = Vec::new();
         for document in documents {
-            let step = self.step(contents, document);
+            let step = self.step(contents, &mut rooms, document);
             steps.push(step.map_err(|error| about(&document.name, error))?);
         }
         self.check_guests(contents, &steps)?;
@@ -105,7 +107,12 @@ impl Planner {
         self.invited.get(account.name()) == Some(&account.document.clients.of)
     }
 
-    fn step(&mut self, contents: &Contents, document: &Document) -> Result<Step, ApiError> {
+    fn step(
+        &mut self,
+        contents: &Contents,
+        rooms: &mut Rooms,
+        document: &Document,
+    ) -> Result<Step, ApiError> {
         if let Existing::Required(id) = self.existing {
             find_expected(contents, document.name.as_str(), Some(id))?;
         }
@@ -124,6 +131,7 @@ impl Planner {
         if self.api.host.admits_earlier_releases() {
             check_no_new_fields(old.map(|old| &old.document), document)?;
         }
+        self.check_backend(contents, old.map(|old| &**old), document)?;
         let old_clients = old.map(|old| &old.document.clients);
         check_names(old_clients, document, self.no_names[&document.name])?;
 
@@ -146,8 +154,38 @@ impl Planner {
         if self.existing == Existing::Filling {
             new.phase = Phase::Filling;
         }
+        new.place = rooms.take(document);
         self.made.insert(document.name.clone(), new.clone());
         Ok(Step { old: None, new })
+    }
+
+    fn check_backend(
+        &self,
+        contents: &Contents,
+        old: Option<&Account>,
+        document: &Document,
+    ) -> Result<(), ApiError> {
+        if old.is_some_and(|old| old.document.backend == document.backend) {
+            return Ok(());
+        }
+        if old.is_some() && contents.relocation().is_some() {
+            return Err(ApiError::conflict(
+                "the whole service is moving: change the account's backend when that has ended",
+            ));
+        }
+        let Some(name) = &document.backend else { return Ok(()) };
+        self.api.check_all_heed("'backend'")?;
+        check_backend(&self.api.life, contents, name)?;
+
+        let is_file = name == place::DEFAULT
+            && !self.api.site.backends().default_address().place().is_shared();
+        if is_file && old.is_some_and(|old| old.place.backend != *name) {
+            return Err(ApiError::conflict(
+                "the default backend is the files of the host, into which no account can move: \
+                 name another, or take a snapshot and create a new account from it",
+            ));
+        }
+        Ok(())
     }
 
     /// Refuses steps after which one credential would open two accounts. Deleted accounts count,

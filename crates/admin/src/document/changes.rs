@@ -49,6 +49,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         throughput,
         copies,
         regions,
+        backend,
         retention,
         protected,
     } = document;
@@ -65,6 +66,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         ("throughput.ceiling", throughput.ceiling.map_or(NONE.into(), |rate| rate.to_string())),
         ("copies", copies.to_string()),
         ("regions", list(regions)),
+        ("backend", backend.as_deref().unwrap_or("any").into()),
         ("retention.history", retention.history.clone()),
         ("retention.backup", retention.backup.as_deref().unwrap_or("as the hosts").into()),
         ("retention.deleted", retention.deleted.clone()),

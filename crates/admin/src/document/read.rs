@@ -13,7 +13,7 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-pub(super) const FIELDS: [&str; 9] = [
+pub(super) const FIELDS: [&str; 10] = [
     "name",
     "clients",
     "quota",
@@ -21,6 +21,7 @@ pub(super) const FIELDS: [&str; 9] = [
     "throughput",
     "copies",
     "regions",
+    "backend",
     "retention",
     "protected",
 ];
@@ -160,6 +161,10 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     }
     if let Some(field) = fields.get("regions") {
         document.regions = words(&field, MAX_REGIONS)?;
+    }
+    if let Some(field) = fields.get("backend") {
+        config::backends::check_name(field.text()?).map_err(|why| field.error(why))?;
+        document.backend = Some(field.text()?.to_owned());
     }
     if let Some(field) = fields.get("retention") {
         document.retention = retention(&field, document.retention)?;

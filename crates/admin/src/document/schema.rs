@@ -30,7 +30,7 @@ impl JsonSchema for Written {
 
         json_schema!({
             "description": "What an operator declares. In an answer, every field is filled in, \
-                except clients.of, clients.passwords, memory and protected if they are not set, and \
+                except clients.of, clients.passwords, memory, backend and protected if they are not set, and \
                 clients.unrestricted.",
             "type": "object",
             "additionalProperties": false,
@@ -52,6 +52,11 @@ impl JsonSchema for Written {
                     MAX_REGIONS,
                     "It runs in each of these. With none, on any hosts near the journal.",
                 ),
+                "backend": {
+                    "description": "The backend in which it is to be. Without one, it stays where \
+                        it is, and a new account goes where there is room.",
+                    "type": ["string", "null"],
+                },
                 "retention": retention(&default),
                 "protected": {
                     "description": "The account cannot be deleted.",

@@ -25,6 +25,9 @@ pub struct Written {
     pub copies: usize,
     /// The preferred one first.
     pub regions: Vec<String>,
+    /// The name of its backend. It is left out unless it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend: Option<String>,
     /// How long the past is kept.
     pub retention: WrittenRetention,
     /// It cannot be deleted. A host of an earlier release refuses the field, so it is left out
@@ -67,6 +70,7 @@ impl From<&Document> for Written {
             throughput: document.throughput,
             copies: document.copies,
             regions: document.regions.clone(),
+            backend: document.backend.clone(),
             retention: WrittenRetention {
                 history: duration_text(retention.history_seconds),
                 backup: retention.backup_seconds.map(duration_text),
@@ -132,6 +136,7 @@ impl Written {
         if !self.regions.is_empty() {
             lines.push(format!("regions: {}", json!(self.regions)));
         }
+        lines.extend(self.backend.as_ref().map(|name| format!("backend: {}", json!(name))));
 
         let WrittenRetention { history, backup, deleted } = &self.retention;
         lines.push("retention:".into());

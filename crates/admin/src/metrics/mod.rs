@@ -44,15 +44,14 @@ pub(crate) async fn page(
     }
 
     let api = backing.present();
-    let host = api.as_ref().map(|api| &api.host);
     Some(match head.uri.path() {
         "/metrics" => match rights.check(Access::Read, None) {
             Ok(()) => scrape(backing, head.headers.clone()).await,
             Err(refusal) => Err(refusal),
         },
         "/livez" => Ok(probes::livez()),
-        "/readyz" => Ok(probes::readyz(host).await),
-        "/health" => Ok(probes::health(host).await),
+        "/readyz" => Ok(probes::readyz(api.as_deref()).await),
+        "/health" => Ok(probes::health(api.as_deref()).await),
         _ => return None,
     })
 }
@@ -168,13 +167,13 @@ fn catalogue(api: &Api, out: &mut Exposition) {
     if let Some(archiver) = services.archiver() {
         diagnosis::expose_archive(&archiver, out);
     }
-    if let Some(journal) = &services.shared_journal {
+    if let Some(journal) = services.journal() {
         journal.expose(out);
     }
 }
 
 fn pool(api: &Api, out: &mut Exposition) {
-    let Some(pool) = api.site.pool() else { return };
+    let Some(pool) = api.site.backends().pool(account::place::DEFAULT) else { return };
     let stats = pool.stats();
 
     out.write(series::POOL_CONNECTIONS, stats.connections);

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use host::Host;
 use http::StatusCode;
 use serde::Serialize;
 use tokio::time::timeout;
 
+use crate::api::Api;
 use crate::call::Reply;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
@@ -37,25 +37,25 @@ pub(super) fn livez() -> Reply {
     Reply::text(PLAIN, "ok\n")
 }
 
-pub(super) async fn readyz(host: Option<&Host>) -> Reply {
-    let Err(Unready { check, reason }) = check(host).await else {
+pub(super) async fn readyz(api: Option<&Api>) -> Reply {
+    let Err(Unready { check, reason }) = check(api).await else {
         return Reply::text(PLAIN, "ok\n");
     };
     let report = format!("[-]{check} failed: {reason}\n");
     Reply::text(PLAIN, report).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
 
-pub(super) async fn health(host: Option<&Host>) -> Reply {
-    match check(host).await {
+pub(super) async fn health(api: Option<&Api>) -> Reply {
+    match check(api).await {
         Ok(()) => Reply::json(&Health { health: "true", reason: "" }),
         Err(Unready { reason, .. }) => Reply::json(&Health { health: "false", reason })
             .with_status(StatusCode::SERVICE_UNAVAILABLE),
     }
 }
 
-/// The catalogue is in the same backend as the accounts, so its read stands for theirs.
-async fn check(host: Option<&Host>) -> Result<(), Unready> {
-    let Some(host) = host else {
+/// The read of the catalogue stands for those of the accounts in its backend.
+async fn check(api: Option<&Api>) -> Result<(), Unready> {
+    let Some(Api { host, site, .. }) = api else {
         let reason = "the host is waiting for its journal, its archive or its keys";
         return Err(Unready { check: "serving", reason });
     };
@@ -64,6 +64,11 @@ async fn check(host: Option<&Host>) -> Result<(), Unready> {
     };
     if !host.is_serving() {
         return Err(Unready { check: "serving", reason: "the host is starting or stopping" });
+    }
+
+    // Otherwise the outage of one backend would take all hosts out of their load balancer.
+    if site.backends().has_other_available() && !host.lacks_registration() {
+        return Ok(());
     }
 
     let engine = &door.services().engine;

@@ -19,6 +19,7 @@ pub(super) const PLAN: &str =
     "What was changed, or would be. The status 201 says that the account is new.";
 pub(super) const ACCOUNT: &str = "The account as it is now.";
 pub(super) const AUTHORITY: &str = "The CAs as they are now.";
+pub(super) const BACKENDS: &str = "All backends as they are now.";
 pub(super) const HOSTS: &str = "All hosts as they are now.";
 
 /// Gives the schema of a type, and adds the named ones that it refers to to the generator.

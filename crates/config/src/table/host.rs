@@ -27,6 +27,7 @@ const CHANGED: &[Flag] = &[
 /// Flags that only a host has.
 pub(crate) const OWN: &[Flag] = &[
     used("service", Text, "meridian", "Tells apart services on one journal"),
+    used("backends", Path, "", "File that names further backends"),
     used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
     used("unload-after", Duration, "5m", "Unload an account without connections"),
     used("listen-admin-urls", Urls, "http://127.0.0.1:2383", "For the admin API"),

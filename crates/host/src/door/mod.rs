@@ -10,7 +10,9 @@ mod certificate;
 mod clients;
 mod handshakes;
 mod links;
+mod peer_port;
 mod roster;
 
 pub(crate) use clients::ClientDoor;
 pub(crate) use links::Links;
+pub(crate) use peer_port::PeerPort;

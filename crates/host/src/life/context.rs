@@ -13,8 +13,9 @@ use tokio::time::timeout;
 
 use super::agenda::Agenda;
 use super::error::LifeError;
-use super::jobs::{Jobs, Progress};
+use super::jobs::{Jobs, Progress, Reports};
 use super::obstacles::Obstacles;
+use crate::door::PeerPort;
 use crate::host::Host;
 use crate::running::Running;
 
@@ -45,6 +46,11 @@ pub struct Life {
     pub(super) missing: Cached<Vec<Arc<Account>>>,
     /// What its accounts need, and what was left unfinished in them.
     pub agenda: Agenda,
+    /// The moves between backends that this host is making, or has failed at.
+    pub moves: Reports,
+    pub(super) peer_port: Arc<PeerPort>,
+    /// The host's `--unload-after`.
+    pub(super) unload_after: Duration,
 }
 
 impl Life {
@@ -59,6 +65,9 @@ impl Life {
             obstacles: Obstacles::default(),
             missing: Cached::default(),
             agenda: Agenda::default(),
+            moves: Reports::default(),
+            peer_port: Arc::clone(&running.peer_port),
+            unload_after: running.settings().unload_after,
         }
     }
 

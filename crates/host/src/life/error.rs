@@ -1,6 +1,7 @@
 //! The reasons why a step in an account's life is refused or fails.
 
 use account::Name;
+use server::start::StartError;
 
 use super::store::stopped::HistoryError;
 use crate::catalogue::CatalogueError;
@@ -61,6 +62,12 @@ impl From<CatalogueError> for LifeError {
             CatalogueError::Unreadable(_) => Self::Conflict(error.to_string()),
             _ => Self::Unavailable(error.to_string()),
         }
+    }
+}
+
+impl From<StartError> for LifeError {
+    fn from(error: StartError) -> Self {
+        Self::Unavailable(error.to_string())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use account::place::{self, Rooms};
 use account::{
     Account, AccountId, AccountKey, Contents, Document, KeyPair, Name, Phase, authority,
 };
@@ -106,12 +107,54 @@ fn check_readable(contents: &Contents, name: &Name) -> Result<(), LifeError> {
 }
 
 /// The record of an active account, with a new id, its own CA and, if the catalogue can protect
-/// one, its own encryption key.
+/// one, its own encryption key. The change that adds it must take its place from [`rooms`].
 pub fn new_account(life: &Life, document: Document) -> Result<Account, LifeError> {
     let mut account = Account::new(document, now());
     account.authorities = vec![new_authority(&account)?];
     account.key = life.host.is_encrypted().then(|| AccountKey::random(false));
     Ok(account)
+}
+
+/// Chooses the backends of new accounts, among those that answer and that all hosts have.
+pub fn rooms(life: &Life, contents: &Contents) -> Rooms {
+    let backends = life.site.backends();
+    let outages = backends.outages();
+    let mut capacities = backends.capacities().clone();
+    capacities.retain(|name, _| {
+        !outages.contains_key(name) && check_backend(life, contents, name).is_ok()
+    });
+    Rooms::new(contents, capacities)
+}
+
+/// Checks that every host that runs means the same backend by `name`, since any may get its
+/// accounts.
+pub fn check_backend(life: &Life, contents: &Contents, name: &str) -> Result<(), LifeError> {
+    let addresses = life.site.backends().addresses();
+    let Some(own) = addresses.get(name) else {
+        return Err(LifeError::conflict(format!(
+            "there is no backend {name}: name one of {:?}, or add it to the hosts' --backends",
+            Vec::from_iter(addresses.keys())
+        )));
+    };
+    if name != place::DEFAULT && life.host.admits_earlier_releases() {
+        return Err(LifeError::conflict(
+            "hosts of an earlier release can still join, and know only one backend: upgrade or \
+             forget every host, and start none with --hold-level",
+        ));
+    }
+
+    let mut others =
+        contents.hosts.values().filter(|it| it.is_running() && it.name != life.host.name());
+    match others.find(|host| host.backends.get(name) != Some(own)) {
+        None => Ok(()),
+        Some(other) => Err(LifeError::conflict(format!(
+            "the backend {name} is {own} for the host {}, and {} for {}: give all hosts the same \
+             --journal and --backends",
+            life.host.name(),
+            other.backends.get(name).map_or("unknown", String::as_str),
+            other.name
+        ))),
+    }
 }
 
 /// Makes a CA for the clients of the account.

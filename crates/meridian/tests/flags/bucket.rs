@@ -23,6 +23,7 @@ type Objects = BTreeMap<String, Bytes>;
 pub(crate) struct Bucket {
     address: SocketAddr,
     contents: Arc<Mutex<Contents>>,
+    is_silent: tokio::sync::watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -42,15 +43,32 @@ impl Bucket {
         let address = listener.local_addr().unwrap();
         let contents = Arc::<Mutex<Contents>>::default();
         let served = Arc::clone(&contents);
+        let (is_silent, silence) = tokio::sync::watch::channel(false);
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let contents = Arc::clone(&served);
-                let service = service_fn(move |request| serve(Arc::clone(&contents), request));
+                let (contents, silence) = (Arc::clone(&served), silence.clone());
+                let service = service_fn(move |request| {
+                    let (contents, mut silence) = (Arc::clone(&contents), silence.clone());
+                    async move {
+                        drop(silence.wait_for(|is_silent| !is_silent).await);
+                        serve(contents, request).await
+                    }
+                });
                 let http = hyper::server::conn::http1::Builder::new();
                 tokio::spawn(http.serve_connection(TokioIo::new(socket), service));
             }
         });
-        Self { address, contents }
+        Self { address, contents, is_silent }
+    }
+
+    /// Holds all requests, or lets them go on.
+    pub(crate) fn set_silent(&self, is_silent: bool) {
+        self.is_silent.send_replace(is_silent);
+    }
+
+    /// The address of a journal below `prefix`.
+    pub(crate) fn journal(&self, prefix: &str) -> String {
+        format!("s3://bucket/{prefix}?auth=none&region=test&endpoint=http://{}", self.address)
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
@@ -88,7 +106,7 @@ impl Bucket {
     }
 
     pub(crate) fn journal_flag(&self) -> String {
-        format!("--journal=s3://bucket/log?auth=none&region=test&endpoint=http://{}", self.address)
+        format!("--journal={}", self.journal("log"))
     }
 
     /// The flags of the member `name`, whose peer URL is `url`. It joins the members so far.

@@ -13,7 +13,7 @@ use crate::tls::support::{Ca, Leaf, Pair, TestPki};
 
 /// Runs a command line in the host's folder, and returns what it has printed: its result if the
 /// exit code is 0, and else its error.
-fn meridian(host: &Host, line: &str) -> Result<String, String> {
+pub(super) fn meridian(host: &Host, line: &str) -> Result<String, String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
     command.current_dir(host.setup.dir.path()).args(line.split(' '));
     command.env("MERIDIAN_ADMIN", host.setup.admin.to_string());
@@ -34,7 +34,7 @@ pub(super) fn refuses(host: &Host, line: &str, words: &str) {
     assert!(error.contains(words), "{line}: {error}");
 }
 
-fn read_credentials(host: &Host, folder: &str) -> Credentials {
+pub(super) fn read_credentials(host: &Host, folder: &str) -> Credentials {
     let read = |file| fs::read_to_string(host.setup.dir.path().join(folder).join(file)).unwrap();
     Credentials {
         ca: read("ca.crt"),
@@ -42,7 +42,7 @@ fn read_credentials(host: &Host, folder: &str) -> Credentials {
     }
 }
 
-async fn opens(host: &Host, credentials: &Credentials) -> bool {
+pub(super) async fn opens(host: &Host, credentials: &Credentials) -> bool {
     host.page("127.0.0.1", credentials, "/version").await.is_ok()
 }
 

@@ -1,6 +1,7 @@
 //! Tests of `meridian host` and its accounts, through the admin API and the client port.
 
 mod api;
+mod backends;
 mod commands;
 mod description;
 mod diagnosis;
@@ -13,7 +14,11 @@ mod links;
 mod members;
 mod memory;
 mod mistakes;
+mod passwords;
 mod regions;
+mod relocation;
 mod safeguards;
+mod second_week;
 mod sickness;
 pub(crate) mod support;
+mod writer;

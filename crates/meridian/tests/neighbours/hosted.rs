@@ -39,7 +39,7 @@ async fn site(flags: &[String]) -> (Site, TempDir) {
     let Invocation::Serve(config, _) = from_process(line, [], no_file) else {
         panic!("not the flags of a server");
     };
-    (Site::open(&config, "test").await.unwrap(), dir)
+    (Site::open(&config, "test", Default::default()).await.unwrap(), dir)
 }
 
 fn account(id: u64, founding: Founding) -> Tenant {

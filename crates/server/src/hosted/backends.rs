@@ -1,64 +1,381 @@
-//! Reaches a store's journal and archive through the clients that the members of a host share.
+//! The backends of a service as one host knows them: their addresses, and whether they answer.
+//!
+//! **A named backend belongs to one catalogue.** A copy of the catalogue has the same accounts, and
+//! its hosts may well be given the same file of `--backends`. They would write to the journals of
+//! the original. So each named backend notes the address of its catalogue, which is the one thing
+//! that a copy cannot share, and a host with another address does not use it.
 
-use std::fmt::Display;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
-use boxed::boxed;
-use config::{ArchiveUrl, Config};
-use journal::Objects;
+use config::Config;
+use config::backends::{Backends as Declared, DEFAULT_BACKEND, JournalAddress};
+use futures::future::join_all;
+use journal::file::Footprint;
+use observe::store::StoreMetrics;
+use parking_lot::Mutex;
+use postgres_journal::Pool;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
-use super::site::Site;
-use super::tenant::StoreName;
-use crate::start::StartError;
+use super::tenant::{self, StoreName};
+use crate::start::journal::{Context, Opened};
+use crate::start::moves::{self, Moves};
+use crate::start::{self, Clients, Connections, StartError};
 
-impl Site {
-    /// Opens a store's backups at `url`, without a request. `config` is its
-    /// [`store_config`](Site::store_config).
+/// The target of a move of the whole service, while that is under way.
+pub const NEXT_BACKEND: &str = "(next)";
+
+/// The object that has the address of the catalogue. It is beside a journal without entries, which
+/// is also the one that is asked whether the backend answers.
+const HOME: &str = "service.catalogue";
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What the catalogue says of the backends.
+pub trait Locator: Send + Sync {
+    /// The backends that may have something of an account, the one with its journal first. `None`
+    /// if it has no record.
+    fn backends_of(&self, account: u64) -> Option<Vec<String>>;
+
+    /// The move of the whole service, if one is under way.
+    fn relocation(&self) -> Option<Relocating>;
+}
+
+/// A move of the whole service.
+pub struct Relocating {
+    /// The [`Backends::home`] at its beginning.
+    pub from: String,
+    /// The target, as `--journal` would name it.
+    pub to: String,
+}
+
+/// The backends of one host.
+pub struct Backends {
+    template: Config,
+    service: String,
+    declared: Declared,
+    pub(super) connections: Arc<Connections>,
+    default: Mutex<Home>,
+    /// Without one, every store is in the default backend.
+    locator: OnceLock<Box<dyn Locator>>,
+    /// By the name of a backend, the home to which it was found to belong.
+    confirmed: Mutex<BTreeMap<String, String>>,
+    /// The backends that fail their check, each with the reason.
+    outages: watch::Sender<BTreeMap<String, String>>,
+}
+
+/// Where the catalogue is.
+struct Home {
+    address: JournalAddress,
+    /// The homes that this process, or the flag that it was started with, has had before.
+    former: Vec<String>,
+    /// Those of the catalogue's member, which knows of a move first.
+    moves: Weak<Moves>,
+}
+
+impl Backends {
+    /// Connects to the default backend, which is at `address`, and refuses a named one that answers
+    /// and belongs to another catalogue.
+    pub(super) async fn open(
+        template: &Config,
+        service: &str,
+        declared: Declared,
+        address: JournalAddress,
+    ) -> Result<Self, StartError> {
+        let former = vec![home_at(&JournalAddress::of(template), template)];
+        let backends = Self {
+            template: template.clone(),
+            service: service.to_owned(),
+            declared,
+            connections: Arc::default(),
+            default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),
+            locator: OnceLock::new(),
+            confirmed: Mutex::default(),
+            outages: watch::Sender::default(),
+        };
+        backends.connections.to(address.place(), template).await?;
+
+        let look = async |name: &String| {
+            let read = async { backends.read_home(name).await.map(|(_, home)| home) };
+            match timeout(CHECK_TIMEOUT, read).await {
+                Ok(Ok(Some(home))) => backends.check_home(name, &home),
+                _ => Ok(()),
+            }
+        };
+        join_all(backends.declared.named.keys().map(look))
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
+        Ok(backends)
+    }
+
+    /// Has the catalogue say where accounts are.
+    pub fn locate_by(&self, locator: Box<dyn Locator>) {
+        self.locator.get_or_init(|| locator);
+    }
+
+    pub(super) fn follow(&self, catalogue: Weak<Moves>) {
+        self.default.lock().moves = catalogue;
+        // Asking takes note of where the catalogue is.
+        let _ = self.default_address();
+    }
+
+    /// The backend in which the catalogue is now.
+    #[must_use]
+    pub fn default_address(&self) -> JournalAddress {
+        let mut home = self.default.lock();
+        let present = home.moves.upgrade().and_then(|moves| moves.journal());
+        let token = StoreName::Catalogue.token(&self.service);
+        if let Some(present) = present.map(|journal| journal.of_service(&token))
+            && present.place() != home.address.place()
+        {
+            let left = std::mem::replace(&mut home.address, present);
+            home.former.push(home_at(&left, &self.template));
+
+            let named = self.declared.named.values().map(|backend| &backend.address);
+            let places = Vec::from_iter(named.chain([&home.address]).map(JournalAddress::place));
+            self.connections.keep_only(&places);
+        }
+        home.address.clone()
+    }
+
+    /// Tells the place of this catalogue from that of any copy of it.
+    #[must_use]
+    pub fn home(&self) -> String {
+        home_at(&self.default_address(), &self.template)
+    }
+
+    /// The addresses of all backends by name, without their parameters.
+    #[must_use]
+    pub fn addresses(&self) -> BTreeMap<String, String> {
+        let named =
+            self.declared.named.iter().map(|(name, it)| (name.clone(), it.address.to_string()));
+        named.chain([(DEFAULT_BACKEND.to_owned(), self.home())]).collect()
+    }
+
+    /// See [`Declared::capacities`].
+    #[must_use]
+    pub const fn capacities(&self) -> &BTreeMap<String, u64> {
+        &self.declared.capacities
+    }
+
+    /// The name of the backend that has the journal of `store`.
     ///
     /// # Errors
-    /// If `url` is unusable.
-    pub fn backups(
+    /// If it is an account without a record.
+    pub fn of(&self, store: StoreName) -> Result<String, StartError> {
+        match (store, self.locator.get()) {
+            (StoreName::Account(id), Some(locator)) => {
+                let first = locator.backends_of(id).and_then(|names| names.into_iter().next());
+                first.ok_or_else(|| StartError::part("the catalogue no longer has the account"))
+            }
+            _ => Ok(DEFAULT_BACKEND.to_owned()),
+        }
+    }
+
+    /// The backends that may have something of `store`. Without its record, that is all of them.
+    pub(super) fn with_traces_of(&self, store: StoreName) -> Vec<String> {
+        let listed = match (store, self.locator.get()) {
+            (StoreName::Account(id), Some(locator)) => locator.backends_of(id),
+            _ => None,
+        };
+        listed.unwrap_or_else(|| self.addresses().into_keys().collect())
+    }
+
+    /// False if the journal of `store` is in its folder.
+    #[must_use]
+    pub fn is_shared(&self, store: StoreName) -> bool {
+        let is_default = self.of(store).ok().is_none_or(|name| name == DEFAULT_BACKEND);
+        !is_default || self.default_address().place().is_shared()
+    }
+
+    /// The address of a backend. Use [`Backends::reach`] before a request.
+    ///
+    /// # Errors
+    /// If this host has none for the name.
+    pub fn address(&self, name: &str) -> Result<JournalAddress, StartError> {
+        let relocation = || self.locator.get().and_then(|locator| locator.relocation());
+        match name {
+            DEFAULT_BACKEND => Ok(self.default_address()),
+            NEXT_BACKEND => match relocation() {
+                Some(relocation) => self.target_of(&relocation),
+                None => Ok(self.default_address()),
+            },
+            name => self.declared.named.get(name).map(|it| it.address.clone()).ok_or_else(|| {
+                StartError::Flags(format!(
+                    "this host has no backend {name}: add it to the file of --backends, and restart \
+                     the host. If that database is lost, give the name to an empty one"
+                ))
+            }),
+        }
+    }
+
+    fn target_of(
         &self,
-        store: StoreName,
-        url: &ArchiveUrl,
-        config: &Config,
-    ) -> Result<Arc<dyn Objects>, backup::Error> {
-        self.clients(store).backups(url, config)
+        Relocating { from, to }: &Relocating,
+    ) -> Result<JournalAddress, StartError> {
+        let target = JournalAddress::parse("", to).map_err(StartError::flags)?;
+        let home = self.home();
+        if home == *from || home == target.to_string() {
+            return Ok(target);
+        }
+        Err(StartError::Flags(format!(
+            "the service is moving from {from} to {target}, and this host's --journal is neither: \
+             correct it. A copy of the service forgets that move once its former hosts are down"
+        )))
     }
 
-    /// Removes a store's log from the shared journal, with the objects beside it.
+    /// The address of a backend that this service may use.
     ///
     /// # Errors
-    /// If the backend refuses. A part of the log may be gone then.
-    #[boxed]
-    pub async fn erase_journal(&self, store: StoreName) -> Result<(), StartError> {
-        let log = self.store_config(store).initial_cluster_token;
-        let clients = self.clients(store);
-        if let Some(pool) = self.pool() {
-            pool.erase(&log).await.map_err(|error| cannot_erase("the journal", error))?;
+    /// If it is unknown, does not answer the first time, or belongs to another catalogue.
+    pub async fn reach(&self, name: &str) -> Result<JournalAddress, StartError> {
+        let address = self.address(name)?;
+        let home = self.home();
+        let is_confirmed = self.confirmed.lock().get(name) == Some(&home);
+        if is_confirmed || !self.declared.named.contains_key(name) {
+            return Ok(address);
         }
-        if let Some(client) = clients.cosmos {
-            client.erase(&log).await.map_err(|error| cannot_erase("the journal", error))?;
+
+        let (opened, found) = self.read_home(name).await?;
+        if let Some(found) = found {
+            self.check_home(name, &found)?;
         }
-        if let Some(prefix) = clients.journal {
-            prefix.erase_journal().await.map_err(|error| cannot_erase("the journal", error))?;
-        }
-        Ok(())
+        let objects = opened.objects.expect("a shared journal stores objects");
+        moves::write_object(&*objects, HOME, home.clone().into()).await?;
+        self.confirmed.lock().insert(name.to_owned(), home);
+        Ok(address)
     }
 
-    /// Removes a store's prefix from the archive's bucket. False if the archive is no bucket.
-    ///
-    /// # Errors
-    /// If the bucket refuses. A part of the prefix may be gone then.
-    #[boxed]
-    pub async fn erase_archive_prefix(&self, store: StoreName) -> Result<bool, StartError> {
-        let Some(prefix) = self.clients(store).archive else { return Ok(false) };
-        prefix.erase().await.map_err(|error| cannot_erase("the archive", error))?;
-        Ok(true)
+    async fn read_home(&self, name: &str) -> Result<(Opened, Option<String>), StartError> {
+        let opened = self.open_own_journal(&self.address(name)?).await?;
+        let objects = opened.objects.as_deref().expect("a shared journal stores objects");
+        let home = moves::read_object(objects, HOME).await?;
+        Ok((opened, home.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())))
+    }
+
+    fn check_home(&self, name: &str, found: &str) -> Result<(), StartError> {
+        let home = self.home();
+        let is_replaced = self.declared.named[name].replaces.as_deref() == Some(found);
+        let has_moved = self.default.lock().former.iter().any(|former| former == found);
+        if found == home || is_replaced || has_moved {
+            return Ok(());
+        }
+        Err(StartError::Flags(format!(
+            "the backend {name} belongs to the service whose catalogue is at {found}, and this \
+             host's is at {home}: check --journal. A copy of a service needs databases of its own in \
+             the file of --backends. Only if this is that very service, whose catalogue was \
+             recovered or has got another address, add to the backend: replaces: {found:?}"
+        )))
+    }
+
+    async fn open_own_journal(&self, backend: &JournalAddress) -> Result<Opened, StartError> {
+        let mut config = self.template.clone();
+        tenant::name_store(&mut config, format!("{}.backend", self.service), backend);
+        let connections = Some(Arc::clone(&self.connections));
+        open_without_member(&config, Clients { connections, ..Clients::default() }).await
+    }
+
+    /// Keeps [`Backends::outages`] true. With one backend there is nothing to tell apart, and the
+    /// reads of the catalogue stand for it.
+    pub async fn keep_checking(&self) -> Infallible {
+        if !self.declared.named.is_empty() {
+            let names = self.addresses().into_keys();
+            join_all(names.map(|name| self.keep_checking_one(name))).await;
+        }
+        std::future::pending().await
+    }
+
+    async fn keep_checking_one(&self, name: String) {
+        let mut own: Option<(JournalAddress, Opened)> = None;
+        loop {
+            let check = async {
+                let address = self.reach(&name).await?;
+                if !address.place().is_shared() {
+                    return Ok(());
+                }
+                // A journal that has failed is not kept, because it may never answer again.
+                let opened = match own.take().filter(|(known, _)| *known == address) {
+                    Some((_, opened)) => opened,
+                    None => self.open_own_journal(&address).await?,
+                };
+                opened.journal.ping().await?;
+                own = Some((address, opened));
+                Ok::<_, StartError>(())
+            };
+            let outage = match timeout(CHECK_TIMEOUT, check).await {
+                Ok(checked) => checked.err().map(|error| error.to_string()),
+                Err(_) => Some(format!("no answer within {CHECK_TIMEOUT:?}")),
+            };
+            self.note(&name, outage);
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    fn note(&self, backend: &str, outage: Option<String>) {
+        self.outages.send_if_modified(|outages| match outage {
+            Some(error) => {
+                let is_new = outages.insert(backend.to_owned(), error.clone()).is_none();
+                if is_new {
+                    tracing::warn!(backend, error, "a backend is unavailable; its accounts wait");
+                }
+                is_new
+            }
+            None => {
+                let has_ended = outages.remove(backend).is_some();
+                if has_ended {
+                    tracing::info!(backend, "a backend is available again");
+                }
+                has_ended
+            }
+        });
+    }
+
+    /// The backends that do not answer, each with the reason.
+    #[must_use]
+    pub fn outages(&self) -> BTreeMap<String, String> {
+        self.outages.borrow().clone()
+    }
+
+    /// True if a backend answers that does not have the catalogue.
+    #[must_use]
+    pub fn has_other_available(&self) -> bool {
+        self.declared.named.keys().any(|name| !self.outages.borrow().contains_key(name))
+    }
+
+    /// Completes, with the words for the operator, when the backend of `store` does not answer.
+    pub async fn outage_of(&self, store: StoreName) -> String {
+        let name = self.of(store).unwrap_or_default();
+        let mut outages = self.outages.subscribe();
+        let outages = outages.wait_for(|outages| outages.contains_key(&name)).await;
+        let why = &outages.expect("this value has the sender")[&name];
+        format!("its backend {name} is unavailable: {why}")
+    }
+
+    /// The connections to a backend, if it is a PostgreSQL and they are open.
+    #[must_use]
+    pub fn pool(&self, name: &str) -> Option<Pool> {
+        self.connections.pool(self.address(name).ok()?.place())
     }
 }
 
-/// The error of an erasure that has failed at `what`.
-pub fn cannot_erase(what: impl Display, why: impl Display) -> StartError {
-    StartError::Erase { what: what.to_string(), cause: why.to_string() }
+/// A catalogue on files is known by its folder.
+fn home_at(address: &JournalAddress, config: &Config) -> String {
+    if address.place().is_shared() {
+        return address.to_string();
+    }
+    let folder = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+    format!("file://{}", folder.display())
+}
+
+pub(super) async fn open_without_member(
+    config: &Config,
+    clients: Clients,
+) -> Result<Opened, StartError> {
+    let metrics = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
+    let context = Context { clients, footprint: Footprint::Small, ..Context::of_command(metrics) };
+    start::backend::open(config, context).await
 }

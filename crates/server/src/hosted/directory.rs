@@ -26,8 +26,17 @@ impl HostDirectory {
     pub(super) fn examine(config: &Config, name: &str) -> Result<Start, StartError> {
         let data_dir = DataDir::at(&config.data_dir);
         let has_archive = config.archive.is_some();
-        let intent = Intent::Host { service: service(config, name), has_archive };
-        Ok(decide(&data_dir.survey()?, &intent).map_err(|refusal| data_dir.explain(&refusal))?)
+        let facts = data_dir.survey()?;
+
+        // After a move, the catalogue's folder tells which journal is the right one.
+        let mut service = service(config, name);
+        if let Some(Role::Host(found)) = &facts.record.role
+            && DataDir::at(&catalogue_folder(&config.data_dir)).moves()?.is_some()
+        {
+            service.journal.clone_from(&found.journal);
+        }
+        let intent = Intent::Host { service, has_archive };
+        Ok(decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?)
     }
 
     /// Creates or opens the directory, and locks it.
@@ -70,7 +79,7 @@ impl HostDirectory {
     /// The data directory of a store's member.
     pub(super) fn folder(&self, store: StoreName) -> PathBuf {
         match store {
-            StoreName::Catalogue => self.path.join(store.to_string()),
+            StoreName::Catalogue => catalogue_folder(&self.path),
             StoreName::Account(_) => self.path.join(ACCOUNTS).join(store.to_string()),
         }
     }
@@ -98,6 +107,11 @@ impl HostDirectory {
             }
         }
     }
+}
+
+/// The folder of the catalogue's member in the data directory of a host.
+pub(super) fn catalogue_folder(data_dir: &Path) -> PathBuf {
+    data_dir.join(StoreName::Catalogue.to_string())
 }
 
 fn service(config: &Config, name: &str) -> Service {

@@ -1,7 +1,7 @@
 //! The members of a host: many stores in one process, started by the same code as a single server.
 //!
-//! A [`Site`] is what they share: the data directory, the settings, the database's connections and
-//! the threads of the commit loops. A [`Tenant`] describes one store, and [`Site::start`] makes a
+//! A [`Site`] is what they share: the data directory, the settings, the connections to the
+//! [`Backends`] and the threads of the commit loops. A [`Tenant`] describes one store, and [`Site::start`] makes a
 //! member of it. Such a member has no listeners; the host gives it connections through its
 //! [`Door`].
 //!
@@ -10,13 +10,16 @@
 mod audit;
 mod backends;
 mod directory;
+mod journals;
 mod keys;
+mod moves;
 mod site;
 mod tenant;
 mod threads;
 
-pub use self::backends::cannot_erase;
+pub use self::backends::{Backends, Locator, NEXT_BACKEND, Relocating};
 pub use self::directory::{is_foreign, remove as remove_store_folder};
+pub use self::journals::cannot_erase;
 pub use self::keys::Keys;
 pub use self::site::{DiskError, Site};
 pub use self::tenant::{Founding, StoreName, Tenant};

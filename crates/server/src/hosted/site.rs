@@ -1,23 +1,23 @@
 //! What the members of one host share, and the start of one of them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use backup::{Binding, Clearance, TimelineId};
 use boxed::boxed;
-use config::{AuthToken, Config, InitialClusterState, JournalPlace};
+use config::backends::{Backends as Declared, JournalAddress};
+use config::{AuthToken, Config, InitialClusterState};
 use encryption::{Encryption, unblock};
 use engine::{JournalContents, Readers};
 use futures::FutureExt;
-use journal::file::{Footprint, RealDisk, Reserve};
+use journal::file::{RealDisk, Reserve};
 use journal::{FailureSignal, StoreFailure};
-use observe::store::StoreMetrics;
 use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use peers::Dialer;
-use postgres_journal::Pool;
 use security::{Passwords, Tokens};
 use services::Authentication;
 use tokio::runtime::Handle;
@@ -26,14 +26,16 @@ use tokio::task::spawn_blocking;
 use tracing::{Instrument, Span};
 
 use super::audit::Trails;
+use super::backends::Backends;
 use super::directory::{self, HostDirectory};
 use super::tenant::{self, Founding, StoreName, Tenant};
 use super::threads::CommitThreads;
 use crate::keys;
 use crate::member::{ArchiveThreads, CommitThread, Committer, Member, MemberError};
 use crate::start::archive::{self, Look};
-use crate::start::journal::{Context, Opened};
-use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError, remedy};
+use crate::start::journal::Opened;
+use crate::start::moves::{self, Moves};
+use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError, after_moves, remedy};
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
 const DIVERGED: &str = "DIVERGED";
@@ -50,8 +52,10 @@ struct Shared {
     directory: HostDirectory,
     /// The keys of `--encryption-config`.
     keys: Encryption,
-    pool: Option<Pool>,
+    backends: Backends,
     clients: Clients,
+    /// Those of each member that runs.
+    moves: Mutex<BTreeMap<StoreName, Weak<Moves>>>,
     readers: Readers,
     trails: Trails,
     /// The threads for all accounts, so that their logins together cannot take every core.
@@ -75,7 +79,11 @@ impl Site {
     /// If a setting is wrong, or the directory belongs to a single server or another service. In
     /// these cases nothing is created.
     #[boxed]
-    pub async fn open(config: &Config, service: &str) -> Result<Self, MemberError> {
+    pub async fn open(
+        config: &Config,
+        service: &str,
+        declared: Declared,
+    ) -> Result<Self, MemberError> {
         start::check_request_limit(config)?;
         check_tokens(config)?;
         let trails = Trails::load(config)?;
@@ -84,11 +92,11 @@ impl Site {
         let path = config.flags.encryption_config.clone();
         let loaded = unblock(move || keys::load(path.as_deref())).await;
         let keys = loaded.map_err(StartError::part)?.map_err(StartError::part)?;
-        let pool = match &config.journal {
-            JournalPlace::Postgres(address) => Some(start::postgres::pool(config, address).await?),
-            _ => None,
-        };
-        let clients = Clients::open(config).await?;
+        let catalogue = after_moves(&catalogue_at_flag(config, service))?;
+        let default = JournalAddress::of(&catalogue).of_service(&catalogue.initial_cluster_token);
+        let backends = Backends::open(config, service, declared, default).await;
+        let backends = backends.map_err(|why| moves::explain(&catalogue, why))?;
+        let clients = Clients::of_host(config, Arc::clone(&backends.connections))?;
         let archive_threads = config.archive.as_ref().map(|_| ArchiveThreads::start()).transpose();
 
         Ok(Self(Arc::new(Shared {
@@ -96,8 +104,9 @@ impl Site {
             service: service.to_owned(),
             directory: HostDirectory::open(config, service)?,
             keys,
-            pool,
+            backends,
             clients,
+            moves: Mutex::default(),
             trails,
             passwords: Passwords::new(config.bcrypt_cost),
             reserve: Reserve::for_many(Arc::new(RealDisk), &config.data_dir),
@@ -139,11 +148,11 @@ impl Site {
     }
 
     async fn assemble(&self, tenant: &Tenant) -> Result<Member, MemberError> {
-        let started = self.assemble_in_folder(tenant).await;
+        let started = self.assemble_after_moves(tenant).await;
         if matches!(started, Err(MemberError::Refused(_))) && self.is_replaced(tenant.store).await {
             tracing::info!("removing the folder from before the account was restored");
             self.remove_folder(tenant.store).await?;
-            return self.assemble_in_folder(tenant).await;
+            return self.assemble_after_moves(tenant).await;
         }
 
         // A failure to write the mark loses no more than the protection of `keeps_lost_entries`.
@@ -186,7 +195,7 @@ impl Site {
     /// True if the account's journal has been filled anew since this host's folder was last used,
     /// which `meridian account restore` does. The folder is then a cache of a store that is gone.
     async fn is_replaced(&self, store: StoreName) -> bool {
-        if store == StoreName::Catalogue {
+        if store == StoreName::Catalogue || !self.0.backends.is_shared(store) {
             return false;
         }
         let record = DataDir::at(&self.folder(store)).record().unwrap_or_default();
@@ -199,8 +208,48 @@ impl Site {
         matches!(contents, Ok(JournalContents::Store(found)) if found != known.id)
     }
 
-    async fn assemble_in_folder(&self, tenant: &Tenant) -> Result<Member, MemberError> {
-        let config = &self.config(tenant)?;
+    /// Starts the member where the store is listed, and again wherever a seal there leads.
+    async fn assemble_after_moves(&self, tenant: &Tenant) -> Result<Member, MemberError> {
+        let listed = self.config(tenant).await?;
+        let data_dir = DataDir::at(&listed.data_dir);
+        data_dir.adapt_to_moves().map_err(StartError::from)?;
+
+        // The folder knows only of the moves that this host has seen, and the catalogue of all. But
+        // a file that has been left is gone with its seal.
+        if tenant.store != StoreName::Catalogue
+            && listed.journal.is_shared()
+            && data_dir.moves().map_err(StartError::from)?.is_some()
+        {
+            data_dir.set_moves(None).map_err(StartError::from)?;
+        }
+
+        let mut config = after_moves(&listed)?;
+        let member = loop {
+            let error = match self.assemble_in_folder(tenant, &config).await {
+                Ok(member) => break member,
+                Err(error) => error,
+            };
+            match after_moves(&listed) {
+                Ok(next) if next != config => config = next,
+                _ => return Err(error),
+            }
+            data_dir.adapt_to_moves().map_err(StartError::from)?;
+        };
+
+        let mut moves = self.0.moves.lock();
+        moves.retain(|_, moves| moves.strong_count() > 0);
+        moves.insert(tenant.store, Weak::clone(&member.extras.moves));
+        if tenant.store == StoreName::Catalogue {
+            self.0.backends.follow(Weak::clone(&member.extras.moves));
+        }
+        Ok(member)
+    }
+
+    async fn assemble_in_folder(
+        &self,
+        tenant: &Tenant,
+        config: &Config,
+    ) -> Result<Member, MemberError> {
         let keys = &tenant.keys.encryption(self.service_keys())?;
         let authentication = Authentication {
             tokens: Tokens::open(&config.auth_token).map_err(StartError::part)?,
@@ -210,7 +259,6 @@ impl Site {
         let hosting = Hosting {
             is_account: tenant.store != StoreName::Catalogue,
             label: tenant.label.clone(),
-            pool: self.pool().cloned(),
             clients: self.clients(tenant.store),
             key: tenant.keys.account_key(),
             archive_threads: match tenant.store {
@@ -287,7 +335,7 @@ impl Site {
     /// If the folder cannot be removed, or the backend is not known to have all of the store.
     #[boxed]
     pub async fn forget(&self, store: StoreName) -> Result<(), MemberError> {
-        if !self.0.template.journal.is_shared() {
+        if !self.0.backends.is_shared(store) {
             return Ok(());
         }
         let has_checkpoints = DataDir::at(&self.folder(store)).checkpoints().exists();
@@ -304,7 +352,7 @@ impl Site {
     /// # Errors
     /// If the folder cannot be removed.
     pub async fn forget_erased(&self, store: StoreName) -> Result<(), MemberError> {
-        if self.0.template.journal.is_shared() { self.remove_folder(store).await } else { Ok(()) }
+        if self.0.backends.is_shared(store) { self.remove_folder(store).await } else { Ok(()) }
     }
 
     /// True if a member without a folder could load the store from its shared journal alone.
@@ -326,6 +374,9 @@ impl Site {
     /// If the backend does not answer.
     #[boxed]
     pub async fn has_had_archive_folder(&self) -> Result<bool, MemberError> {
+        if !self.0.backends.is_shared(StoreName::Catalogue) {
+            return Ok(false);
+        }
         let opened = self.open_journal(StoreName::Catalogue).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         let urls = backup::owner::bound_urls(&*objects).await;
@@ -345,12 +396,14 @@ impl Site {
         self.0.directory.stores()
     }
 
-    /// The settings of the tenant's member.
-    ///
-    /// # Errors
-    /// If one of its client URLs is invalid.
-    pub fn config(&self, tenant: &Tenant) -> Result<Config, MemberError> {
-        let mut config = self.store_config(tenant.store);
+    /// The settings of the tenant's member, with the journal that `--journal` or the catalogue
+    /// names.
+    async fn config(&self, tenant: &Tenant) -> Result<Config, MemberError> {
+        let backend = match tenant.store {
+            StoreName::Catalogue => JournalAddress::of(&self.0.template),
+            account => self.0.backends.reach(&self.0.backends.of(account)?).await?,
+        };
+        let mut config = self.config_in(tenant.store, &backend);
         if tenant.store == StoreName::Catalogue {
             // With `existing`, the operator has forbidden this host to create a service.
             config.initial_cluster_state = self.0.template.initial_cluster_state;
@@ -362,32 +415,18 @@ impl Site {
         Ok(config)
     }
 
-    /// The settings that say where a store is: its folder, journal, token and ids. The rest is the
-    /// host's.
+    /// The settings that say where a store's folder and archive are, with its token and its ids.
+    /// The journal is that of the default backend, so ask [`Site::backends`] for an account's.
     #[must_use]
     pub fn store_config(&self, store: StoreName) -> Config {
-        let mut config = self.0.template.clone();
-        config.data_dir = self.0.directory.folder(store);
-        tenant::name_store(&mut config, store.token(&self.0.service));
-        config
+        self.config_in(store, &self.0.backends.default_address())
     }
 
-    /// Opens or creates a store's journal without a member, and without its encryption. A file
-    /// journal blocks the thread, and is refused while its member runs.
-    ///
-    /// # Errors
-    /// If the backend does not answer, or the journal is unusable.
-    #[boxed]
-    pub async fn open_journal(&self, store: StoreName) -> Result<Opened, MemberError> {
-        let config = self.store_config(store);
-        let metrics = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
-        let context = Context {
-            pool: self.pool().cloned(),
-            clients: self.clients(store),
-            footprint: Footprint::Small,
-            ..Context::of_command(metrics)
-        };
-        Ok(start::backend::open(&config, context).await?)
+    pub(super) fn config_in(&self, store: StoreName, backend: &JournalAddress) -> Config {
+        let mut config = self.0.template.clone();
+        config.data_dir = self.0.directory.folder(store);
+        tenant::name_store(&mut config, store.token(&self.0.service), backend);
+        config
     }
 
     /// Removes a store's folder, whatever it holds. Its member must have stopped.
@@ -401,7 +440,7 @@ impl Site {
             .map_err(|error| StartError::part(format!("cannot remove a folder: {error}")))??)
     }
 
-    /// The clients through which a store reaches Cosmos DB or its prefixes of buckets.
+    /// The clients through which a store reaches its backend and its archive.
     pub(super) fn clients(&self, store: StoreName) -> Clients {
         let clients = self.0.clients.of_store(&store.token(&self.0.service));
         let is_catalogue = store == StoreName::Catalogue;
@@ -449,11 +488,24 @@ impl Site {
         spawn_blocking(check).await.unwrap_or(Ok(()))
     }
 
-    /// The connections to PostgreSQL, if the journal is there.
+    /// The backends of the service.
     #[must_use]
-    pub fn pool(&self) -> Option<&Pool> {
-        self.0.pool.as_ref()
+    pub fn backends(&self) -> &Backends {
+        &self.0.backends
     }
+
+    pub(super) fn moves(&self) -> &Mutex<BTreeMap<StoreName, Weak<Moves>>> {
+        &self.0.moves
+    }
+}
+
+/// Where the catalogue is by `--journal`, before the data directory is open.
+fn catalogue_at_flag(template: &Config, service: &str) -> Config {
+    let mut config = template.clone();
+    config.data_dir = directory::catalogue_folder(&template.data_dir);
+    let token = StoreName::Catalogue.token(service);
+    tenant::name_store(&mut config, token, &JournalAddress::of(template));
+    config
 }
 
 /// What is wrong with the disk of a host.

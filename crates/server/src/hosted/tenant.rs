@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use budget::MemoryBudget;
+use config::backends::JournalAddress;
 use config::identity::{member_id, shared_cluster_id};
 use config::{
-    ArchiveUrl, ByteSize, Config, Identity, InitialClusterState, InitialMember, JournalPlace,
-    Membership, Url,
+    ArchiveUrl, ByteSize, Config, Identity, InitialClusterState, InitialMember, Membership, Url,
 };
 use engine::AutoCompaction;
 use engine::replication::Listing;
@@ -112,8 +112,8 @@ impl Tenant {
     }
 }
 
-/// Makes the host's settings those of a member of the store with this token.
-pub(super) fn name_store(config: &mut Config, token: String) {
+/// Makes the host's settings those of a member of the store with this token in `backend`.
+pub(super) fn name_store(config: &mut Config, token: String, backend: &JournalAddress) {
     // The cluster id depends only on the token, so it is the same on every host and differs
     // between accounts.
     let peer_urls = config.initial_advertise_peer_urls.clone();
@@ -124,10 +124,7 @@ pub(super) fn name_store(config: &mut Config, token: String) {
     config.membership =
         Membership { listing: Listing::Open, names_peer_urls: true, ..config.membership };
 
-    // A bucket has no logs: each store gets a prefix of its own.
-    if let JournalPlace::Bucket(address) = &mut config.journal {
-        **address = address.join(&token);
-    }
+    backend.of_store(&token).put_into(config);
     if let Some(ArchiveUrl::Bucket(address)) = config.archive.as_mut().map(|it| &mut it.url) {
         **address = address.join(&token);
     }

@@ -1,6 +1,5 @@
 //! Releases a member's data directory, so that the next start in the same process finds it free.
 
-use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +10,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const RELEASE_POLL: Duration = Duration::from_millis(1);
 
 /// What keeps a second member out of the data directory.
-pub(crate) enum DirectoryLock {
-    /// The lock file of a member of a shared journal.
-    File(File),
-    /// A file journal, which holds its lock until its last handle is dropped.
-    Journal(Arc<dyn Journal>),
-    /// A journal that can move between the two kinds.
-    Movable(Box<dyn MovableLock>),
-}
+pub(crate) struct DirectoryLock(pub(crate) Box<dyn MovableLock>);
 
 /// Unlocks the directory when it is dropped.
 pub(crate) trait MovableLock: Send + Sync {
@@ -29,14 +21,9 @@ pub(crate) trait MovableLock: Send + Sync {
 impl DirectoryLock {
     /// Unlocks the directory. Call it last, when nothing of the member writes any more.
     pub(super) async fn release(self) {
-        let journal = match self {
-            Self::File(file) => return drop(file),
-            Self::Journal(journal) => journal,
-            Self::Movable(lock) => match lock.close() {
-                Some(journal) => journal,
-                None => return,
-            },
-        };
+        // A file journal holds its lock until its last handle is dropped.
+        let Some(journal) = self.0.close() else { return };
+        drop(self);
 
         let closed = async {
             // A thread that has delivered its result may not have dropped its handle yet.

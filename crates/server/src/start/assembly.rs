@@ -21,6 +21,7 @@ use services::{Audience, Authentication, Identity, Services};
 
 use super::archive::BoundArchive;
 use super::directory::Directory;
+use super::hosting::Hosting;
 use super::journal::Context;
 use super::moves::{Movable, Moves};
 use super::storage::{Progress, Storage};
@@ -77,14 +78,14 @@ impl Assembly<'_> {
             disk: self.disk,
             reserve,
             footprint,
-            pool: hosting.and_then(|hosting| hosting.pool.clone()),
             clients: hosting.map(|hosting| hosting.clients.clone()).unwrap_or_default(),
         };
         let mut storage = Storage::open(directory, keys, context, clearance, waits_for).await?;
 
         let known = storage.shared.as_ref().map(|shared| shared.known.clone()).unwrap_or_default();
         let peers = cluster::client(config, known.clone(), &metrics.peers, dialer.clone());
-        let mut engine = storage.engine_parts(peers, cluster::process(config, hosting));
+        let mut engine =
+            storage.engine_parts(peers, cluster::process(config, hosting.map(Hosting::tenancy)));
         engine.observer = Arc::<StoreMetrics>::clone(&metrics.store);
 
         waits_for(WaitsFor::Recovery);
@@ -95,7 +96,7 @@ impl Assembly<'_> {
             limits: limits(config),
             metrics: Arc::clone(&metrics),
             authentication: self.authentication,
-            shared_journal: storage.opened.shared.clone().filter(|_| storage.switch.is_none()),
+            shared_journal: None,
             listeners: Vec::new(),
             settings: settings(config),
             access: access(config),
@@ -121,8 +122,9 @@ impl Assembly<'_> {
             )
         };
         let services = services.with_examiner(examiner);
-        let mover = movable.map(|movable| Moves::start(movable, dialer, &services, &mut member));
-        let services = services.with_mover(mover);
+        let moves = Moves::start(movable, dialer, &services, &mut member);
+        member.extras.moves = Arc::downgrade(&moves);
+        let services = services.with_mover(Some(moves));
         let dashboard = Dashboard::new(config, &services.for_audience(audience), encryption);
         member.serving.dashboard = Some(Arc::clone(&dashboard));
         member.serving.services = services.with_rollback(bases).with_dashboard(dashboard);
@@ -142,14 +144,15 @@ impl Assembly<'_> {
     }
 }
 
-fn movable(storage: &Storage<'_>) -> Option<Movable> {
-    Some(Movable {
-        switch: storage.switch.clone()?,
+fn movable(storage: &Storage<'_>) -> Movable {
+    Movable {
+        switch: Arc::clone(&storage.switch),
+        tenancy: storage.hosting.map(Hosting::tenancy),
         config: storage.config.clone(),
         store_id: storage.store_id,
         journal: Arc::downgrade(&storage.opened.journal),
         held: storage.archive.as_ref().map(|archive| Arc::downgrade(&archive.journal)),
-    })
+    }
 }
 
 /// Starts the work that needs the member's engine, and leaves the storage to the member.

@@ -3,6 +3,7 @@
 use boxed::boxed;
 use config::{Config, JournalPlace};
 
+use super::connections::Connected;
 use super::journal::{Context, Opened, file, known_by};
 use super::supplier::Supplied;
 use super::{StartError, bucket, cosmos, postgres};
@@ -25,10 +26,15 @@ pub(crate) async fn open(config: &Config, context: Context) -> Result<Opened, St
         let database = database.or_else(|| Some(known_by(&config.journal)));
         return Ok(Opened { journal, shared: None, objects: Some(objects), database, log: None });
     }
+
+    let shared = match &context.clients.connections {
+        Some(connections) => connections.of_store(config).await?,
+        None => Connected::None,
+    };
     match &config.journal {
         JournalPlace::File => file(config, context),
-        JournalPlace::Postgres(address) => postgres::open(config, address, context).await,
-        JournalPlace::Bucket(address) => bucket::open(config, address, context).await,
-        JournalPlace::Cosmos(address) => cosmos::open(config, address, context).await,
+        JournalPlace::Postgres(address) => postgres::open(config, address, shared, context).await,
+        JournalPlace::Bucket(address) => bucket::open(config, address, shared, context).await,
+        JournalPlace::Cosmos(address) => cosmos::open(config, address, shared, context).await,
     }
 }

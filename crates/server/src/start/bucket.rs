@@ -6,6 +6,7 @@ use config::{Config, InitialClusterState};
 use object_journal::{Address, BucketJournal};
 use offline::data_dir::DataDir;
 
+use super::connections::Connected;
 use super::journal::{Context, Opened, known_by, objects};
 use super::{StartError, remedy};
 use crate::backends::Status;
@@ -14,6 +15,7 @@ use crate::backends::Status;
 pub(super) async fn open(
     config: &Config,
     address: &Address,
+    shared: Connected,
     context: Context,
 ) -> Result<Opened, StartError> {
     tracing::info!(journal = %address, "opening the journal");
@@ -28,9 +30,9 @@ pub(super) async fn open(
     }
 
     let cluster = config.journal_owner();
-    let opened = match &context.clients.journal {
-        Some(prefix) => prefix.journal(&cluster, context.failure).await,
-        None => BucketJournal::open_for(address, &cluster, context.failure).await,
+    let opened = match &shared {
+        Connected::Bucket(prefix) => prefix.journal(&cluster, context.failure).await,
+        _ => BucketJournal::open_for(address, &cluster, context.failure).await,
     };
     let journal = opened.map_err(|error| StartError::Journal {
         address: address.to_string(),

@@ -1,13 +1,14 @@
-//! The clients of Cosmos DB and of buckets that the stores of a host share.
+//! The clients of backends and of the archive that the stores of a host share.
 
 use std::sync::Arc;
 
-use config::{ArchiveUrl, Config, JournalPlace};
-use cosmos_journal::{Charges, CosmosClient};
+use config::{ArchiveUrl, Config};
+use cosmos_journal::Charges;
 use journal::Objects;
 use object_journal::Prefix;
 
 use super::StartError;
+use super::connections::Connections;
 use super::supplier::Supplier;
 use crate::archive;
 
@@ -15,12 +16,10 @@ use crate::archive;
 /// journal and archive open their own.
 #[derive(Clone, Default)]
 pub(crate) struct Clients {
-    pub(crate) cosmos: Option<CosmosClient>,
+    pub(crate) connections: Option<Arc<Connections>>,
     /// The metrics of this store's journal have the request units of the whole host.
     pub(crate) reports_charges: bool,
-    /// The prefix of `--journal`, or that of one store below it.
-    pub(crate) journal: Option<Prefix>,
-    /// The same for `--archive`.
+    /// The prefix of `--archive`, or that of one store below it.
     pub(crate) archive: Option<Prefix>,
     /// For an account, the token of its catalogue, whose backups show that a folder is mounted.
     pub(crate) catalogue: Option<String>,
@@ -29,25 +28,13 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// Connects to the journal's service and tests it. The archive gets no request, so that a host
-    /// can start while that is away.
-    pub(crate) async fn open(config: &Config) -> Result<Self, StartError> {
-        let mut clients = Self::default();
-        match &config.journal {
-            JournalPlace::Cosmos(address) => {
-                let opened = CosmosClient::open(address, &cosmos_journal::Options::default()).await;
-                let failed = |why| StartError::of_journal(address, why);
-                clients.cosmos = Some(opened.map_err(failed)?);
-            }
-            JournalPlace::Bucket(address) => {
-                let failed = |why| StartError::of_journal(address, why);
-                let prefix = Prefix::open(address).map_err(failed)?;
-                prefix.probe(object_journal::START_TIMEOUT).await.map_err(failed)?;
-                clients.journal = Some(prefix);
-            }
-            JournalPlace::File | JournalPlace::Postgres(_) => {}
-        }
-
+    /// The clients of a host. The archive gets no request, so that a host can start while that is
+    /// away.
+    pub(crate) fn of_host(
+        config: &Config,
+        connections: Arc<Connections>,
+    ) -> Result<Self, StartError> {
+        let mut clients = Self { connections: Some(connections), ..Self::default() };
         if let Some(ArchiveUrl::Bucket(address)) = config.archive.as_ref().map(|it| &it.url) {
             let failed = |why| StartError::of_archive(address, why);
             clients.archive = Some(Prefix::open(address).map_err(failed)?);
@@ -57,11 +44,7 @@ impl Clients {
 
     /// The host's clients, narrowed to the store with this token.
     pub(crate) fn of_store(&self, token: &str) -> Self {
-        Self {
-            journal: self.journal.as_ref().map(|prefix| prefix.join(token)),
-            archive: self.archive.as_ref().map(|prefix| prefix.join(token)),
-            ..self.clone()
-        }
+        Self { archive: self.archive.as_ref().map(|prefix| prefix.join(token)), ..self.clone() }
     }
 
     pub(super) const fn charges(&self) -> Charges {

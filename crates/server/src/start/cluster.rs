@@ -19,7 +19,7 @@ use services::{Identity, VERSION};
 use state::MemberId;
 use tokio::runtime::Handle;
 
-use super::hosting::Hosting;
+use super::hosting::Tenancy;
 use super::store::ConfirmedStore;
 use super::{StartError, texts};
 
@@ -34,10 +34,10 @@ pub(super) fn credentials(config: &Config) -> Result<Option<Arc<Credentials>>, S
 static PROCESSES: Mutex<BTreeMap<PathBuf, Process>> = Mutex::new(BTreeMap::new());
 
 /// This process as the member with these settings.
-pub(super) fn process(config: &Config, hosting: Option<&Hosting>) -> Process {
+pub(super) fn process(config: &Config, tenancy: Option<Tenancy>) -> Process {
     // Each load of a hosted store counts as a new process. The host's lock and name make sure that
     // no other process runs as this member, and nothing is left behind when the store is unloaded.
-    match hosting {
+    match tenancy {
         Some(_) => Process::default(),
         None => PROCESSES.lock().entry(config.data_dir.clone()).or_default().clone(),
     }
@@ -59,7 +59,7 @@ pub(super) fn options(
     store: &ConfirmedStore,
     peers: Arc<dyn Peers>,
     process: Process,
-    hosting: Option<&Hosting>,
+    tenancy: Option<Tenancy>,
 ) -> ClusterOptions {
     let mut joining = Joining {
         process,
@@ -69,8 +69,8 @@ pub(super) fn options(
         takes_over: false,
         defers: false,
     };
-    if let Some(hosting) = hosting {
-        hosting.adjust_joining(&mut joining);
+    if let Some(tenancy) = tenancy {
+        tenancy.adjust_joining(&mut joining);
     }
 
     let local = LocalMember {

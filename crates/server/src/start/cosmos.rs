@@ -6,6 +6,7 @@ use config::Config;
 use cosmos_journal::{Address, CosmosJournal, Options};
 
 use super::StartError;
+use super::connections::Connected;
 use super::journal::{Context, Opened, known_by, objects};
 use crate::backends::Status;
 
@@ -13,6 +14,7 @@ use crate::backends::Status;
 pub(super) async fn open(
     config: &Config,
     address: &Address,
+    shared: Connected,
     context: Context,
 ) -> Result<Opened, StartError> {
     let options = Options {
@@ -23,9 +25,9 @@ pub(super) async fn open(
         ..Options::default()
     };
     tracing::info!(journal = %address, log = options.log, "opening the journal");
-    let journal = match &context.clients.cosmos {
-        Some(client) => client.journal(options, context.clients.charges()).await,
-        None => CosmosJournal::open(address.clone(), options).await,
+    let journal = match &shared {
+        Connected::Cosmos(client) => client.journal(options, context.clients.charges()).await,
+        _ => CosmosJournal::open(address.clone(), options).await,
     };
     let journal = journal.map_err(|why| StartError::Journal {
         address: address.to_string(),
@@ -35,7 +37,7 @@ pub(super) async fn open(
     let guarantee = journal.guarantee();
     let throughput = journal.throughput();
     // A host warns once, with its catalogue, and not with every account that it loads.
-    let is_account = context.clients.cosmos.is_some() && !context.clients.reports_charges;
+    let is_account = context.clients.connections.is_some() && !context.clients.reports_charges;
     if guarantee.survives_a_region() || is_account {
         tracing::info!(%guarantee, %throughput, "opened the journal");
     } else {

@@ -8,7 +8,6 @@ use budget::MemoryBudget;
 use engine::replication::Joining;
 use engine::{AutoCompaction, Options, Readers};
 use journal::file::Reserve;
-use postgres_journal::Pool;
 use tokio::sync::watch;
 
 use super::clients::Clients;
@@ -29,8 +28,6 @@ pub(crate) struct Hosting {
     pub(crate) is_account: bool,
     /// The name of the account.
     pub(crate) label: String,
-    /// `None` unless the journal is in PostgreSQL.
-    pub(crate) pool: Option<Pool>,
     pub(crate) clients: Clients,
     /// `None` if the store has no key of its own.
     pub(crate) key: Option<AccountKey>,
@@ -63,8 +60,22 @@ impl Hosting {
         }
     }
 
+    pub(super) const fn tenancy(&self) -> Tenancy {
+        Tenancy { is_account: self.is_account, defers: self.defers }
+    }
+}
+
+/// The part of [`Hosting`] that decides how a member joins its cluster, which one on a file first
+/// does when it has moved.
+#[derive(Clone, Copy)]
+pub(crate) struct Tenancy {
+    pub(super) is_account: bool,
+    defers: bool,
+}
+
+impl Tenancy {
     /// Changes a single server's way of joining to this member's.
-    pub(super) fn adjust_joining(&self, joining: &mut Joining) {
+    pub(super) fn adjust_joining(self, joining: &mut Joining) {
         // The catalogue's member keeps the slow way. It asks through the journal whether another
         // process has its address or its folder, and so refuses a second host with them.
         if self.is_account {

@@ -13,7 +13,6 @@ use observe::journal::SharedJournal;
 use observe::logs::SUMMARIZED;
 use observe::store::StoreMetrics;
 use offline::salvage;
-use postgres_journal::Pool;
 use tokio::runtime::Handle;
 
 use super::StartError;
@@ -57,8 +56,6 @@ pub(crate) struct Context {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) reserve: Reserve,
     pub(crate) footprint: Footprint,
-    /// The connections to PostgreSQL that the journals of a host share.
-    pub(crate) pool: Option<Pool>,
     pub(crate) clients: Clients,
 }
 
@@ -72,7 +69,6 @@ impl Context {
             disk: Arc::new(RealDisk),
             reserve: Reserve::default(),
             footprint: Footprint::Full,
-            pool: None,
             clients: Clients::default(),
         }
     }

@@ -8,11 +8,12 @@ use engine::{Database, Incarnation};
 use postgres_journal::{Address, Lifetime, Pool, PostgresJournal};
 
 use super::StartError;
+use super::connections::Connected;
 use super::journal::{Context, Opened, objects};
 use crate::backends::Status;
 
 /// Opens the connections that the journals of a host share.
-pub(crate) async fn pool(config: &Config, address: &Address) -> Result<Pool, StartError> {
+pub(super) async fn pool(config: &Config, address: &Address) -> Result<Pool, StartError> {
     let options = postgres_journal::Options {
         unsafe_no_fsync: config.flags.unsafe_no_fsync,
         ..postgres_journal::Options::default()
@@ -24,6 +25,7 @@ pub(crate) async fn pool(config: &Config, address: &Address) -> Result<Pool, Sta
 pub(super) async fn open(
     config: &Config,
     address: &Address,
+    shared: Connected,
     context: Context,
 ) -> Result<Opened, StartError> {
     let options = postgres_journal::Options {
@@ -35,9 +37,9 @@ pub(super) async fn open(
         ..postgres_journal::Options::default()
     };
     tracing::info!(journal = %address, log = options.log, "opening the journal");
-    let journal = match &context.pool {
-        Some(pool) => pool.journal(options).await,
-        None => PostgresJournal::open(address.clone(), options).await,
+    let journal = match &shared {
+        Connected::Postgres(pool) => pool.journal(options).await,
+        _ => PostgresJournal::open(address.clone(), options).await,
     };
     let journal = journal.map_err(|why| StartError::of_journal(address, why))?;
     // The backend logs what an acknowledged write survives, now and whenever that changes.

@@ -47,8 +47,8 @@ pub struct Storage<'a> {
     /// `None` while a shared journal has none.
     pub(super) store_id: Option<StoreId>,
     pub(super) opened: Opened,
-    /// The bottom of `opened`, which lets it move. The stores of a host have none.
-    pub(super) switch: Option<Arc<Switch>>,
+    /// The bottom of `opened`, which lets it move.
+    pub(super) switch: Arc<Switch>,
     pub(super) encrypted: Encrypted,
     pub(super) archive: Option<BoundArchive>,
     /// `None` for a file journal.
@@ -98,13 +98,9 @@ impl<'a> Storage<'a> {
             directory.data_dir.set_role(&Role::File(ids)).map_err(StartError::from)?;
         }
 
-        let mut switch = None;
-        let lock = match (hosting, directory.lock.take()) {
-            (Some(_), Some(file)) => DirectoryLock::File(file),
-            (Some(_), None) => DirectoryLock::Journal(Arc::clone(&opened.journal)),
-            (None, file) => switch.insert(Switch::wrap(&mut opened, config, context, file)).lock(),
-        };
-        directory.facts.journal = survey_journal(config, &opened, switch.as_deref()).await?;
+        let switch = Switch::wrap(&mut opened, config, context, directory.lock.take());
+        let lock = switch.lock();
+        directory.facts.journal = survey_journal(config, &opened, &switch).await?;
         let start = directory.decide()?;
 
         let shared = opened.objects.clone().map(|it| ConfirmedStore::new(&directory.facts, it));
@@ -114,7 +110,7 @@ impl<'a> Storage<'a> {
         let recorded = directory.facts.record.store.as_ref().map(|store| store.id);
         let store_id = shared.as_ref().map_or(recorded.or(opened.log), ConfirmedStore::id);
 
-        let objects = switch.clone().map(|it| it as Arc<dyn Objects>).or(opened.objects.clone());
+        let objects = Some(Arc::clone(&switch) as Arc<dyn Objects>);
         let encrypted = Encrypted::wrap(&mut opened, objects, keys, hosting.and_then(|it| it.key));
         waits_for(WaitsFor::Archive);
         let encryption = &encrypted.encryption;
@@ -179,7 +175,8 @@ impl<'a> Storage<'a> {
         }
         options.checkpoint_after = config.checkpoint_bytes.unwrap_or(options.checkpoint_after);
 
-        let cluster = |store| cluster::options(config, store, peers, process, hosting);
+        let cluster =
+            |store| cluster::options(config, store, peers, process, hosting.map(Hosting::tenancy));
         engine::Parts {
             journal: Arc::clone(&self.opened.journal),
             checkpoints: Some(self.data_dir.checkpoints()),
@@ -252,14 +249,14 @@ impl<'a> Storage<'a> {
 async fn survey_journal(
     config: &Config,
     opened: &Opened,
-    switch: Option<&Switch>,
+    switch: &Switch,
 ) -> Result<Option<JournalContents>, MemberError> {
     // The journal may have moved, and must then not be taken for a store of its own.
-    let arrival = OptionFuture::from(switch.map(|switch| moves::check_arrival(switch, config)));
+    let arrival = moves::check_arrival(switch, config);
     let read = |objects| JournalContents::of(&*opened.journal, objects);
     let contents = OptionFuture::from(opened.objects.as_deref().map(read));
     let (arrival, contents) = join(arrival, contents).await;
-    arrival.transpose()?;
+    arrival?;
     Ok(contents.transpose()?)
 }
 

@@ -107,6 +107,11 @@ spec:
                     deleted:
                       description: How long it can be brought back after a deletion.
                       x-kubernetes-int-or-string: true
+                backend:
+                  description: >-
+                    The backend in which the account is to be, by its name in the hosts' file of
+                    backends. Changing it moves the account while it serves.
+                  type: string
                 protected:
                   description: >-
                     The account cannot be deleted. Unless the deletionPolicy is Retain, a deleted

@@ -172,6 +172,7 @@ impl Machine {
             is_observer: false,
             detour_ms: None,
             ailment: None,
+            backends: std::collections::BTreeMap::new(),
         };
         let host = runtime.enter(|| {
             Host::new(Parts {

@@ -20,7 +20,7 @@ use crate::life::context::{Hosts, Life};
 use crate::life::error::LifeError;
 use crate::life::guests;
 use crate::life::jobs::Step;
-use crate::life::records::{check_vacancy, new_account};
+use crate::life::records::{check_vacancy, new_account, rooms};
 use crate::life::store::stopped::{HistoryError, StoppedStore};
 
 /// How long a branch waits until the archive has the source's present state, and how often it
@@ -224,7 +224,7 @@ async fn reserve(claim: &Claim, document: Document) -> Result<Account, LifeError
         let account = match unfinished_or_vacant(contents, new.name())? {
             // Its id stays, so that what it has stored is replaced and not left lying.
             Some(earlier) => Account { document: new.document.clone(), filler, ..earlier },
-            None => new.clone(),
+            None => Account { place: rooms(life, contents).take(&new.document), ..new.clone() },
         };
         Ok((vec![Change::account(account.clone())], account))
     };

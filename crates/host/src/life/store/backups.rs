@@ -24,7 +24,7 @@ pub(crate) async fn ends_with(
 ) -> Result<bool, MemberError> {
     let failed = |error: &dyn std::fmt::Display| StartError::part(error.to_string());
     let config = site.store_config(store);
-    let found = if config.journal.is_shared() {
+    let found = if site.backends().is_shared(store) {
         journal_ends_with(&*site.open_journal(store).await?.journal, entries).await
     } else {
         // Opening a file journal would lock it, and a client's load would then fail.

@@ -29,7 +29,7 @@ const CLEARANCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// If the journal, the archive or the disk refuses. A part of the store may be gone then.
 pub(crate) async fn erase(site: &Site, store: StoreName) -> Result<(), MemberError> {
-    site.erase_journal(store).await?;
+    site.erase_everywhere(store).await?;
     site.remove_folder(store).await?;
 
     let folder = site.store_config(store).data_dir;

@@ -144,7 +144,7 @@ impl StoppedStore {
             None => Catalog::default(),
         };
         let journal = match options.journal {
-            UseOfJournal::Compare if self.config.journal.is_shared() => self.read_shared().await?,
+            UseOfJournal::Compare if self.is_shared() => self.read_shared().await?,
             UseOfJournal::Compare => self.read_file().await,
             UseOfJournal::Discard => Found::Nothing,
         };
@@ -260,6 +260,9 @@ impl StoppedStore {
         };
         let opened = self.site.open_journal(self.name).await.map_err(|why| unreadable(&why))?;
         let objects = opened.objects.expect("a shared journal stores objects");
+        if opened.journal.successor().await.map_err(|why| unreadable(&why))?.is_some() {
+            return Err(unreadable(&"the account has just left it, and its new one does not load"));
+        }
 
         // The placeholder of an interrupted restore counts as empty too.
         let journal = Arc::clone(&opened.journal);
@@ -305,7 +308,7 @@ impl StoppedStore {
     fn saved_state(&self) -> Option<State> {
         let folder = DataDir::at(&self.config.data_dir).checkpoints();
         let is_own = folder.exists() && !is_foreign(&self.config);
-        if !self.config.journal.is_shared() || !is_own {
+        if !self.is_shared() || !is_own {
             return None;
         }
         member_state(&folder, &self.keys).unwrap_or_else(|error| {
@@ -369,7 +372,7 @@ impl Restoration<'_> {
                 return Ok(Recovered { revision: kept, warnings });
             }
             Work::Fill(plan) => {
-                if !store.config.journal.is_shared() {
+                if !store.is_shared() {
                     store.put_folder_aside()?;
                 }
                 store.fill(*plan, progress).await?

@@ -93,6 +93,11 @@ impl StoppedStore {
         })
     }
 
+    /// False if its journal is in its folder.
+    pub(super) fn is_shared(&self) -> bool {
+        self.site.backends().is_shared(self.name)
+    }
+
     /// The store's archive.
     ///
     /// # Errors
@@ -151,7 +156,7 @@ impl StoppedStore {
         progress: Progress<'_>,
     ) -> Result<Installed<()>, HistoryError> {
         let clock = SystemClock::new();
-        if !self.config.journal.is_shared() {
+        if !self.is_shared() {
             let destination = Destination::claim(&self.config.data_dir, &self.keys)?;
             let directory = Directory { destination, identity: self.config.identity };
             return Ok(install(plan, directory, &clock, progress).await?.without_receipt());

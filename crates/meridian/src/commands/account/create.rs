@@ -59,6 +59,10 @@ pub(super) struct Create {
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     regions: Vec<String>,
 
+    /// Its backend [default: the one with the most room]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
+    backend: Option<String>,
+
     /// Refuse to delete it
     #[arg(long)]
     protected: bool,
@@ -147,6 +151,7 @@ impl Create {
             ("throughput", map([("floor", text(&self.floor)), ("ceiling", text(&self.ceiling))])),
             ("copies", text(&self.copies)),
             ("regions", list(&self.regions)),
+            ("backend", text(&self.backend)),
             ("retention", map(retention)),
             ("protected", Node::Bool(self.protected)),
         ]);

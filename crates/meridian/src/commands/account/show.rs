@@ -231,6 +231,11 @@ fn identity(account: &AccountView, flags: &str) -> Vec<(&'static str, String)> {
         ("created", account.created.clone()),
         ("encryption", encryption.into()),
     ];
+    match (&account.backend, &account.moving_to) {
+        (Some(from), Some(to)) => lines.push(("journal", format!("in {from}, moving to {to}"))),
+        (Some(backend), None) => lines.push(("journal", format!("in {backend}"))),
+        (None, _) => {}
+    }
     if account.is_rotating {
         let command = format!("meridian account revoke {} --old{flags}", account.name);
         lines.push(("credentials", format!("in a rotation, which `{command}` ends")));

@@ -1,6 +1,7 @@
 //! The actions of `meridian host`, which manage the hosts of a service. Without an action the
 //! command runs a host, and its flags are read as the server's are.
 
+mod backends;
 mod drain;
 mod list;
 mod rotate_ca;
@@ -34,6 +35,7 @@ pub(crate) struct HostFlags {
 #[derive(clap::Subcommand)]
 enum Action {
     List(list::List),
+    Backends(backends::Backends),
     Drain(drain::DrainFlags),
     Undrain(drain::Undrain),
     Forget(drain::Forget),
@@ -46,6 +48,7 @@ impl Subcommand for HostFlags {
     fn resolve(self, sources: &Sources<'_>) -> Result<AdminJob, UsageError> {
         let task: Box<dyn Task> = match self.action {
             Action::List(task) => Box::new(task),
+            Action::Backends(task) => Box::new(task),
             Action::Drain(flags) => Box::new(flags.resolve()?),
             Action::Undrain(task) => Box::new(task),
             Action::Forget(task) => Box::new(task),

@@ -194,7 +194,7 @@ impl Move<'_> {
     }
 
     /// Marks an empty journal as this store's target, or one that an earlier attempt has marked.
-    async fn reserve(&self, target: &Backend) -> Result<(), StartError> {
+    pub(super) async fn reserve(&self, target: &Backend) -> Result<(), StartError> {
         let objects = &**target.objects().expect("a shared journal stores objects");
         let cluster_name = marks::cluster_name(self.member.identity.cluster_id);
         let previous = Bytes::from(self.source.place.to_string());

@@ -25,10 +25,7 @@ pub(super) fn cluster_id_among(names: &[String]) -> Option<u64> {
     names.iter().find_map(|name| u64::from_str_radix(name.strip_prefix(CLUSTER)?, 16).ok())
 }
 
-pub(in crate::start) async fn read(
-    objects: &dyn Objects,
-    name: &str,
-) -> Result<Option<Bytes>, JournalError> {
+pub(crate) async fn read(objects: &dyn Objects, name: &str) -> Result<Option<Bytes>, JournalError> {
     let Some(pieces) = objects.get(name).await? else { return Ok(None) };
     let pieces: Vec<Bytes> = pieces.try_collect().await?;
     Ok(Some(pieces.concat().into()))
@@ -42,7 +39,7 @@ pub(super) async fn read_text(
 }
 
 /// Makes `content` that of the object. One that has it already is never missing in between.
-pub(in crate::start) async fn write(
+pub(crate) async fn write(
     objects: &dyn Objects,
     name: &str,
     content: Bytes,
@@ -73,13 +70,11 @@ pub(super) async fn carry(
 }
 
 /// The journal from which a move to this one has begun, unless that move has finished.
-pub(in crate::start) async fn unfinished_move(
-    objects: &dyn Objects,
-) -> Result<Option<String>, JournalError> {
+pub(crate) async fn unfinished_move(objects: &dyn Objects) -> Result<Option<String>, JournalError> {
     read_text(objects, PREVIOUS).await
 }
 
 /// Lets members start on the target of a move.
-pub(in crate::start) async fn release(objects: &dyn Objects) -> Result<(), JournalError> {
+pub(crate) async fn release(objects: &dyn Objects) -> Result<(), JournalError> {
     objects.delete(PREVIOUS).await
 }

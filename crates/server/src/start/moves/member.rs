@@ -21,7 +21,7 @@ use super::switch::Switch;
 use super::{marks, record};
 use crate::serve::Listener;
 use crate::start::store::ConfirmedStore;
-use crate::start::{MoveError, StartError, cluster, listen, store};
+use crate::start::{MoveError, StartError, Tenancy, cluster, listen, store};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
@@ -29,6 +29,8 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 pub(in crate::start) struct Movable {
     pub(in crate::start) switch: Arc<Switch>,
     pub(in crate::start) config: Config,
+    /// `None` for a single server.
+    pub(in crate::start) tenancy: Option<Tenancy>,
     /// The identity that the store has had at the start.
     pub(in crate::start) store_id: Option<StoreId>,
     /// The journal as the engine has it, with encryption.
@@ -47,7 +49,7 @@ pub(super) struct MovingMember {
     pub(super) dialer: Mutex<Dialer>,
     /// For the peer service of a member that has started on a file.
     pub(super) known: KnownStore,
-    /// Takes the peer listeners. `None` once the member has them.
+    /// Takes the peer listeners. `None` once the member has them, and for a host's, which needs none.
     pub(super) listeners: Mutex<Option<mpsc::Sender<Listener>>>,
     /// The last journal to which everything has been adapted.
     pub(super) settled: watch::Sender<JournalPlace>,
@@ -174,8 +176,12 @@ impl MovingMember {
             }
             data_dir.adapt_to_moves()?;
 
-            let dialer = self.dialer.lock().clone();
-            self.examiner.set_surroundings(cluster::surroundings(&config, &self.identity, dialer));
+            // The diagnosis of an account is for its tenant, and looks at nothing of the host.
+            if self.storage.tenancy.is_none_or(|tenancy| !tenancy.is_account) {
+                let dialer = self.dialer.lock().clone();
+                let surroundings = cluster::surroundings(&config, &self.identity, dialer);
+                self.examiner.set_surroundings(surroundings);
+            }
         }
 
         // This is also left to do if the member was stopped right after a move into its file.
@@ -219,8 +225,9 @@ impl MovingMember {
         let store =
             ConfirmedStore::moved(member_id, Arc::<Switch>::clone(switch), self.known.clone());
         let peers = cluster::client(&config, self.known.clone(), &self.metrics.peers, dialer);
-        let options =
-            cluster::options(&config, &store, peers, cluster::process(&config, None), None);
+        let tenancy = self.storage.tenancy;
+        let process = cluster::process(&config, tenancy);
+        let options = cluster::options(&config, &store, peers, process, tenancy);
         self.engine.found_cluster(options).await.map_err(StartError::part)
     }
 }

@@ -35,12 +35,13 @@ mod service;
 mod supplied;
 mod switch;
 
-pub(super) use self::marks::{
+pub(crate) use self::marks::{
     read as read_object, release, unfinished_move, write as write_object,
 };
 pub(super) use self::member::{Movable, check_arrival};
 pub use self::record::after_moves;
-pub(super) use self::record::{back_at_flag, explain, forget_unless_member, note_return};
-pub(super) use self::service::Moves;
+pub(crate) use self::record::explain;
+pub(super) use self::record::{back_at_flag, forget_unless_member, note_return};
+pub(crate) use self::service::Moves;
 pub use self::supplied::SuppliedJournal;
 pub(super) use self::switch::Switch;

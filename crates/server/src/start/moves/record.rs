@@ -99,7 +99,7 @@ pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
 }
 
 /// Adds to the error of a start why it has used another journal than `--journal`.
-pub(in crate::start) fn explain(config: &Config, why: StartError) -> StartError {
+pub(crate) fn explain(config: &Config, why: StartError) -> StartError {
     match (&config.moved_from, &why) {
         (Some(flag), StartError::Journal { .. }) => StartError::Redirected {
             cause: Box::new(why),

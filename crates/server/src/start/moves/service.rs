@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use config::JournalPlace;
+use config::backends::JournalAddress;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -16,13 +17,13 @@ use wire::moves::move_response::Step;
 use super::leading::Move;
 use super::member::{Movable, MovingMember};
 use crate::member::Member;
-use crate::start::{MoveError, StartError};
+use crate::start::{MoveError, StartError, check_request_limit};
 
 /// The notes and progress reports that may wait for the operator.
 const QUEUE: usize = 128;
 
 /// The moves of one member.
-pub(in crate::start) struct Moves {
+pub(crate) struct Moves {
     member: Arc<MovingMember>,
     /// Held during a move that this member leads.
     turn: tokio::sync::Mutex<()>,
@@ -35,16 +36,18 @@ impl Moves {
         dialer: Dialer,
         services: &Services,
         member: &mut Member,
-    ) -> Arc<dyn Mover> {
+    ) -> Arc<Self> {
         let shared = storage.switch.current().ok().and_then(|it| it.opened.shared.clone());
         services.metrics.journal.set(shared);
 
         let known = KnownStore::default();
         let mut listeners = None;
         if !storage.config.journal.is_shared() {
-            let (sender, added) = mpsc::channel(1);
-            listeners = Some(sender);
-            member.extras.further.added = Some(added);
+            if storage.tenancy.is_none() {
+                let (sender, added) = mpsc::channel(1);
+                listeners = Some(sender);
+                member.extras.further.added = Some(added);
+            }
             member.serving.peers = member.serving.peers.take().map(|it| it.of_store(known.clone()));
         }
 
@@ -62,6 +65,32 @@ impl Moves {
         let adapting = Arc::clone(&moving);
         member.add_task("the follower of moves", async move { adapting.adapt_to_moves().await });
         Arc::new(Self { member: moving, turn: tokio::sync::Mutex::default() })
+    }
+
+    /// The journal that the member uses now. `None` once it has stopped.
+    pub(crate) fn journal(&self) -> Option<JournalAddress> {
+        let Movable { switch, config, .. } = &self.member.storage;
+        match switch.current().ok()?.address.as_str() {
+            "" => Some(JournalAddress::of(config)),
+            address => JournalAddress::parse("", address).ok(),
+        }
+    }
+
+    /// The last journal to which all of the member and its data directory have been adapted.
+    pub(crate) fn settled(&self) -> JournalPlace {
+        self.member.settled.borrow().clone()
+    }
+
+    /// Marks `target` as this store's ahead of the move, so that nobody creates another store there.
+    pub(crate) async fn reserve(&self, target: &JournalAddress) -> Result<(), StartError> {
+        let member = &*self.member;
+        check_request_limit(&member.config_for(target.place())?)?;
+
+        let (steps, _unread) = mpsc::channel(1);
+        let source = member.storage.switch.current()?;
+        let place = target.place().clone();
+        let planned = Move { member, steps: &steps, source, address: target.text(), place };
+        planned.reserve(&member.storage.switch.opener.open(target.text()).await?).await
     }
 
     async fn lead(

@@ -61,10 +61,11 @@ impl SuppliedJournal {
     pub fn hand_over(self, member: &mut Member, dialer: Dialer) -> Arc<dyn Mover> {
         let Self { switch, config, lock } = self;
         let journal = Arc::<Switch>::downgrade(&switch);
-        let movable = Movable { switch, config, store_id: None, journal, held: None };
+        let movable =
+            Movable { switch, config, tenancy: None, store_id: None, journal, held: None };
 
         let services = member.serving.services.clone();
-        let mover = Moves::start(movable, dialer, &services, member);
+        let mover: Arc<dyn Mover> = Moves::start(movable, dialer, &services, member);
         member.serving.services = services.with_mover(Some(Arc::clone(&mover)));
         member.extras.lock = Some(lock);
         mover

@@ -97,7 +97,7 @@ impl Switch {
 
     /// The member's hold on its data directory.
     pub(in crate::start) fn lock(self: &Arc<Self>) -> DirectoryLock {
-        DirectoryLock::Movable(Box::new(Closer(Arc::clone(self))))
+        DirectoryLock(Box::new(Closer(Arc::clone(self))))
     }
 
     pub(super) fn current(&self) -> Result<Arc<Backend>, JournalError> {

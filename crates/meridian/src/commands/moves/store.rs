@@ -1,6 +1,6 @@
-//! `meridian move`: has the leader of a running store move its journal (docs/operate/migrate.md).
+//! Has the leader of a running store move its journal.
 
-use config::{JournalPlace, Url};
+use config::Url;
 use observe::progress::Lines;
 use remote::{Client, Failure, Remote, Responses};
 use serde::Serialize;
@@ -9,9 +9,8 @@ use wire::grpc::Code;
 use wire::moves::move_response::Step;
 use wire::moves::{MoveRequest, MoveResponse, Moved, NOT_LEADER};
 
-use super::contract::{Job, Sources, Subcommand, UsageError};
-use super::output::Console;
-use super::remote_flags::RemoteFlags;
+use crate::commands::contract::Job;
+use crate::commands::output::Console;
 use crate::commands::progress;
 
 const METHOD: &str = "meridian.moves.v1.Journal/Move";
@@ -19,38 +18,11 @@ const METHOD: &str = "meridian.moves.v1.Journal/Move";
 /// How often the command follows a member's word about who leads.
 const MAX_REDIRECTIONS: usize = 6;
 
-const EXAMPLES: &str = "\
-Examples:
-  meridian move --to 'postgres://meridian@db/meridian?password_file=/etc/pw'
-  meridian move --to file";
-
-/// Move the journal of a running store
-///
-/// The leader copies the store to an empty journal, has every member check that it reaches that,
-/// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
-/// remember the new journal, so they need no restart; change their --journal before one loses its
-/// data directory. A move that fails or is
-/// interrupted before the seal changes nothing.
-///
-/// It needs a client certificate, the root user, or a loopback endpoint.
-///
-/// Exit code: 0 if the store has moved; 1 if not, or if that is not known; 2 for wrong usage.
-#[derive(clap::Args)]
-#[command(after_help = EXAMPLES)]
-pub(crate) struct MoveFlags {
-    /// The new journal, as --journal names it. Its files and variables are those of the members
-    #[arg(long, value_name = "JOURNAL")]
-    to: String,
-
-    #[command(flatten)]
-    remote: RemoteFlags,
-}
-
 /// What `meridian move` is asked to do.
 #[derive(Debug)]
 pub(crate) struct Arguments {
-    to: String,
-    remote: Remote,
+    pub(super) to: String,
+    pub(super) remote: Remote,
 }
 
 /// The JSON of the command.
@@ -64,15 +36,6 @@ struct Document {
     pause_ms: u64,
     /// What further members need as `--initial-cluster-token`.
     token: String,
-}
-
-impl Subcommand for MoveFlags {
-    type Job = Arguments;
-
-    fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
-        JournalPlace::parse_as("--to=", &self.to).map_err(|error| error.to_string())?;
-        Ok(Arguments { to: self.to, remote: self.remote.resolve(&[], sources)? })
-    }
 }
 
 impl Job for Arguments {

@@ -1,0 +1,153 @@
+//! Joins what the catalogue says of the backends with what each host sees, and begins a move.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use account::place::{self, NEXT};
+use account::{AccountId, Contents, Phase, placement};
+use config::backends::JournalAddress;
+use futures::future::try_join_all;
+use host::life::moves;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use server::hosted::StoreName;
+use tokio::time::timeout;
+
+use super::model::{BackendList, BackendView, MoveRequest, MoveView, RelocationView};
+use crate::api::Known;
+use crate::call::{Call, Reply};
+use crate::error::ApiError;
+use crate::request::Request;
+
+/// A backend would wait a minute for a database that does not answer.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What one host tells another.
+#[derive(Serialize, Deserialize)]
+struct OfHost {
+    outages: BTreeMap<String, String>,
+    moves: Vec<MoveView>,
+}
+
+/// `GET /v1/backends`
+pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
+    let api = &call.api;
+    let Known { contents, warning } = api.known().await?;
+    let mut warnings = Vec::from_iter(warning);
+    let mut moves = Vec::from_iter(out_of_reach(&contents));
+
+    let addresses = api.site.backends().addresses();
+    let occupancy = place::occupancy(&contents);
+    let names: BTreeSet<&str> =
+        addresses.keys().map(String::as_str).chain(occupancy.keys().copied()).collect();
+    let describe = |name: &str| {
+        let taken = occupancy.get(name).copied().unwrap_or_default();
+        BackendView {
+            name: name.to_owned(),
+            journal: addresses.get(name).cloned(),
+            accounts: taken.accounts,
+            used_bytes: taken.bytes,
+            capacity_bytes: api.site.backends().capacities().get(name).copied(),
+            outages: BTreeMap::new(),
+        }
+    };
+    let mut backends: Vec<_> = names.into_iter().map(describe).collect();
+
+    for (host, answer) in api.ask_all::<OfHost>("/v1/backends/host").await {
+        match answer {
+            Ok(mut answer) => {
+                moves.append(&mut answer.moves);
+                for backend in &mut backends {
+                    let outage = answer.outages.remove(&backend.name);
+                    backend.outages.extend(outage.map(|why| (host.clone(), why)));
+                }
+            }
+            Err(error) => warnings.push(error.message),
+        }
+    }
+
+    let relocation = contents.relocation().map(|relocation| RelocationView {
+        to: relocation.to.split('?').next().unwrap_or_default().to_owned(),
+        moved: contents.accounts().filter(|account| account.place.backend == NEXT).count() as u64,
+        remaining: place::awaited(&contents).count() as u64,
+    });
+    Ok(Reply::json(&BackendList { backends, relocation, moves, warnings }))
+}
+
+/// The accounts for which a relocation waits, and which no host can try to move.
+fn out_of_reach(contents: &Contents) -> impl Iterator<Item = MoveView> {
+    let awaited = place::awaited(contents).filter(|_| contents.relocation().is_some());
+    awaited.filter_map(|account| {
+        let obstacle = match account.phase {
+            Phase::Filling => "it is being filled: finish its branch or restore, or erase it",
+            Phase::Erasing => "it is being erased",
+            _ if placement::hosts(contents, account).is_empty() => "no host of its regions runs",
+            _ => return None,
+        };
+        let account = Some(account.name().to_string());
+        Some(MoveView {
+            account,
+            done_bytes: 0,
+            total_bytes: 0,
+            obstacle: Some(obstacle.to_owned()),
+        })
+    })
+}
+
+/// `GET /v1/backends/host`
+pub(crate) async fn of_host(call: Call) -> Result<Reply, ApiError> {
+    let api = &call.api;
+    let contents = api.host.catalogue().contents();
+    let mut moves = Vec::new();
+    for (store, report) in api.life.moves.lock().clone() {
+        let account = match store {
+            StoreName::Catalogue => None,
+            StoreName::Account(id) => match contents.account_by_id(AccountId(id)) {
+                Some(account) => Some(account.name().to_string()),
+                None => continue,
+            },
+        };
+        let (done_bytes, total_bytes) = (report.done_bytes, report.total_bytes);
+        moves.push(MoveView { account, done_bytes, total_bytes, obstacle: report.obstacle });
+    }
+    Ok(Reply::json(&OfHost { outages: api.site.backends().outages(), moves }))
+}
+
+/// `POST /v1/move`
+pub(crate) async fn relocate(call: Call) -> Result<Reply, ApiError> {
+    let request: MoveRequest = call.json()?;
+    let target = target(&request)?;
+    let api = &call.api;
+
+    let prepare_all = async {
+        let contents = api.host.catalogue().contents();
+        let prepare = async |host: &str| {
+            let asked =
+                Request::post("/v1/move/prepare").json(&request).within(2 * PREPARE_TIMEOUT);
+            api.ask::<IgnoredAny>(host, asked).await.map_err(|error| {
+                let message = format!("nothing has moved, because of the host {host}: {error}");
+                ApiError { message, ..error }
+            })
+        };
+        let running = contents.hosts.values().filter(|host| host.is_running());
+        let asked: Vec<_> = running.map(|host| prepare(&host.name)).collect();
+        try_join_all(asked).await.map(drop)
+    };
+    moves::begin(&api.life, &target, prepare_all).await?;
+
+    tracing::info!(to = %target, by = %call.caller, "asked for a move of the service");
+    list(call).await
+}
+
+/// `POST /v1/move/prepare`
+pub(crate) async fn prepare(call: Call) -> Result<Reply, ApiError> {
+    let target = target(&call.json()?)?;
+    timeout(PREPARE_TIMEOUT, moves::prepare(&call.api.life, &target)).await.map_err(|_| {
+        ApiError::unavailable(format!("{target} has not answered within {PREPARE_TIMEOUT:?}"))
+    })??;
+    Ok(Reply::json(&serde_json::Map::new()))
+}
+
+fn target(request: &MoveRequest) -> Result<JournalAddress, ApiError> {
+    JournalAddress::parse("to=", &request.to).map_err(|why| ApiError::invalid(why.to_string()))
+}

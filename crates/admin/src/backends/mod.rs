@@ -1,0 +1,6 @@
+//! The handlers that show the backends of a service, and move it to another.
+
+mod handlers;
+pub mod model;
+
+pub(crate) use self::handlers::{list, of_host, prepare, relocate};

@@ -1,0 +1,73 @@
+//! The requests and answers about the backends of a service.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The backends of the service, and what is moving between them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BackendList {
+    /// In the order of their names.
+    pub backends: Vec<BackendView>,
+    /// The move of the default backend, while it is under way.
+    pub relocation: Option<RelocationView>,
+    /// The stores that hosts are copying now, or have failed to move.
+    pub moves: Vec<MoveView>,
+    /// Why this may be incomplete or out of date.
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
+    pub warnings: Vec<String>,
+}
+
+/// One backend.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct BackendView {
+    /// Its name; `default` has the catalogue.
+    pub name: String,
+    /// Its address without parameters; `None` if the host that was asked lacks it.
+    pub journal: Option<String>,
+    /// The number of accounts whose journals it has.
+    pub accounts: u64,
+    /// What they count as against its capacity.
+    pub used_bytes: u64,
+    /// Up to this it takes accounts that name no backend.
+    pub capacity_bytes: Option<u64>,
+    /// The hosts for which it does not answer, each with the reason.
+    pub outages: BTreeMap<String, String>,
+}
+
+/// The move of the default backend.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct RelocationView {
+    /// The target, without parameters.
+    pub to: String,
+    /// The accounts that are there.
+    pub moved: u64,
+    /// Those that have yet to go. The catalogue follows the last.
+    pub remaining: u64,
+}
+
+/// The move of one store.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct MoveView {
+    /// The account; `None` for the catalogue.
+    pub account: Option<String>,
+    /// The bytes that are copied.
+    pub done_bytes: u64,
+    /// Their total; 0 if it is not known.
+    pub total_bytes: u64,
+    /// What holds it up. The hosts go on trying.
+    pub obstacle: Option<String>,
+}
+
+/// Asks for a move of the default backend.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MoveRequest {
+    /// The new backend, as `--journal` names it. Its files and variables are those of the hosts.
+    pub to: String,
+}

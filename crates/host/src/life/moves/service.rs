@@ -1,0 +1,169 @@
+//! Moves the default backend of a service: begins that, and ends it with the catalogue.
+//!
+//! From the beginning on, new accounts are made in the target, and the others go there one by one.
+//! The catalogue follows when none is left. Whoever has it then finds all of them beside it.
+
+use account::place::{self, DEFAULT, NEXT, Relocation};
+use account::{Account, Change, Contents, Service};
+use config::backends::JournalAddress;
+use server::hosted::StoreName;
+
+use super::store::{leads, move_store};
+use crate::life::context::Life;
+use crate::life::error::LifeError;
+use crate::life::records::check_backend;
+
+/// The records that one change of the catalogue has. One can have 16 KiB of certificates.
+const RECORDS_AT_ONCE: usize = 32;
+
+/// Checks that this host could take part in a move to `target`, which one host has reserved.
+pub async fn prepare(life: &Life, target: &JournalAddress) -> Result<(), LifeError> {
+    life.site.check_reservation(target).await?;
+    life.peer_port.bind().map_err(|why| LifeError::conflict(why.to_string()))
+}
+
+/// Has the hosts move the service to `target`, unless they do or have. `prepare_all` calls
+/// [`prepare`] on each of them.
+pub async fn begin<E: From<LifeError>>(
+    life: &Life,
+    target: &JournalAddress,
+    prepare_all: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    let Some(relocation) = plan(life, &*life.fresh().await?, target)? else { return Ok(()) };
+    life.site.reserve_for_catalogue(target).await.map_err(LifeError::from)?;
+    prepare_all.await?;
+
+    let write = |contents: &Contents| {
+        let is_wanted = plan(life, contents, target)?.is_some();
+        let change = with_relocation(contents, Some(relocation.clone())).filter(|_| is_wanted);
+        Ok::<_, LifeError>((Vec::from_iter(change), ()))
+    };
+    Ok(life.host.catalogue().change(write).await?)
+}
+
+/// `None` if there is nothing to begin.
+fn plan(
+    life: &Life,
+    contents: &Contents,
+    target: &JournalAddress,
+) -> Result<Option<Relocation>, LifeError> {
+    let refuse = |why: String| Err(LifeError::conflict(why));
+    if !target.place().is_shared() {
+        return refuse("a service cannot move into files: name a database or a bucket".to_owned());
+    }
+    let from = life.site.backends().home();
+    if from == target.to_string() {
+        return Ok(None);
+    }
+
+    if life.site.backends().default_address().place().to_string() == target.place().to_string() {
+        return refuse("members tell journals apart by bucket and prefix: choose another prefix".to_owned());
+    }
+
+    let has_arrivals = contents.accounts().any(|account| has_trace_of_move(account));
+    match contents.relocation() {
+        Some(relocation) if relocation.to == target.text() => return Ok(None),
+        Some(Relocation { to, .. }) if has_arrivals => {
+            let to = to.split('?').next().unwrap_or_default();
+            return refuse(format!(
+                "the service is moving to {to} already, with that --to: let that move end first"
+            ));
+        }
+        None if has_arrivals => {
+            return refuse("the last move is just ending: try again".to_owned());
+        }
+        _ => {}
+    }
+
+    if life.host.admits_earlier_releases() {
+        return refuse(
+            "hosts of an earlier release can still join, and cannot follow a move: upgrade or \
+             forget every host, and start none with --hold-level"
+                .to_owned(),
+        );
+    }
+    check_backend(life, contents, DEFAULT)?;
+    Ok(Some(Relocation { from, to: target.text().to_owned() }))
+}
+
+fn has_trace_of_move(account: &Account) -> bool {
+    account.place.all().any(|backend| backend == NEXT)
+}
+
+fn with_relocation(contents: &Contents, relocation: Option<Relocation>) -> Option<Change> {
+    Some(Change::Service(Service { relocation, ..Service::clone(contents.service.as_ref()?) }))
+}
+
+pub(super) fn is_unfinished(contents: &Contents) -> bool {
+    contents.relocation().is_some() || contents.accounts().any(|it| has_trace_of_move(it))
+}
+
+/// Takes the next step, if one is due and this host leads the catalogue.
+pub(super) async fn advance(life: &Life, contents: &Contents) -> Result<(), LifeError> {
+    let backends = life.site.backends();
+    let is_at_source = contents.relocation().is_some_and(|it| it.from == backends.home());
+    if is_at_source {
+        life.peer_port.bind().map_err(|why| LifeError::conflict(why.to_string()))?;
+        life.host.admit_others();
+    }
+    if !life.host.catalogue_door().is_some_and(|door| leads(&door)) {
+        return Ok(());
+    }
+
+    let Some(relocation) = contents.relocation() else { return settle_accounts(life).await };
+    let target = JournalAddress::parse("", &relocation.to);
+    let target = target.map_err(|why| LifeError::internal(why.to_string()))?;
+
+    if is_at_source {
+        // An account that is created from now on is in the target, so this count only falls.
+        if place::awaited(contents).next().is_none() {
+            let pause_ms = move_store(life, StoreName::Catalogue, &target).await?;
+            tracing::info!(to = %target, pause_ms, "moved the catalogue");
+        }
+        return Ok(());
+    }
+
+    if life.site.runs_in(StoreName::Catalogue, &target) {
+        // The named backends learn where their catalogue is now, before a new host asks them.
+        for name in backends.addresses().keys() {
+            backends.reach(name).await?;
+        }
+    } else if !is_copy(life, contents, relocation, &target) {
+        return Ok(());
+    }
+    let end = |contents: &Contents| {
+        let change =
+            with_relocation(contents, None).filter(|_| contents.relocation() == Some(relocation));
+        Ok::<_, LifeError>((Vec::from_iter(change), ()))
+    };
+    life.host.catalogue().change(end).await
+}
+
+/// True if the catalogue was copied or recovered during the move. While a host runs for which it is
+/// still at the source, this one may just have another address for the same database.
+fn is_copy(
+    life: &Life,
+    contents: &Contents,
+    relocation: &Relocation,
+    target: &JournalAddress,
+) -> bool {
+    let mut running = contents.hosts.values().filter(|host| host.is_running());
+    life.site.backends().home() != target.to_string()
+        && running.all(|host| host.backends.get(DEFAULT) != Some(&relocation.from))
+}
+
+/// Lists the accounts that have moved in the default backend again, which is the target now.
+async fn settle_accounts(life: &Life) -> Result<(), LifeError> {
+    let plan = |contents: &Contents| {
+        let moved = contents
+            .accounts()
+            .filter(|it| contents.relocation().is_none() && has_trace_of_move(it));
+        let changes = moved.take(RECORDS_AT_ONCE).map(|account| {
+            let mut account = Account::clone(account);
+            account.place.settle();
+            Change::account(account)
+        });
+        Ok((changes.collect(), ()))
+    };
+    life.host.catalogue().change(plan).await
+}

@@ -1,0 +1,64 @@
+//! `meridian host backends`: a line for each backend, and for each move between them.
+
+use admin::backends::model::{BackendList, BackendView};
+use admin::{AdminClient, Request};
+use basics::{human_size, without_controls};
+
+use crate::commands::admin_task::{Task, warn};
+use crate::commands::layout::{BAD, Cell, GOOD, HEADING, Medium, PLAIN, Sheet};
+use crate::commands::moves::describe_move;
+use crate::commands::output::Console;
+
+const HEADINGS: [&str; 6] = ["NAME", "STATE", "ACCOUNTS", "USED", "CAPACITY", "JOURNAL"];
+
+/// List the backends, and the moves between them
+///
+/// USED is the size of a backend's accounts, in which each counts as at least 16 MiB. A new account
+/// that names no backend goes to the one with the most of its CAPACITY left.
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Examples:\n  meridian host backends")]
+pub(super) struct Backends {}
+
+impl Task for Backends {
+    fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
+        let list: BackendList = admin.call(Request::get("/v1/backends"))?;
+        warn(console, &list.warnings);
+
+        let mut rows = vec![HEADINGS.map(|heading| Cell::new(heading, HEADING))];
+        rows.extend(list.backends.iter().map(row));
+        let mut sheet = Sheet::new(Medium::of_stdout());
+        sheet.table(&rows);
+
+        let mut notes = Vec::new();
+        for BackendView { name, outages, .. } in &list.backends {
+            notes.extend(outages.iter().map(|(host, why)| format!("{name}, from {host}: {why}")));
+        }
+        if let Some(it) = &list.relocation {
+            let all = it.moved + it.remaining;
+            notes.push(format!("default is moving to {}: {} of {all} accounts", it.to, it.moved));
+        }
+        notes.extend(list.moves.iter().map(describe_move));
+
+        let mut text = sheet.finish();
+        text.extend(notes.iter().map(|note| format!("\n{}", without_controls(note))));
+        console.result(&text, &list);
+        Ok(())
+    }
+}
+
+fn row(backend: &BackendView) -> [Cell; 6] {
+    let plain = |text: &str| Cell::new(text, PLAIN);
+    let state = match (&backend.journal, backend.outages.is_empty()) {
+        (None, _) => Cell::new("unknown", BAD),
+        (Some(_), false) => Cell::new("unavailable", BAD),
+        (Some(_), true) => Cell::new("up", GOOD),
+    };
+    [
+        plain(&backend.name),
+        state,
+        plain(&backend.accounts.to_string()),
+        plain(&human_size(backend.used_bytes)),
+        plain(&backend.capacity_bytes.map_or("-".to_owned(), human_size)),
+        plain(backend.journal.as_deref().unwrap_or("-")),
+    ]
+}

@@ -1,0 +1,80 @@
+//! `meridian move`: takes a running store or service to another backend (docs/operate/migrate.md).
+
+mod service;
+mod store;
+
+use config::backends::JournalAddress;
+
+pub(in crate::commands) use self::service::describe_move;
+use super::admin_flags::AdminFlags;
+use super::admin_task::AdminJob;
+use super::contract::{Job, Sources, Subcommand, UsageError};
+use super::output::Console;
+use super::remote_flags::RemoteFlags;
+
+const EXAMPLES: &str = "\
+Examples:
+  meridian move --to 'postgres://meridian@db/meridian?password_file=/etc/pw'
+  meridian move --to file
+  meridian move --admin http://127.0.0.1:2383 --to postgres://meridian@db/meridian";
+
+/// Move a running store or service to another backend
+///
+/// The leader copies the store to an empty journal, has every member check that it reaches that,
+/// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
+/// remember the new journal, so they need no restart; change their --journal before one loses its
+/// data directory. A move that fails or is
+/// interrupted before the seal changes nothing.
+///
+/// It needs a client certificate, the root user, or a loopback endpoint.
+///
+/// With --admin, the hosts of a service move each account in its --journal in the same way, and then
+/// the catalogue. They go on if the command or a host is stopped; run it again to follow them.
+///
+/// Exit code: 0 if the store has moved; 1 if not, or if that is not known; 2 for wrong usage.
+#[derive(clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MoveFlags {
+    /// The new journal, as --journal names it. Its files and variables are those of the members
+    #[arg(long, value_name = "JOURNAL")]
+    to: String,
+
+    #[command(flatten)]
+    remote: RemoteFlags,
+
+    #[command(flatten)]
+    admin: AdminFlags,
+}
+
+/// What is moved.
+#[derive(Debug)]
+pub(crate) enum Subject {
+    Store(store::Arguments),
+    Service(AdminJob),
+}
+
+impl Subcommand for MoveFlags {
+    type Job = Subject;
+
+    fn resolve(self, sources: &Sources<'_>) -> Result<Subject, UsageError> {
+        let target = JournalAddress::parse("--to=", &self.to).map_err(|error| error.to_string())?;
+        if !self.admin.is_given() {
+            let remote = self.remote.resolve(&[], sources)?;
+            return Ok(Subject::Store(store::Arguments { to: self.to, remote }));
+        }
+        if self.remote.has_endpoints() {
+            return Err("give --endpoints for a store or --admin for a service, not both".into());
+        }
+        let task = Box::new(service::MoveService { target });
+        Ok(Subject::Service(AdminJob { admin: self.admin.resolve(sources)?, task }))
+    }
+}
+
+impl Job for Subject {
+    fn run(&self, console: &mut Console<'_>) -> u8 {
+        match self {
+            Self::Store(job) => job.run(console),
+            Self::Service(job) => job.run(console),
+        }
+    }
+}

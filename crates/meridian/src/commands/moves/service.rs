@@ -1,0 +1,116 @@
+//! Has the hosts of a service move it, and shows how far they are.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use account::place::DEFAULT;
+use admin::backends::model::{BackendList, MoveRequest, MoveView};
+use admin::{AdminClient, Request};
+use basics::{human_size, without_controls};
+use config::backends::JournalAddress;
+use serde_json::json;
+
+use crate::commands::admin_task::Task;
+use crate::commands::output::Console;
+
+const POLL: Duration = Duration::from_millis(250);
+/// The least time between two lines of progress.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// The command ends if something holds the move up for this long. The hosts go on trying.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Each host tests the target first.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct MoveService {
+    pub(super) target: JournalAddress,
+}
+
+impl Task for MoveService {
+    fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
+        let body = MoveRequest { to: self.target.text().to_owned() };
+        let first = admin.call(Request::post("/v1/move").json(&body).within(BEGIN_TIMEOUT))?;
+        let list = follow(admin, first, console)?;
+
+        let to = self.target.to_string();
+        let default = list.backends.iter().find(|backend| backend.name == DEFAULT);
+        let Some(default) = default.filter(|it| it.journal.as_ref() == Some(&to)) else {
+            return Err(format!(
+                "the move has ended, and the service is not at {to}: see `meridian host backends{}`",
+                admin.flags()
+            ));
+        };
+        let text = format!(
+            "the service is at {to}\n\
+             give every host that --journal, with the --name that `meridian host list` shows: only \
+             their data directories know of the move\n\
+             further hosts join with the same --journal"
+        );
+        console.result(&text, &json!({ "to": to, "accounts": default.accounts }));
+        Ok(())
+    }
+}
+
+/// Returns the list that shows the end of the move.
+fn follow(
+    admin: &AdminClient,
+    mut list: BackendList,
+    console: &mut Console<'_>,
+) -> Result<BackendList, String> {
+    let mut reported: Option<(String, Instant)> = None;
+    let mut told = BTreeSet::new();
+    let mut last = (String::new(), Instant::now());
+    let mut silence = None;
+
+    while let Some(relocation) = &list.relocation {
+        let all = relocation.moved + relocation.remaining;
+        let mut progress = format!("{} of {all} accounts have moved", relocation.moved);
+        let (held, copying): (Vec<_>, Vec<_>) =
+            list.moves.iter().partition(|it| it.obstacle.is_some());
+        progress.extend(copying.into_iter().map(|it| format!("; {}", describe_move(it))));
+
+        let is_due =
+            |(line, at): &(String, Instant)| *line != progress && at.elapsed() >= REPORT_INTERVAL;
+        if reported.as_ref().is_none_or(is_due) {
+            console.say(&without_controls(&progress));
+            reported = Some((progress.clone(), Instant::now()));
+        }
+        if last.0 != progress {
+            last = (progress, Instant::now());
+        }
+
+        let obstacles: Vec<_> = held.into_iter().map(describe_move).chain(silence.take()).collect();
+        for obstacle in obstacles.iter().filter(|obstacle| told.insert((*obstacle).clone())) {
+            console.say(&format!("warning: {}", without_controls(obstacle)));
+        }
+        if let Some(obstacle) = obstacles.first()
+            && last.1.elapsed() >= PATIENCE
+        {
+            return Err(format!(
+                "the move is held up: {}\nThe accounts serve where they are, and the hosts go on \
+                 with the move once that is mended. To follow them, run this command again",
+                without_controls(obstacle)
+            ));
+        }
+
+        sleep(POLL);
+        match admin.call(Request::get("/v1/backends")) {
+            Ok(later) => list = later,
+            Err(error) => silence = Some(error.to_string()),
+        }
+    }
+    Ok(list)
+}
+
+/// One move in a line.
+pub(in crate::commands) fn describe_move(view: &MoveView) -> String {
+    let store = view.account.as_deref().unwrap_or("the catalogue");
+    match (&view.obstacle, view.total_bytes) {
+        (Some(obstacle), _) => format!("{store} cannot move yet: {obstacle}"),
+        (None, 0) => format!("{store} is moving"),
+        (None, total) => {
+            format!("{store}: {} of {}", human_size(view.done_bytes), human_size(total))
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! A service with several backends: where accounts go, their moves, and the outage of one.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::commands::{refuses, says};
+use super::support::{Host, REGION, Setup, get};
+use super::writer::Writer;
+use crate::flags::bucket::Bucket;
+use crate::process::running::run;
+use crate::support::{eventually, soon};
+
+/// The backends `default`, `east` and `west`.
+struct Backends {
+    buckets: [Bucket; 3],
+    folder: TempDir,
+}
+
+impl Backends {
+    /// `east` and `west` get these further fields.
+    async fn start(east: &str, west: &str) -> Self {
+        let buckets = [Bucket::start().await, Bucket::start().await, Bucket::start().await];
+        let backends = Self { buckets, folder: tempfile::tempdir().unwrap() };
+        backends.declare(east, west);
+        backends
+    }
+
+    fn declare(&self, east: &str, west: &str) {
+        let [_, in_east, in_west] = &self.buckets;
+        let (in_east, in_west) = (in_east.journal("east"), in_west.journal("west"));
+        let text = format!("east: {{journal: '{in_east}'{east}}}\nwest: {{journal: '{in_west}'{west}}}");
+        fs::write(self.folder.path().join("backends.yaml"), text).unwrap();
+    }
+
+    fn flag(&self) -> String {
+        format!("--backends={}", self.folder.path().join("backends.yaml").display())
+    }
+
+    fn host(&self, name: &str, flags: &[&str]) -> Host {
+        let name = format!("--name={name}");
+        Host::start_on(&self.buckets[0], &[&[&*name, REGION, &self.flag()], flags].concat())
+    }
+}
+
+async fn arrived(host: &Host, name: &str, backend: &str) -> String {
+    let account = host.until(name, |it| it["backend"] == backend && it["moving_to"].is_null()).await;
+    account["id"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_account_goes_where_it_says_or_where_there_is_room() {
+    let backends = Backends::start(", capacity: 40MiB", "").await;
+    let host = backends.host("one", &[]);
+    let documents = json!([{ "name": "a" }, { "name": "b" }, { "name": "c" }, { "name": "d", "backend": "west" }]);
+    host.call("POST", "/v1/apply", documents).await;
+
+    for (name, backend, bucket) in [("a", "east", 1), ("b", "east", 1), ("c", "default", 0), ("d", "west", 2)] {
+        host.connect(&host.credentials(name, json!({})).await).await.put("key", name).await;
+        let id = arrived(&host, name, backend).await;
+        let has_it = backends.buckets.each_ref().map(|it| !it.keys_with(&id).is_empty());
+        assert_eq!(has_it, [0, 1, 2].map(|index| index == bucket), "{name}");
+    }
+    says(&host, "host backends", "east     up     2");
+    refuses(&host, "account create e --backend north", "there is no backend north");
+
+    // Any host may get the account, so all must know its backend.
+    let _unaware = Host::start_on(&backends.buckets[0], &["--name=two", REGION]);
+    refuses(&host, "account set c backend=west", "unknown for two");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_moves_there_and_back_while_it_serves_and_leaves_nothing_behind() {
+    let backends = Backends::start("", "").await;
+    let [default, east, west] = &backends.buckets;
+    let hosts = ["one", "two"].map(|name| backends.host(name, &[]));
+    let shop = hosts[0].declare(json!({ "name": "shop", "copies": 2 })).await;
+    let writer = Writer::start(hosts[0].connect(&shop).await).await;
+
+    let mut id = String::new();
+    for backend in ["east", "default", "west", "east"] {
+        says(&hosts[1], &format!("account set shop backend={backend}"), "1 changed");
+        id = arrived(&hosts[1], "shop", backend).await;
+    }
+    let last = writer.finish().await;
+
+    // Neither folder is left, so this host has only the new backend to go by.
+    drop(hosts.map(|host| host.stop("KILL")));
+    let host = backends.host("three", &["--unload-after=200ms"]);
+    let revision = soon(host.connect(&shop).await.put("key", "value")).await.header.unwrap().revision;
+    assert_eq!(revision, last + 1);
+    eventually("the old journals to go", || default.keys_with(&id).is_empty() && west.keys_with(&id).is_empty()).await;
+
+    says(&host, "account delete shop --erase", "Erased");
+    assert_eq!(east.keys_with(&id), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_that_the_catalogue_has_not_heard_of_is_found_by_its_seal() {
+    let backends = Backends::start("", "").await;
+    let [default, east, _] = &backends.buckets;
+    let host = backends.host("one", &[]);
+    let shop = host.create("shop").await;
+    let mut client = host.connect(&shop).await;
+    client.put("key", "before").await;
+
+    // The first attempt notes its target in the catalogue, and fails there.
+    let id = arrived(&host, "shop", "default").await;
+    east.deny(Some(format!("{id}/").leak()));
+    says(&host, "account set shop backend=east", "1 changed");
+    host.until("shop", |shop| shop["warnings"].to_string().contains("its move is held up")).await;
+    client.put("key", "held up").await;
+
+    // The second gets through, and the catalogue takes no note of that.
+    default.deny(Some("catalogue/"));
+    east.deny(None);
+    host.process.says(&["moved an account's journal"]);
+    client.put("key", "after").await;
+    drop(host.stop("KILL"));
+    default.deny(None);
+
+    let host = backends.host("two", &[]);
+    assert_eq!(get(&mut host.connect(&shop).await, "key").await.as_deref(), Some("after"));
+    arrived(&host, "shop", "east").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_outage_of_a_backend_stops_only_its_accounts_even_if_it_has_the_catalogue() {
+    let backends = Backends::start("", "").await;
+    let [default, east, _] = &backends.buckets;
+    let hosts = ["one", "two"].map(|name| backends.host(name, &["--unload-after=200ms"]));
+    let mut accounts = Vec::new();
+    for (name, backend) in [("home", "default"), ("east", "east"), ("west", "west")] {
+        let credentials = hosts[0].declare(json!({ "name": name, "backend": backend })).await;
+        hosts[0].connect(&credentials).await.put("key", name).await;
+        accounts.push((name, credentials));
+    }
+
+    for (bucket, backend, away) in [(east, "east", "east"), (default, "default", "home")] {
+        for (name, _) in &accounts {
+            hosts[0].until(name, |account| account["state"] == "unloaded").await;
+        }
+        bucket.set_silent(true);
+        for host in &hosts {
+            host.process.says(&["a backend is unavailable", backend]);
+            assert_eq!(host.call("GET", "/readyz", Value::Null).await, "ok\n");
+            for (name, credentials) in accounts.iter().filter(|(name, _)| *name != away) {
+                let mut client = host.connect(credentials).await;
+                soon(client.put("during", backend)).await;
+                assert_eq!(get(&mut client, "key").await.as_deref(), Some(*name));
+            }
+        }
+        says(&hosts[0], "host backends", &format!("{backend}, from two: "));
+
+        bucket.set_silent(false);
+        let (_, credentials) = accounts.iter().find(|(name, _)| *name == away).unwrap();
+        assert_eq!(get(&mut hosts[1].connect(credentials).await, "key").await.as_deref(), Some(away));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_catalogue_does_not_get_the_backends_of_the_original() {
+    let backends = Backends::start("", "").await;
+    let original = backends.host("one", &[]);
+    let shop = original.declare(json!({ "name": "shop", "backend": "east" })).await;
+    original.connect(&shop).await.put("key", "value").await;
+    original.stop("TERM");
+
+    let elsewhere = Bucket::start().await;
+    let copy = Setup::new(&[&elsewhere.journal_flag(), &backends.flag()]);
+    let home = format!("s3://bucket/log?endpoint=http://{}", backends.buckets[0].address());
+    run(copy.command()).said(1, &["belongs to the service whose catalogue is at", &home]);
+
+    let replaces = format!(", replaces: '{home}'");
+    backends.declare(&replaces, &replaces);
+    copy.start();
+}

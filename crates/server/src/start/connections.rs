@@ -1,0 +1,94 @@
+//! The connections to the backends of journals that the stores of a host share.
+
+use std::sync::Arc;
+
+use config::backends::JournalAddress;
+use config::{Config, JournalPlace};
+use cosmos_journal::CosmosClient;
+use object_journal::Prefix;
+use parking_lot::Mutex;
+use postgres_journal::Pool;
+use tokio::sync::OnceCell;
+
+use super::{StartError, postgres};
+
+/// The way to one backend.
+#[derive(Clone)]
+pub(crate) enum Connected {
+    /// The journal is a file, or opens connections of its own.
+    None,
+    Postgres(Pool),
+    Cosmos(CosmosClient),
+    Bucket(Prefix),
+}
+
+/// Connects to each backend when a store first needs it, so that one which is away holds up only
+/// its own stores.
+#[derive(Default)]
+pub(crate) struct Connections {
+    backends: Mutex<Vec<(JournalPlace, Arc<OnceCell<Connected>>)>>,
+}
+
+impl Connections {
+    /// The way to the backend at `place`, which is tested the first time. That waits up to a minute
+    /// for one that does not answer.
+    pub(crate) async fn to(
+        &self,
+        place: &JournalPlace,
+        config: &Config,
+    ) -> Result<Connected, StartError> {
+        self.cell(place).get_or_try_init(|| connect(place, config)).await.cloned()
+    }
+
+    /// The way to the journal of the store that `config` describes.
+    pub(crate) async fn of_store(&self, config: &Config) -> Result<Connected, StartError> {
+        let token = &config.initial_cluster_token;
+        let backend = JournalAddress::of(config).of_service(token);
+        Ok(match self.to(backend.place(), config).await? {
+            Connected::Bucket(prefix) => Connected::Bucket(prefix.join(token)),
+            other => other,
+        })
+    }
+
+    /// The connections to PostgreSQL at `place`, if they are open.
+    pub(crate) fn pool(&self, place: &JournalPlace) -> Option<Pool> {
+        match self.cell(place).get() {
+            Some(Connected::Postgres(pool)) => Some(pool.clone()),
+            _ => None,
+        }
+    }
+
+    /// Lets go of the other backends. Their connections end with the last journal that uses them.
+    pub(crate) fn keep_only(&self, places: &[&JournalPlace]) {
+        self.backends.lock().retain(|(place, _)| places.contains(&place));
+    }
+
+    fn cell(&self, place: &JournalPlace) -> Arc<OnceCell<Connected>> {
+        let mut backends = self.backends.lock();
+        if let Some((_, cell)) = backends.iter().find(|(known, _)| known == place) {
+            return Arc::clone(cell);
+        }
+        let cell = Arc::default();
+        backends.push((place.clone(), Arc::clone(&cell)));
+        cell
+    }
+}
+
+async fn connect(place: &JournalPlace, config: &Config) -> Result<Connected, StartError> {
+    Ok(match place {
+        JournalPlace::File => Connected::None,
+        JournalPlace::Postgres(address) => {
+            Connected::Postgres(postgres::pool(config, address).await?)
+        }
+        JournalPlace::Cosmos(address) => {
+            let opened = CosmosClient::open(address, &cosmos_journal::Options::default()).await;
+            Connected::Cosmos(opened.map_err(|why| StartError::of_journal(address, why))?)
+        }
+        JournalPlace::Bucket(address) => {
+            let failed = |why| StartError::of_journal(address, why);
+            let prefix = Prefix::open(address).map_err(failed)?;
+            prefix.probe(object_journal::START_TIMEOUT).await.map_err(failed)?;
+            Connected::Bucket(prefix)
+        }
+    })
+}
