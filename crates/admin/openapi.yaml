@@ -12,6 +12,10 @@ components:
     Account:
       description: "An account with its state and use. It has no secret."
       properties:
+        backend:
+          default: null
+          description: "The backend that has its journal."
+          type: ["string","null"]
         created:
           description: "When it was created."
           format: "date-time"
@@ -56,6 +60,10 @@ components:
             $ref: "#/components/schemas/Resident"
           description: "Its member on each host that has one."
           type: "object"
+        moving_to:
+          default: null
+          description: "The backend to which it is moving."
+          type: ["string","null"]
         name:
           $ref: "#/components/schemas/Name"
           description: "Its name."
@@ -68,14 +76,14 @@ components:
           description: "The regions that it declares, and then any others in which it runs."
         signer:
           default: null
-          description: "Stands for the CA that signs now. It changes when a rotation begins and when all certificates are revoked, so whoever holds a certificate should then get a new one."
+          description: "Stands for the CA that signs now. It changes when a rotation begins, when all certificates are revoked, and with the CAs of the hosts, so whoever holds credentials should then get new ones."
           type: ["string","null"]
         state:
           $ref: "#/components/schemas/AccountState"
           description: "Its state in one word."
         warnings:
           $ref: "#/components/schemas/Texts"
-          description: "Why this may be incomplete or out of date, and what holds up its erasure."
+          description: "Why this may be incomplete or out of date, and what holds up its erasure or its move."
       required: ["name","id","state","document","created","erase_at","endpoints","is_encrypted","is_rotating","placement","members","warnings"]
       type: "object"
     AccountList:
@@ -175,8 +183,8 @@ components:
       required: ["name","state","verdict","hosts","quota_bytes","use"]
       type: "object"
     AccountState:
-      description: "The state of an account, from its record and from what the hosts report.\n\n- `new`: No client has connected yet, so it has no store.\n- `unloaded`: No host has it in memory. The next client makes one load it.\n- `loading`: A host is starting its member.\n- `waiting`: No host admits it yet: none has the room, or it is suspected of having ended hosts.\n- `serving`: A host serves it.\n- `leaderless`: Only observers are known to serve it, so it takes no writes.\n- `failed`: Its member has stopped or could not start, or its store is missing.\n- `unplaced`: No host of its regions runs.\n- `filling`: Its store is being filled from an archive.\n- `deleted`: It can be brought back.\n- `erasing`: Its data is being removed.\n- `unknown`: Its host has not answered, or a later release has named a state."
-      enum: ["new","unloaded","loading","waiting","serving","leaderless","failed","unplaced","filling","deleted","erasing","unknown"]
+      description: "The state of an account, from its record and from what the hosts report.\n\n- `new`: No client has connected yet, so it has no store.\n- `unloaded`: No host has it in memory. The next client makes one load it.\n- `loading`: A host is starting its member.\n- `waiting`: No host admits it yet: none has the room, or it is suspected of having ended hosts.\n- `serving`: A host serves it.\n- `leaderless`: Only observers are known to serve it, so it takes no writes.\n- `failed`: Its member has stopped or could not start, or its store is missing.\n- `unplaced`: No host of its regions runs.\n- `suspended`: The operator has closed it to all clients.\n- `filling`: Its store is being filled from an archive or a snapshot.\n- `deleted`: It can be brought back.\n- `erasing`: Its data is being removed.\n- `unknown`: Its host has not answered, or a later release has named a state."
+      enum: ["new","unloaded","loading","waiting","serving","leaderless","failed","unplaced","suspended","filling","deleted","erasing","unknown"]
       type: "string"
     ArchivedState:
       description: "A state that was found in an archive."
@@ -195,6 +203,108 @@ components:
           minimum: 0
           type: "integer"
       required: ["revision","time","timeline"]
+      type: "object"
+    Authority:
+      description: "The CAs of the service, which sign the certificates of its hosts."
+      properties:
+        ca:
+          description: "What clients must trust, in PEM. During a rotation these are two CAs."
+          type: "string"
+        is_internal:
+          description: "The hosts show clients the operator's `--cert-file`, so only the hosts use these CAs."
+          type: "boolean"
+        rotation:
+          anyOf:
+            - description: "The steps of a rotation.\n\n- `begin`: Make a new CA, and trust both.\n- `switch`: Sign with the new one. Every client must trust it by now.\n- `finish`: Forget the old one.\n- `cancel`: Go back to the old one, and forget the new."
+              enum: ["begin","switch","finish","cancel"]
+              type: "string"
+            - type: "null"
+          description: "The last step of the rotation that is under way; `null` if there is none."
+      required: ["ca","rotation","is_internal"]
+      type: "object"
+    BackendList:
+      description: "The backends of the service, and what is moving between them."
+      properties:
+        backends:
+          description: "In the order of their names."
+          items:
+            description: "One backend."
+            properties:
+              accounts:
+                description: "The number of accounts whose journals it has."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              capacity_bytes:
+                description: "Up to this it takes accounts that name no backend."
+                format: "int64"
+                minimum: 0
+                type: ["integer","null"]
+              journal:
+                description: "Its address without parameters; `null` if the host that was asked lacks it."
+                type: ["string","null"]
+              name:
+                description: "Its name; `default` has the catalogue."
+                type: "string"
+              outages:
+                additionalProperties:
+                  type: "string"
+                description: "The hosts for which it does not answer, each with the reason."
+                type: "object"
+              used_bytes:
+                description: "What they count as against its capacity."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+            required: ["name","journal","accounts","used_bytes","capacity_bytes","outages"]
+            type: "object"
+          type: "array"
+        moves:
+          description: "The stores that hosts are copying now, or have failed to move."
+          items:
+            description: "The move of one store."
+            properties:
+              account:
+                description: "The account; `null` for the catalogue."
+                type: ["string","null"]
+              done_bytes:
+                description: "The bytes that are copied."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              obstacle:
+                description: "What holds it up. The hosts go on trying."
+                type: ["string","null"]
+              total_bytes:
+                description: "Their total; 0 if it is not known."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+            required: ["account","done_bytes","total_bytes","obstacle"]
+            type: "object"
+          type: "array"
+        relocation:
+          description: "The move of the default backend, while it is under way."
+          properties:
+            moved:
+              description: "The accounts that are there."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            remaining:
+              description: "Those that have yet to go. The catalogue follows the last."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+            to:
+              description: "The target, without parameters."
+              type: "string"
+          required: ["to","moved","remaining"]
+          type: ["object","null"]
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Why this may be incomplete or out of date."
+      required: ["backends","relocation","moves","warnings"]
       type: "object"
     Changes:
       description: "All that differs between two states: the numbers of keys, in all and by prefix, and those of leases, users and roles. Its JSON is the field `changes` of commands and answers."
@@ -296,6 +406,10 @@ components:
         key:
           description: "Its private key, in PEM. The service keeps no copy."
           type: "string"
+        serial:
+          default: ""
+          description: "Its serial number, by which it can be revoked."
+          type: "string"
         user:
           description: "The certificate's common name."
           type: "string"
@@ -370,8 +484,11 @@ components:
       type: ["number","null"]
     Document:
       additionalProperties: false
-      description: "What an operator declares. In an answer, every field is filled in, except clients.of, memory and protected if they are not set, and clients.unrestricted."
+      description: "What an operator declares. In an answer, every field is filled in, except clients.of, clients.passwords, memory, backend and protected if they are not set, and clients.unrestricted."
       properties:
+        backend:
+          description: "The backend in which it is to be. Without one, it stays where it is, and a new account goes where there is room."
+          type: ["string","null"]
         clients:
           additionalProperties: false
           description: "The clients that are trusted beside those with issued credentials."
@@ -394,6 +511,9 @@ components:
             of:
               description: "Another account, which must exist, whose clients may use this one too."
               type: ["string","null"]
+            passwords:
+              description: "A client needs no certificate if it connects to the account's host name and logs in as one of its users."
+              type: "boolean"
             unrestricted:
               description: "Confirms that every certificate of the CA is admitted. It is not stored."
               type: "boolean"
@@ -461,7 +581,7 @@ components:
           description: "The account whose document is refused, if the request had documents."
           type: "string"
         code:
-          description: "For programs.\n\n- `invalid`: The request is wrong in itself.\n- `forbidden`: The request may have come from a web page.\n- `not_found`: There is no such route, account or host.\n- `wrong_method`: The path has no such method.\n- `conflict`: The request does not fit the present state of the service.\n- `too_large`: The body is above the limit.\n- `wrong_content_type`: The body is not declared as JSON.\n- `unavailable`: The catalogue or a host does not answer. A change may have been made all the same.\n- `internal`: A fault of the host, or a code of a later release."
+          description: "For programs.\n\n- `invalid`: The request is wrong in itself.\n- `forbidden`: The caller lacks the right, or the request may have come from a web page.\n- `not_found`: There is no such route, account or host.\n- `wrong_method`: The path has no such method.\n- `conflict`: The request does not fit the present state of the service.\n- `too_large`: The body is above the limit.\n- `wrong_content_type`: The body is not declared as JSON.\n- `unavailable`: The catalogue or a host does not answer. A change may have been made all the same.\n- `internal`: A fault of the host, or a code of a later release."
           enum: ["invalid","forbidden","not_found","wrong_method","conflict","too_large","wrong_content_type","unavailable","internal"]
           type: "string"
         error:
@@ -608,6 +728,25 @@ components:
           type: "string"
       required: ["name","state","region","version","client_urls","placed","loaded","connections"]
       type: "object"
+    Import:
+      description: "What a new account has got from a snapshot."
+      properties:
+        name:
+          description: "The account's name."
+          type: "string"
+        revision:
+          description: "The revision at which the account goes on. Everything before it is compacted."
+          format: "int64"
+          type: "integer"
+        snapshot_revision:
+          description: "The revision of the snapshot."
+          format: "int64"
+          type: "integer"
+        warnings:
+          $ref: "#/components/schemas/Texts"
+          description: "Reasons to check the result."
+      required: ["name","snapshot_revision","revision","warnings"]
+      type: "object"
     Lag:
       description: "How much later than the leader a write is there. Null if it is not known."
       format: "double"
@@ -632,6 +771,15 @@ components:
           format: "int64"
           minimum: 1
           type: ["integer","null"]
+      type: "object"
+    MoveRequest:
+      additionalProperties: false
+      description: "Asks for a move of the default backend."
+      properties:
+        to:
+          description: "The new backend, as `--journal` names it. Its files and variables are those of the hosts."
+          type: "string"
+      required: ["to"]
       type: "object"
     Name:
       description: "The name of an account, which is a DNS label in lower case."
@@ -881,7 +1029,7 @@ components:
       description: "A certificate from a CA of the host's --admin-trusted-ca-file."
       type: "mutualTLS"
 info:
-  description: "Manages the accounts and hosts of a service. Every host serves the same API. POST and PUT need the header \"Content-Type: application/json\", also without a body. Requests from browsers are refused. Later releases may add fields to answers."
+  description: "Manages the accounts and hosts of a service. Every host serves the same API. POST and PUT need the header \"Content-Type: application/json\", also without a body, unless they take a file. Requests from browsers are refused. Later releases may add fields to answers."
   license:
     identifier: "Apache-2.0"
     name: "Apache-2.0"
@@ -923,6 +1071,12 @@ paths:
         - description: "Check and plan, but change nothing."
           in: "query"
           name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+        - description: "The account takes no client until it is given a snapshot."
+          in: "query"
+          name: "filling"
           schema:
             default: false
             type: "boolean"
@@ -994,6 +1148,33 @@ paths:
         required: true
         schema:
           $ref: "#/components/schemas/Name"
+    patch:
+      description: "The body is merged into the document as in RFC 7386: a list is replaced whole, and null stands for the default."
+      operationId: "patchAccount"
+      parameters:
+        - description: "Check and plan, but change nothing."
+          in: "query"
+          name: "dry_run"
+          schema:
+            default: false
+            type: "boolean"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              description: "An object whose fields are not described here."
+              type: "object"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Plan"
+          description: "What was changed, or would be."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Change some fields of an account's document"
     put:
       description: "Idempotent. A field that the document leaves out gets its default."
       operationId: "putAccount"
@@ -1126,7 +1307,7 @@ paths:
                   type: "boolean"
                 user:
                   default: "root"
-                  description: "The certificate's common name; by default `root`."
+                  description: "The certificate's common name; by default `root`. If it is empty, the client has to log in."
                   type: ["string","null"]
                 valid_for:
                   default: "365d"
@@ -1308,6 +1489,25 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Bring back an account whose journal is lost, is damaged or has lost entries"
+  "/v1/accounts/{name}/resume":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      operationId: "resumeAccount"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Let a suspended account take clients again"
   "/v1/accounts/{name}/revoke":
     parameters:
       - in: "path"
@@ -1322,13 +1522,21 @@ paths:
           "application/json":
             schema:
               additionalProperties: false
-              description: "Asks that issued certificates be no longer trusted."
+              description: "Asks that certificates be no longer trusted. It has exactly one of its fields."
               properties:
+                certificate:
+                  description: "This one, in PEM and with any intermediate CAs, whoever has issued it."
+                  type: ["string","null"]
                 issued:
-                  description: "Which of them.\n\n- `old`: Those from before the last rotation.\n- `all`: Every one so far."
-                  enum: ["old","all"]
-                  type: "string"
-              required: ["issued"]
+                  anyOf:
+                    - description: "A choice among the certificates that the service has issued for an account.\n\n- `old`: Those from before the last rotation.\n- `all`: Every one so far."
+                      enum: ["old","all"]
+                      type: "string"
+                    - type: "null"
+                  description: "Many of those that the service has issued."
+                serial:
+                  description: "The one that the service has issued with this serial number, in hexadecimal digits."
+                  type: ["string","null"]
               type: "object"
         required: true
       responses:
@@ -1340,7 +1548,7 @@ paths:
           description: "The account as it is now."
         default:
           $ref: "#/components/responses/Error"
-      summary: "Stop trusting certificates that the service has issued"
+      summary: "Stop trusting one certificate, or many that were issued"
   "/v1/accounts/{name}/rollback":
     parameters:
       - in: "path"
@@ -1392,6 +1600,73 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Take an account back to an earlier state from its archive"
+  "/v1/accounts/{name}/snapshot":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      description: "An earlier state, and that of a deleted account, comes from the archive."
+      operationId: "exportSnapshot"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              $ref: "#/components/schemas/Moment"
+        required: false
+      responses:
+        "200":
+          content:
+            "application/octet-stream":
+              schema:
+                format: "binary"
+                type: "string"
+          description: "An etcd snapshot, which is not encrypted. The header Meridian-Revision has its revision."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Get a present or earlier state of an account as a snapshot"
+    put:
+      description: "The account must have been created with filling=true. The request needs a Content-Length, and answers when the account serves."
+      operationId: "importSnapshot"
+      requestBody:
+        content:
+          "application/octet-stream":
+            schema:
+              format: "binary"
+              type: "string"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Import"
+          description: "The account serves."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Give a new account the state of an etcd snapshot"
+  "/v1/accounts/{name}/suspend":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+    post:
+      description: "Idempotent. It is no part of the document, so applying that does not end it."
+      operationId: "suspendAccount"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Account"
+          description: "The account as it is now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Close an account to all clients, and keep it as it is"
   "/v1/accounts/{name}/undelete":
     parameters:
       - in: "path"
@@ -1440,6 +1715,73 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Create or change many accounts"
+  "/v1/authority":
+    get:
+      operationId: "showAuthority"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Authority"
+          description: "The CAs as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The CAs by which clients verify the hosts"
+    post:
+      description: "Each step can be repeated. All hosts that are not down must answer."
+      operationId: "rotateAuthority"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              additionalProperties: false
+              description: "Asks for a step in the rotation of the service's CA."
+              properties:
+                step:
+                  description: "The step.\n\n- `begin`: Make a new CA, and trust both.\n- `switch`: Sign with the new one. Every client must trust it by now.\n- `finish`: Forget the old one.\n- `cancel`: Go back to the old one, and forget the new."
+                  enum: ["begin","switch","finish","cancel"]
+                  type: "string"
+              required: ["step"]
+              type: "object"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Authority"
+          description: "The CAs as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Take one step in the rotation of the service's CA"
+  "/v1/backends":
+    get:
+      operationId: "listBackends"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/BackendList"
+          description: "All backends as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "All backends, with their accounts and the moves between them"
+  "/v1/backends/host":
+    get:
+      operationId: "observeBackends"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "An object whose fields are not described here."
+                type: "object"
+          description: "Its fields are private to the hosts."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The part of that list which one host gives to another"
   "/v1/diagnosis":
     get:
       description: "It loads no account, and answers also while the database or another host is unavailable."
@@ -1558,6 +1900,46 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Let a host take accounts again"
+  "/v1/move":
+    post:
+      description: "Idempotent. The hosts go on by themselves, also after a restart. The move has ended when the list of backends has no relocation."
+      operationId: "moveService"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              $ref: "#/components/schemas/MoveRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/BackendList"
+          description: "All backends as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Begin to move the default backend, with its accounts"
+  "/v1/move/prepare":
+    post:
+      operationId: "prepareMove"
+      requestBody:
+        content:
+          "application/json":
+            schema:
+              $ref: "#/components/schemas/MoveRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                description: "An object whose fields are not described here."
+                type: "object"
+          description: "The host reaches the target."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The check that one host asks of another before a move"
   "/v1/residents":
     get:
       operationId: "listResidents"
@@ -1587,6 +1969,12 @@ paths:
                     $ref: "#/components/schemas/Distance"
                     default: null
                     description: "Its round trip to the journal."
+                  moves:
+                    additionalProperties:
+                      type: "string"
+                    default: {}
+                    description: "By account id, why each of its moves to another backend has failed."
+                    type: "object"
                   residents:
                     description: "Its members of accounts. An account whose store is missing counts as one that has failed."
                     items:

@@ -1,23 +1,26 @@
 // A line chart of samples, drawn by uPlot, with a mark at each change of leader. Its legend gives the values as text.
 
-/** @import { LeaderChange, Sample } from "./types.js" */
+/** @import { LeaderChange, RecordPoint, Sample } from "./types.js" */
 import { h, refresh } from "./dom.js";
-import { clock, visible } from "./format.js";
+import { clock, time, visible } from "./format.js";
 import { uPlot } from "./vendor/libraries.js";
 import { card } from "./widgets.js";
+
+/** @typedef {Partial<Sample & RecordPoint> & { at: number }} Point */
 
 /**
  * @typedef {object} Chart
  * @property {string} title
  * @property {(value: number) => string} format
  * @property {number} floor the lowest top of the axis
- * @property {[field: keyof Sample, label: string, color: "accent" | "second" | "third" | "critical"][]} lines
+ * @property {[field: keyof Point, label: string, color: "accent" | "second" | "third" | "critical"][]} lines
  * @property {number[]} [steps] the distances that the axis may have between its labels
+ * @property {boolean} [isDaily] each point is a day in UTC
  */
 
 /**
  * What a chart shows: the time from `start` to `end`.
- * @typedef {{ start: number, end: number, samples: Sample[], leaderChanges: LeaderChange[] }} Period
+ * @typedef {{ start: number, end: number, samples: Point[], leaderChanges: LeaderChange[] }} Period
  */
 
 const HEIGHT = 150;
@@ -26,6 +29,12 @@ const color = (name = "") => getComputedStyle(document.body).getPropertyValue(`-
 
 /** @type {uPlot.Axis.DynamicValues} */
 const clockLabels = (_plot, times, _axis, _space, step) => times.map((at) => clock(at).slice(0, step < 60_000 ? 8 : 5));
+
+/** @type {Partial<uPlot.Axis>} */
+const DAY_AXIS = {
+  splits: (plot) => [...plot.data[0]].filter((_, index, all) => (all.length - 1 - index) % 7 === 0),
+  values: (_plot, times) => times.map((at) => time(at).slice(5, 10)),
+};
 
 /**
  * The values that have no neighbour, and so would be invisible as a line.
@@ -39,7 +48,7 @@ function isolatedValues(plot, line) {
 }
 
 /** @type {(chart: Chart, period: () => Period) => uPlot.Options} */
-const options = ({ format, floor, lines, steps }, period) => {
+const options = ({ format, floor, lines, steps, isDaily }, period) => {
   const axis = { stroke: () => color("muted"), ticks: { show: false }, font: `11px ${FONT}` };
   const grid = { stroke: () => color("line"), width: 1 };
   const series = lines.map(([, , name]) => ({
@@ -59,7 +68,7 @@ const options = ({ format, floor, lines, steps }, period) => {
       y: { range: (_plot, _min, max) => [0, Math.max(max * 1.15, floor)] },
     },
     axes: [
-      { ...axis, grid: { show: false }, size: 22, space: 70, values: clockLabels },
+      { ...axis, grid: { show: false }, size: 22, space: 70, values: clockLabels, ...(isDaily && DAY_AXIS) },
       {
         ...axis,
         grid,

@@ -9,6 +9,7 @@ export interface Calls {
   health: Health;
   service: Service;
   account: { document: object; endpoints: string[] };
+  record: { days: PeriodRecord[]; months: PeriodRecord[]; outages: { start: string; seconds: number }[] };
   keys: { total: number; remaining: number; next: string | null; entries: Entry[] };
   changes: Changes;
   history: History;
@@ -45,6 +46,11 @@ export type Overview = Record<
 export type Sample = Record<"at" | "reads" | "writes" | "failed" | "events" | "bytes", number> &
   Record<"readMean" | "readP99" | "writeMean" | "writeP99" | "memory" | "cpu", number | null> &
   Record<"appendP50" | "appendP99" | "tailMean", number | null>;
+/** A day or a month of an account's service record. */
+export type PeriodRecord = RecordPoint & { period: string; availability: number };
+export type RecordPoint = Record<"unavailable_seconds" | "requests" | "errors", number> &
+  Record<"received_bytes" | "sent_bytes", number> &
+  Record<"read_p99_seconds" | "write_p99_seconds" | "backup_age_seconds", number | null>;
 export type LeaderChange = { at: number; epoch: number; from: string | null; to: string };
 export type Job = Record<"done" | "total" | "took" | "ago", number> & {
   name: string;

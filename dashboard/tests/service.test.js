@@ -36,6 +36,8 @@ test("an account with a problem is found among many, and its commands open its o
   await follow(page, "web-shop");
   await see(page, "Raise quota in the account's document");
   await see(page, 'quota: "2MB"', "pre");
+  await see(page, "Service by month");
+  await see(page, "● received 1.8 MB", ".legend");
   await checkAppearance(page, "account");
 
   const commands = await page.locator("pre").last().innerText();

@@ -70,6 +70,13 @@ pub enum Change {
     Load(String, Option<HostLoad>),
     /// Sets or removes the footprint of an account.
     Footprint(AccountId, Option<Footprint>),
+    /// Sets or removes a part of the [service records](crate::service_record).
+    Figures {
+        /// The key.
+        key: String,
+        /// The value.
+        json: Option<Vec<u8>>,
+    },
 }
 
 impl Contents {
@@ -120,7 +127,7 @@ impl Contents {
         self.erased.contains(&id) || self.account_by_id(id).is_some_and(is_erasing)
     }
 
-    /// True if the record that `change` writes exists.
+    /// True if these contents have the record that `change` writes.
     #[must_use]
     pub fn has_record_of(&self, change: &Change) -> bool {
         match change {
@@ -131,6 +138,7 @@ impl Contents {
             Change::Load(name, _) => self.loads.contains_key(name),
             Change::Footprint(id, _) => self.footprints.contains_key(id),
             Change::Protection { id, .. } => self.protected.contains(id),
+            Change::Figures { .. } => false,
             Change::Host(Host { name, .. }) | Change::RemoveHost(name) => {
                 self.hosts.contains_key(name)
             }
@@ -239,6 +247,7 @@ impl Change {
             Self::Erased(id) => format!("{ERASED}{id}"),
             Self::Load(name, _) => format!("{LOADS}{name}"),
             Self::Footprint(id, _) => format!("{FOOTPRINTS}{id}"),
+            Self::Figures { key, .. } => key.clone(),
             Self::Protection { id, .. } => format!("{PROTECTED}{id}"),
             Self::Host(Host { name, .. }) | Self::RemoveHost(name) => format!("{HOSTS}{name}"),
         }
@@ -253,6 +262,7 @@ impl Change {
             Self::Host(host) => serde_json::to_vec(host),
             Self::Load(_, load) => serde_json::to_vec(load.as_ref()?),
             Self::Footprint(_, footprint) => serde_json::to_vec(footprint.as_ref()?),
+            Self::Figures { json, .. } => return json.clone(),
             Self::Erased(_) | Self::Protection { is_protected: true, .. } => Ok(b"{}".to_vec()),
             Self::Protection { is_protected: false, .. } => return None,
             Self::RemoveAccount(_) | Self::RemoveHost(_) => return None,

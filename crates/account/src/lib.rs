@@ -17,6 +17,7 @@ pub mod placement;
 mod record;
 mod serial;
 mod service;
+pub mod service_record;
 pub mod trust;
 mod usage;
 

@@ -19,6 +19,8 @@ pub const NEXT: &str = "(next)";
 
 /// An account counts as at least this, so that many new ones do not all go to one backend.
 const LEAST_BYTES: u64 = 16 << 20;
+/// Every host keeps every account's record in memory.
+const MAX_STAYS: usize = 16;
 
 /// The backends that have something of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +31,18 @@ pub struct Place {
     /// there, so that an erasure finds every copy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub others: BTreeSet<String>,
+    /// Its latest stays before this one, in their order. Its service record needs them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stays: Vec<Stay>,
+}
+
+/// A time that an account has spent in another backend.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stay {
+    /// The [`shown`] name.
+    pub backend: String,
+    /// When it left, in Unix seconds.
+    pub until: u64,
 }
 
 /// The move of the default backend: first of its accounts, and then of the catalogue.
@@ -49,7 +63,7 @@ impl Default for Place {
 
 impl Place {
     fn at(backend: &str) -> Self {
-        Self { backend: backend.to_owned(), others: BTreeSet::new() }
+        Self { backend: backend.to_owned(), others: BTreeSet::new(), stays: Vec::new() }
     }
 
     pub(crate) fn is_default(&self) -> bool {
@@ -65,6 +79,14 @@ impl Place {
     pub fn arrive(&mut self, backend: &str) {
         self.others.insert(std::mem::replace(&mut self.backend, backend.to_owned()));
         self.others.remove(backend);
+    }
+
+    /// Notes that the account has left `former` at the time `until`, if it has.
+    pub fn note_stay(&mut self, former: &str, until: u64) {
+        if shown(former) != shown(&self.backend) {
+            self.stays.push(Stay { backend: shown(former).to_owned(), until });
+            self.stays.drain(..self.stays.len().saturating_sub(MAX_STAYS));
+        }
     }
 
     /// Forgets a relocation that has ended. The backend that was left is no longer the service's.

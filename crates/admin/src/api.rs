@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use account::Contents;
 use config::Config;
-use host::Host;
 use host::life::{CATALOGUE_TIMEOUT, Life};
+use host::{Host, Recorder};
 use observe::process::Started;
 use server::hosted::Site;
 use tokio::io::DuplexStream;
@@ -26,6 +26,8 @@ pub(crate) struct Api {
     pub(crate) config: Config,
     /// What this host does to its accounts.
     pub(crate) life: Arc<Life>,
+    /// Has the service records.
+    pub(crate) recorder: Arc<Recorder>,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.

@@ -133,8 +133,8 @@ fn revoke_one(account: &mut Account, serial: Serial) -> Result<String, ApiError>
     if account.revoked_serials.len() > MAX_REVOKED_SERIALS {
         return Err(ApiError::conflict(format!(
             "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates, which is \
-             its limit: revoke all with 'meridian account revoke {name} --all', or replace the CA \
-             in its document",
+             its limit: revoke all issued ones with 'meridian account revoke {name} --all'. To \
+             shut out more of your own, remove their names or their CA from its document",
             name = account.name()
         )));
     }

@@ -33,6 +33,7 @@ mod residents;
 mod rights;
 mod routes;
 mod serve;
+pub mod service_record;
 mod suspension;
 mod transfer;
 mod views;

@@ -10,7 +10,7 @@ use crate::error::{ApiError, Code};
 use crate::rights::{Rights, Scope};
 use crate::{
     apply, authority, backends, credentials, deletion, findings, history, hosts, openapi,
-    residents, suspension, views,
+    residents, service_record, suspension, views,
 };
 
 /// Stands in a route's path for one segment.
@@ -66,6 +66,11 @@ static ROUTES: &[Route] = &[
         operation("showAccount", "One account, with its state and use")
             .details("It does not load the account.")
             .gives::<model::AccountView>(ACCOUNT)),
+    route!(GET "/v1/accounts/{name}/record", Account, service_record::show, [],
+        operation("showServiceRecord", "An account's availability, latency and use by day and month")
+            .details("It does not load the account. What other hosts have seen of it in the last \
+                five minutes may be missing.")
+            .gives::<service_record::ServiceRecord>("The record.")),
     route!(PUT "/v1/accounts/{name}", Each, apply::put, ["dry_run", "id"],
         operation("putAccount", "Create an account, or replace its document")
             .details("Idempotent. A field that the document leaves out gets its default.")

@@ -93,6 +93,7 @@ impl Admin {
             site: Arc::clone(running.site()),
             config: running.settings().member.clone(),
             life: Arc::new(Life::new(running)),
+            recorder: Arc::clone(running.recorder()),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });

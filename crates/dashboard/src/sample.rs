@@ -29,20 +29,13 @@ pub(super) struct Counters {
 impl Counters {
     pub(super) fn read(services: &Services) -> Self {
         let metrics = &services.metrics;
-        let durations = |method: Method| metrics.durations(method as usize);
-        let reads = [durations(Method::Range), Some(&metrics.transactions.reading)];
-        let writes = [
-            durations(Method::Put),
-            durations(Method::DeleteRange),
-            Some(&metrics.transactions.writing),
-        ];
         let journal = services.journal();
 
         Self {
             at: Instant::now(),
-            reads: Latencies::read(reads.into_iter().flatten()),
+            reads: services.reads(),
             streamed_reads: metrics.successes(Method::RangeStream as usize),
-            writes: Latencies::read(writes.into_iter().flatten()),
+            writes: services.writes(),
             failed: KV_METHODS.iter().map(|method| metrics.failures(*method as usize)).sum(),
             events: services.engine.hub().counts().events_sent,
             appends: Latencies::read([&metrics.store.fine_append]),

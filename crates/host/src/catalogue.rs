@@ -16,8 +16,8 @@ use engine::{Engine, EngineError};
 use parking_lot::Mutex;
 use server::hosted::Door;
 use state::{
-    Command, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KvRef, Op, Put, Reply,
-    Revision, Txn, View,
+    Command, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KvRef, Op, Put,
+    RangeQuery, Reply, Revision, Txn, View,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -112,6 +112,19 @@ impl Catalogue {
                 Err(CatalogueError::Unavailable(format!("it refuses writes ({refusal:?})")))
             }
         }
+    }
+
+    /// The values by key, from `prefix` + `first` to the end of `prefix`. They are no older than the
+    /// contents.
+    pub(crate) fn read_from(&self, prefix: &str, first: &str) -> BTreeMap<String, Vec<u8>> {
+        let Ok(engine) = self.engine() else { return BTreeMap::new() };
+        let range = KeyRange { key: format!("{prefix}{first}").into(), ..with_prefix(prefix) };
+        let page = engine.view().range(&RangeQuery { range, ..RangeQuery::default() });
+        let entry = |record: KvRef<'_>| {
+            let value = record.read_value().unwrap_or_default();
+            (String::from_utf8_lossy(record.key).into_owned(), value.to_vec())
+        };
+        page.map(|page| page.iter().map(entry).collect()).unwrap_or_default()
     }
 
     /// True if a host that does not name its process runs on a copy.
@@ -290,12 +303,12 @@ fn transaction(contents: &Contents, changes: &[Change]) -> Result<Txn, Catalogue
 }
 
 /// The keys that begin with `prefix`, which is ASCII.
-fn with_prefix(prefix: &'static str) -> KeyRange {
+fn with_prefix(prefix: &str) -> KeyRange {
     let mut end = prefix.as_bytes().to_vec();
     if let Some(last) = end.last_mut() {
         *last += 1;
     }
-    KeyRange { key: prefix.into(), range_end: end.into() }
+    KeyRange { key: prefix.to_owned().into(), range_end: end.into() }
 }
 
 impl From<EngineError> for CatalogueError {

@@ -25,6 +25,7 @@ use crate::neighbours::Neighbours;
 use crate::refusals::Refusals;
 use crate::residents::{Orders, Residents};
 use crate::shares::Shares;
+use crate::witness::Witness;
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.
@@ -92,6 +93,7 @@ pub(crate) struct Context {
     pub(crate) link_shares: Shares,
     pub(crate) scheduler: Scheduler,
     pub(crate) counters: Counters,
+    pub(crate) witness: Witness,
     pub(crate) stage: watch::Sender<Stage>,
     /// True while this host would hear of it if another took over one of its accounts. An idle
     /// member then need not watch its journal.
@@ -139,6 +141,7 @@ impl Context {
             residents: Residents::default(),
             scheduler: Scheduler::new(),
             counters: Counters::default(),
+            witness: Witness::default(),
             stage: watch::Sender::new(Stage::Starting),
             may_rest: watch::Sender::new(true),
             moves: Semaphore::new(MOVES),

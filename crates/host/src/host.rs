@@ -240,6 +240,10 @@ impl Host {
         !is_listed && has_others && self.context.is_shared()
     }
 
+    pub(crate) fn context(&self) -> &Context {
+        &self.context
+    }
+
     /// The service's catalogue.
     #[must_use]
     pub fn catalogue(&self) -> &Catalogue {

@@ -11,7 +11,7 @@
 //! what it carries, and `link` is what hosts say to each other. None of these touches a socket, a
 //! file or TLS, so that the simulation can run them. [`Running`] adds those for a real process, and
 //! `door` has its TLS. [`life`] restores, branches, rolls back and erases the accounts of such a
-//! process, and looks after those that are not loaded.
+//! process, and looks after those that are not loaded. Its [`Recorder`] keeps their service records.
 
 mod admission;
 mod catalogue;
@@ -34,6 +34,7 @@ mod neighbours;
 mod pass_through;
 mod presence;
 mod probes;
+mod recorder;
 mod refusals;
 mod residence;
 mod residents;
@@ -44,12 +45,14 @@ mod shares;
 mod steward;
 mod tenant;
 mod usage;
+mod witness;
 
 pub use catalogue::{Catalogue, CatalogueError, is_catalogue, read_all as read_catalogue};
 pub use config::HostSettings as Settings;
 pub use context::{Counters, Parts};
 pub use host::Host;
 pub use members::Members;
+pub use recorder::Recorder;
 pub use refusals::{RefusalReason, Refusals, Refused};
 pub use residents::{Resident, ResidentState, Unavailable, Visit};
 pub use running::Running;

@@ -30,6 +30,7 @@ pub(crate) struct Neighbours {
 #[derive(Default)]
 struct Neighbour {
     round_trips: VecDeque<Duration>,
+    last_answer: Option<Instant>,
     /// It has not answered the last probe.
     is_lost: bool,
     /// It has shown through the catalogue that it runs, and still has not answered.
@@ -77,12 +78,17 @@ impl Neighbours {
 
     pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration, is_ailing: bool) {
         self.edit_quietly(host, |neighbour| {
+            neighbour.last_answer = Some(Instant::now());
             neighbour.is_lost = false;
             neighbour.is_cut_off = false;
             neighbour.is_ailing = is_ailing;
             neighbour.round_trips.push_front(round_trip);
             neighbour.round_trips.truncate(SAMPLES);
         });
+    }
+
+    pub(crate) fn last_answer(&self, host: &Host) -> Option<Instant> {
+        self.hosts.borrow().get(&host.name)?.last_answer
     }
 
     pub(crate) fn note_no_answer(&self, host: &Host) {

@@ -235,6 +235,7 @@ impl Residence {
         let entrances = move || context.upgrade().map(|it| it.entrances(id)).unwrap_or_default();
         drop(services.with_endpoints(Box::new(entrances)));
 
+        let _counting = self.context.witness.count(id, door.services().clone());
         *self.entry.peer_door.lock() = Some(door.clone());
         let mut ending = None;
         let serve = async {

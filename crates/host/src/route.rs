@@ -29,6 +29,7 @@ use crate::pass_through::pass_through;
 use crate::refusals::RefusalReason;
 use crate::residence;
 use crate::residents::{Entry, Orders, Visit};
+use crate::witness::Waiting;
 
 /// The memory of a connection with its TLS, whether from a client or to another host.
 pub(crate) const CONNECTION_BYTES: usize = 40 << 10;
@@ -95,6 +96,7 @@ pub(crate) async fn serve_client(
 
 /// Returns `None` if the account is not active, or this host is closing.
 async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Destination> {
+    let _waiting = Waiting::new(&context.witness, id);
     let mut hosts = context.catalogue.subscribe_to_hosts();
     let began = Instant::now();
     let mut last_answer = began;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use account::Presence;
 use boxed::boxed;
@@ -19,11 +20,13 @@ use server::serve::{Gate, Traffic};
 use server::start::bind_listener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::context::Parts;
 use crate::door::{ClientDoor, Links, PeerPort};
 use crate::host::Host;
 use crate::locator::ByCatalogue;
+use crate::recorder::Recorder;
 use crate::service;
 
 /// Of the descriptors that a single server has for connections, a third are for clients, because
@@ -31,6 +34,8 @@ use crate::service;
 /// the files of accounts and for the links of their members.
 const CLIENTS_DIVISOR: usize = 3;
 const LINKS_DIVISOR: usize = 4;
+/// The part of a shutdown's ten seconds that the last addition to the service records gets.
+const RECORD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A host that has its data directory and its sockets.
 pub struct Running {
@@ -39,6 +44,7 @@ pub struct Running {
     host: Host,
     door: Arc<ClientDoor>,
     links: Links,
+    recorder: Arc<Recorder>,
     pub(crate) peer_port: Arc<PeerPort>,
     /// Those for clients. Taken by [`Running::run`].
     gates: Mutex<Vec<Gate>>,
@@ -97,6 +103,7 @@ impl Running {
         Ok(Self {
             door: Arc::new(door.map_err(MemberError::refused)?),
             has_run_before: site.local_stores().contains(&StoreName::Catalogue),
+            recorder: Arc::new(Recorder::new(host.clone(), Arc::clone(&site))),
             gates: Mutex::new(gates),
             origin: watch::Sender::new(None),
             settings,
@@ -139,14 +146,18 @@ impl Running {
         let stop = async {
             // When either completes, the listeners for clients close. New connections then go to
             // the other hosts, while this one hands over its accounts.
-            tokio::select! {
+            let reason = tokio::select! {
                 biased;
                 reason = stop => reason,
                 why = self.serve_clients(gates) => {
                     refusal = Some(why);
                     "the catalogue cannot be used"
                 }
+            };
+            if refusal.is_none() {
+                drop(timeout(RECORD_TIMEOUT, self.recorder.write()).await);
             }
+            reason
         };
         let reason = self.host.run(stop).await?;
         refusal.map_or(Ok(reason), |why| Err(MemberError::refused(why)))
@@ -168,7 +179,11 @@ impl Running {
             acceptors.spawn(Arc::clone(&self.door).accept(gate));
         }
         self.origin.send_replace(Some(origin));
-        service::outgrown(catalogue).await
+        tokio::select! {
+            biased;
+            why = service::outgrown(catalogue) => why,
+            never = self.recorder.run() => match never {},
+        }
     }
 
     /// Waits until the host has registered, knows the service's CA and accepts clients. Returns
@@ -183,6 +198,12 @@ impl Running {
     #[must_use]
     pub fn host(&self) -> &Host {
         &self.host
+    }
+
+    /// What keeps the service records of its accounts.
+    #[must_use]
+    pub fn recorder(&self) -> &Arc<Recorder> {
+        &self.recorder
     }
 
     /// What its members share.

@@ -54,7 +54,12 @@ impl Latencies {
     /// The number of durations.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.buckets.iter().map(|bucket| bucket.count).sum()
+        self.counts().sum()
+    }
+
+    /// The number of durations in each bucket.
+    pub fn counts(&self) -> impl Iterator<Item = u64> {
+        self.buckets.iter().map(|bucket| bucket.count)
     }
 
     /// The mean in seconds; `None` if nothing was recorded.

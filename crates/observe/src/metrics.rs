@@ -57,6 +57,10 @@ pub struct CallTotals {
     pub started: u64,
     /// Those that the member could not serve.
     pub errors: u64,
+    /// The bytes of the messages from clients.
+    pub received_bytes: u64,
+    /// The bytes of those to clients.
+    pub sent_bytes: u64,
 }
 
 /// The flags that affect metrics.
@@ -232,7 +236,11 @@ impl Metrics {
     /// The calls of all methods together.
     #[must_use]
     pub fn totals(&self) -> CallTotals {
-        let mut totals = CallTotals::default();
+        let mut totals = CallTotals {
+            received_bytes: self.received_bytes.load(Relaxed),
+            sent_bytes: self.sent_bytes.load(Relaxed),
+            ..CallTotals::default()
+        };
         for counters in &self.methods {
             totals.started += counters.started.load(Relaxed);
             let errors = SERVER_ERRORS.map(|code| counters.handled[code as usize].load(Relaxed));
@@ -406,6 +414,7 @@ impl Health {
     }
 }
 
+/// Service records store counts by these buckets, so they must stay as they are.
 fn call_durations() -> Histogram {
     Histogram::seconds(0.001, 14)
 }

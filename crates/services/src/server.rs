@@ -8,6 +8,7 @@ use backup::Archiver;
 use engine::{Committed, Engine, EngineError};
 use grpc::Status;
 use observe::journal::SharedJournal;
+use observe::latencies::Latencies;
 use observe::metrics::Metrics;
 use observe::spans::{self, CallSpan};
 use security::{Passwords, Tokens};
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 use wire::etcdserverpb::ResponseHeader;
 use wire::status::REQUEST_TOO_LARGE;
 
+use super::Method;
 use super::pacing::{Pacing, UNPACED};
 use super::response::Reader;
 use super::size::proposal_size;
@@ -65,6 +67,21 @@ impl ServerState {
     #[must_use]
     pub fn archiver(&self) -> Option<Arc<Archiver>> {
         self.archiver.get()?.upgrade()
+    }
+
+    /// The durations of the successful ranges and read-only transactions.
+    #[must_use]
+    pub fn reads(&self) -> Latencies {
+        let ranges = self.metrics.durations(Method::Range as usize);
+        Latencies::read(ranges.into_iter().chain([&self.metrics.transactions.reading]))
+    }
+
+    /// The durations of the successful puts, deletions and other transactions.
+    #[must_use]
+    pub fn writes(&self) -> Latencies {
+        let single =
+            [Method::Put, Method::DeleteRange].map(|it| self.metrics.durations(it as usize));
+        Latencies::read(single.into_iter().flatten().chain([&self.metrics.transactions.writing]))
     }
 
     pub(super) fn pacing(&self) -> &Pacing {

@@ -10,6 +10,7 @@ import { yamlLines } from "../values/yaml.js";
 import { examineService, unanswered } from "../verdict.js";
 import { badge, card, note, prose, table, tiles } from "../widgets.js";
 import { healthCard } from "./findings.js";
+import { serviceRecord } from "./record.js";
 
 const PAUSE_MS = 5000;
 
@@ -103,5 +104,5 @@ export function account({ root, query, session, signal }) {
     h("a", { href: address("overview") }, "Service"),
     h("a", { href: address("account", { name }) }, visible(name)),
   );
-  fill(root, path, verdictCard.element, numbers, errors, declared);
+  fill(root, path, verdictCard.element, numbers, serviceRecord(name, signal), errors, declared);
 }

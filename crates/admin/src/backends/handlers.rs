@@ -79,7 +79,9 @@ fn out_of_reach(contents: &Contents) -> impl Iterator<Item = MoveView> {
     let awaited = place::awaited(contents).filter(|_| contents.relocation().is_some());
     awaited.filter_map(|account| {
         let obstacle = match account.phase {
-            Phase::Filling => "it is being filled: finish its branch or restore, or erase it",
+            Phase::Filling => {
+                "it is being filled: finish its branch, restore or import, or erase it"
+            }
             Phase::Erasing => "it is being erased",
             _ if placement::hosts(contents, account).is_empty() => "no host of its regions runs",
             _ => return None,

@@ -63,6 +63,12 @@ checks! {
     HostArchives "host-archives"
         "The hosts do not write to the same archive."
         "Start every host with the same `--archive`."
+    BackendOutage "backend-outage"
+        "One of several backends does not answer a host, so its accounts wait."
+        "Start the database, or fix what the error names. The accounts go on by themselves."
+    MoveHeldUp "move-held-up"
+        "A host cannot take an account or the catalogue to another backend."
+        "Fix what the finding names. The host tries again by itself."
 
     ["The catalogue"]
     OldCatalogue "old-catalogue"

@@ -24,6 +24,7 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
             check_ways(name, &observation.bypassed, out);
+            check_backends(name, observation, out);
         }
     }
     for host in contents.hosts.values() {
@@ -111,6 +112,28 @@ fn check_ways(host: &str, bypassed: &[String], out: &mut Found) {
             Check::HostSuspected,
             format!("It reaches {} only through another host.", some_of(bypassed)),
             "Check that every host can connect to the peer URL of every other.",
+        );
+    }
+}
+
+fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
+    for (backend, why) in &observation.outages {
+        out.about(Owner::Host(host), "").add(
+            Critical,
+            Check::BackendOutage,
+            format!("The backend {backend} does not answer it, so the accounts there wait: {why}."),
+            "Start that database, or fix what the error names. If only this host is cut off from \
+             it, `meridian host drain NAME` gives its accounts to the others.",
+        );
+    }
+
+    if let Some((first, why)) = observation.moves.first_key_value() {
+        let stores = some_of(&Vec::from_iter(observation.moves.keys().cloned()));
+        out.about(Owner::Host(host), "").add(
+            Warning,
+            Check::MoveHeldUp,
+            format!("It cannot finish the move of {stores}. For {first}, the cause is: {why}."),
+            "Fix that, and it goes on by itself. `meridian host backends` lists all moves.",
         );
     }
 }

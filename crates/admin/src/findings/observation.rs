@@ -9,9 +9,11 @@ use std::time::Duration;
 use account::AccountId;
 use diagnosis::{Asker, Subject};
 use host::life::agenda::{Interruption, Task};
+use host::life::jobs::MoveReport;
 use host::life::missing::{self, Missing};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
+use server::hosted::StoreName;
 use storage::values::Pressure;
 use tokio::time::Instant;
 use wire::doctor::{self, Diagnosis};
@@ -62,6 +64,12 @@ pub(crate) struct Observation {
     /// The clients of any account that it has lately refused.
     #[serde(default)]
     pub(crate) refusals: Vec<Refused>,
+    /// The backends that do not answer it, each with the reason.
+    #[serde(default)]
+    pub(crate) outages: BTreeMap<String, String>,
+    /// What holds up each move that it has failed at, by the name of the store.
+    #[serde(default)]
+    pub(crate) moves: BTreeMap<String, String>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -176,7 +184,17 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let mut interruptions = api.life.agenda.interruptions();
     interruptions
         .retain(|id, _| name(*id).is_some_and(|it| !api.life.jobs.lock().contains_key(it)));
+    let obstacle = |(store, report): (&StoreName, &MoveReport)| {
+        let store = match *store {
+            StoreName::Account(id) => name(AccountId(id))?.to_string(),
+            StoreName::Catalogue => "the catalogue".to_owned(),
+        };
+        Some((store, report.obstacle.clone()?))
+    };
+    let moves = api.life.moves.lock().iter().filter_map(obstacle).collect();
     Ok(Observation {
+        moves,
+        outages: api.site.backends().outages(),
         is_ready,
         journal_is_full,
         catalogue,

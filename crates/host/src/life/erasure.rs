@@ -16,6 +16,7 @@ use crate::life::context::Life;
 use crate::life::countdown::{Countdown, Step, is_due};
 use crate::life::error::LifeError;
 use crate::life::store;
+use crate::recorder::remove_tallies;
 
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(10);
@@ -113,6 +114,7 @@ async fn erase(life: &Life, id: AccountId) -> Result<(), LifeError> {
         let mut changes = Vec::new();
         if contents.account_by_id(id).is_some() {
             changes = vec![Change::RemoveAccount(name.clone()), Change::Erased(id)];
+            changes.extend(remove_tallies(catalogue, id));
         }
         Ok::<_, LifeError>((changes, ()))
     };

@@ -30,7 +30,8 @@ impl Backends {
     fn declare(&self, east: &str, west: &str) {
         let [_, in_east, in_west] = &self.buckets;
         let (in_east, in_west) = (in_east.journal("east"), in_west.journal("west"));
-        let text = format!("east: {{journal: '{in_east}'{east}}}\nwest: {{journal: '{in_west}'{west}}}");
+        let text =
+            format!("east: {{journal: '{in_east}'{east}}}\nwest: {{journal: '{in_west}'{west}}}");
         fs::write(self.folder.path().join("backends.yaml"), text).unwrap();
     }
 
@@ -45,7 +46,8 @@ impl Backends {
 }
 
 async fn arrived(host: &Host, name: &str, backend: &str) -> String {
-    let account = host.until(name, |it| it["backend"] == backend && it["moving_to"].is_null()).await;
+    let account =
+        host.until(name, |it| it["backend"] == backend && it["moving_to"].is_null()).await;
     account["id"].as_str().unwrap().to_owned()
 }
 
@@ -56,7 +58,9 @@ async fn a_new_account_goes_where_it_says_or_where_there_is_room() {
     let documents = json!([{ "name": "a" }, { "name": "b" }, { "name": "c" }, { "name": "d", "backend": "west" }]);
     host.call("POST", "/v1/apply", documents).await;
 
-    for (name, backend, bucket) in [("a", "east", 1), ("b", "east", 1), ("c", "default", 0), ("d", "west", 2)] {
+    for (name, backend, bucket) in
+        [("a", "east", 1), ("b", "east", 1), ("c", "default", 0), ("d", "west", 2)]
+    {
         host.connect(&host.credentials(name, json!({})).await).await.put("key", name).await;
         let id = arrived(&host, name, backend).await;
         let has_it = backends.buckets.each_ref().map(|it| !it.keys_with(&id).is_empty());
@@ -88,9 +92,13 @@ async fn an_account_moves_there_and_back_while_it_serves_and_leaves_nothing_behi
     // Neither folder is left, so this host has only the new backend to go by.
     drop(hosts.map(|host| host.stop("KILL")));
     let host = backends.host("three", &["--unload-after=200ms"]);
-    let revision = soon(host.connect(&shop).await.put("key", "value")).await.header.unwrap().revision;
+    let revision =
+        soon(host.connect(&shop).await.put("key", "value")).await.header.unwrap().revision;
     assert_eq!(revision, last + 1);
-    eventually("the old journals to go", || default.keys_with(&id).is_empty() && west.keys_with(&id).is_empty()).await;
+    eventually("the old journals to go", || {
+        default.keys_with(&id).is_empty() && west.keys_with(&id).is_empty()
+    })
+    .await;
 
     says(&host, "account delete shop --erase", "Erased");
     assert_eq!(east.keys_with(&id), [""; 0]);
@@ -111,6 +119,9 @@ async fn a_move_that_the_catalogue_has_not_heard_of_is_found_by_its_seal() {
     says(&host, "account set shop backend=east", "1 changed");
     host.until("shop", |shop| shop["warnings"].to_string().contains("its move is held up")).await;
     client.put("key", "held up").await;
+    assert!(
+        host.call("GET", "/v1/diagnosis", Value::Null).await.to_string().contains("move-held-up")
+    );
 
     // The second gets through, and the catalogue takes no note of that.
     default.deny(Some("catalogue/"));
@@ -152,10 +163,18 @@ async fn the_outage_of_a_backend_stops_only_its_accounts_even_if_it_has_the_cata
             }
         }
         says(&hosts[0], "host backends", &format!("{backend}, from two: "));
+        let diagnosis = hosts[0].call("GET", "/v1/diagnosis", Value::Null).await.to_string();
+        assert!(
+            diagnosis.contains(&format!("The backend {backend} does not answer")),
+            "{diagnosis}"
+        );
 
         bucket.set_silent(false);
         let (_, credentials) = accounts.iter().find(|(name, _)| *name == away).unwrap();
-        assert_eq!(get(&mut hosts[1].connect(credentials).await, "key").await.as_deref(), Some(away));
+        assert_eq!(
+            get(&mut hosts[1].connect(credentials).await, "key").await.as_deref(),
+            Some(away)
+        );
     }
 }
 

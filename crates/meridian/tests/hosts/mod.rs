@@ -15,6 +15,7 @@ mod members;
 mod memory;
 mod mistakes;
 mod passwords;
+mod record;
 mod regions;
 mod relocation;
 mod safeguards;

@@ -19,12 +19,20 @@ const DOMAIN: &str = "--domain=etcd.test";
 const SHOP: &str = "shop.etcd.test";
 
 /// The whole response to a request of the gateway.
-async fn gateway(host: &Host, config: &ClientConfig, path: &str, token: &str, body: Value) -> String {
+async fn gateway(
+    host: &Host,
+    config: &ClientConfig,
+    path: &str,
+    token: &str,
+    body: Value,
+) -> String {
     let mut config = config.clone();
     config.alpn_protocols.clear();
     let body = body.to_string();
-    let token = if token.is_empty() { String::new() } else { format!("authorization: {token}\r\n") };
-    let request = format!("POST /v3/{path} HTTP/1.0\r\n{token}content-length: {}\r\n\r\n{body}", body.len());
+    let token =
+        if token.is_empty() { String::new() } else { format!("authorization: {token}\r\n") };
+    let request =
+        format!("POST /v3/{path} HTTP/1.0\r\n{token}content-length: {}\r\n\r\n{body}", body.len());
 
     let mut stream = dial_as(SHOP, host.setup.client, &config).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -58,12 +66,15 @@ async fn assert_learns_nothing(stranger: &mut Client, code: Code) {
 async fn a_password_is_enough_only_where_allowed_and_while_authentication_is_on() {
     // The account is on one of the two, so a stranger is forwarded too.
     let bucket = Bucket::start().await;
-    let hosts = ["--name=one", "--name=two"].map(|name| Host::start_on(&bucket, &[name, DOMAIN, REGION]));
+    let hosts =
+        ["--name=one", "--name=two"].map(|name| Host::start_on(&bucket, &[name, DOMAIN, REGION]));
     let of_shop = hosts[0].create("shop").await;
     let anonymous = client(&of_shop.ca, None);
     let mut owner = hosts[0].connect(&of_shop).await;
     owner.put("key", "secret").await;
-    let version = async |host: &Host, name| page(name, host.setup.client, anonymous.clone(), "/version").await;
+    let version = async |host: &Host, name| {
+        page(name, host.setup.client, anonymous.clone(), "/version").await
+    };
 
     assert!(version(&hosts[0], SHOP).await.is_err());
     says(&hosts[0], "account set shop clients.passwords=true", "clients.passwords: false -> true");
@@ -90,7 +101,9 @@ async fn a_password_is_enough_only_where_allowed_and_while_authentication_is_on(
         assert_eq!(get(&mut login(stranger, "root").await, "key").await.as_deref(), Some("secret"));
     }
     let root = token(&strangers[0], "root", "root").await.unwrap();
-    let range = async |token| gateway(&hosts[1], &anonymous, "kv/range", token, json!({ "key": "a2V5" })).await;
+    let range = async |token| {
+        gateway(&hosts[1], &anonymous, "kv/range", token, json!({ "key": "a2V5" })).await
+    };
     assert!(range(&root).await.contains("c2VjcmV0"));
     assert!(range("").await.contains("user name is empty"));
 
@@ -115,7 +128,8 @@ async fn the_gateway_of_an_account_with_users_takes_any_of_its_certificates() {
 
     for credentials in [&named, &nameless] {
         let config = credentials.config();
-        let put = async |token| gateway(&host, &config, "kv/put", token, json!({ "key": "YQ==" })).await;
+        let put =
+            async |token| gateway(&host, &config, "kv/put", token, json!({ "key": "YQ==" })).await;
         assert!(put("").await.contains("user name is empty"));
         assert!(put(&root).await.contains("revision"));
     }

@@ -24,13 +24,15 @@ resources:
 ";
 
 fn two_hosts(bucket: &Bucket, flags: &[&str]) -> [Host; 2] {
-    ["--name=one", "--name=two"].map(|name| Host::start_on(bucket, &[&[name, REGION], flags].concat()))
+    ["--name=one", "--name=two"]
+        .map(|name| Host::start_on(bucket, &[&[name, REGION], flags].concat()))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_of_single_fields_keep_the_others_and_each_other() {
     let host = Host::start(&[]);
-    host.declare(json!({ "name": "shop", "quota": "1GiB", "throughput": { "ceiling": 900 } })).await;
+    host.declare(json!({ "name": "shop", "quota": "1GiB", "throughput": { "ceiling": 900 } }))
+        .await;
 
     let patch = |fields| host.call("PATCH", "/v1/accounts/shop", fields);
     tokio::join!(
@@ -87,14 +89,19 @@ async fn one_certificate_is_revoked_and_a_wrong_one_is_not_taken_for_it() {
         (read_credentials(&host, folder), issued["serial"].as_str().unwrap().to_owned())
     };
     let ((by_file, _), (by_serial, serial)) = (issue("anna"), issue("ben"));
-    let [foreign, its_sibling] = [1, 2].map(|it| kept.with(platform.sign(&Leaf::named("x").serial(it))));
+    let [foreign, its_sibling] =
+        [1, 2].map(|it| kept.with(platform.sign(&Leaf::named("x").serial(it))));
     fs::write(host.setup.dir.path().join("foreign.crt"), &foreign.pair.cert).unwrap();
     let (_requests, mut events) = watch_everything(&mut host.connect(&by_file).await).await;
 
     refuses(&host, &format!("account revoke blog --serial {serial}"), "nothing was revoked");
     refuses(&host, "account revoke blog --certificate anna/client.crt", "nothing was revoked");
     refuses(&host, "account revoke shop --certificate anna/ca.crt", "nothing was revoked");
-    for choice in ["--certificate anna/client.crt", "--certificate foreign.crt", &format!("--serial {serial}")] {
+    for choice in [
+        "--certificate anna/client.crt",
+        "--certificate foreign.crt",
+        &format!("--serial {serial}"),
+    ] {
         says(&host, &format!("account revoke shop {choice}"), "Revoked that certificate");
     }
 
@@ -169,7 +176,10 @@ async fn the_ca_of_the_service_is_rotated_without_a_failed_request() {
     let signer = async || one.until("shop", |_| true).await["signer"].take();
     let first_signer = signer().await;
     let writer = Writer::start(one.connect(&old).await).await;
-    let trusting = |file| Credentials { ca: fs::read_to_string(one.setup.dir.path().join(file)).unwrap(), ..old.clone() };
+    let trusting = |file| Credentials {
+        ca: fs::read_to_string(one.setup.dir.path().join(file)).unwrap(),
+        ..old.clone()
+    };
     // A step shows on a host at the latest when that has read the catalogue. One host forwards.
     let assert_opens = async |credentials: &Credentials, expected: bool| {
         for host in &hosts {
@@ -210,8 +220,9 @@ fn an_administrator_is_limited_to_reading_or_to_some_accounts() {
     let ca = pki.write("admins.crt", pki.ca.pem()).display().to_string();
     let files = |name: &str, leaf: Leaf| {
         let pair = pki.ca.sign(&leaf);
-        [("crt", pair.cert), ("key", pair.key)]
-            .map(|(ending, text)| pki.write(&format!("{name}.{ending}"), text).display().to_string())
+        [("crt", pair.cert), ("key", pair.key)].map(|(ending, text)| {
+            pki.write(&format!("{name}.{ending}"), text).display().to_string()
+        })
     };
     let [cert, key] = files("api", Leaf::server());
     let address = free_address();
@@ -255,7 +266,9 @@ fn an_administrator_is_limited_to_reading_or_to_some_accounts() {
     ] {
         match run(name, line) {
             Ok(output) => assert!(is_allowed, "{name}: {line}: {output}"),
-            Err(error) => assert!(!is_allowed && error.contains("--admin-grants"), "{name}: {line}: {error}"),
+            Err(error) => {
+                assert!(!is_allowed && error.contains("--admin-grants"), "{name}: {line}: {error}")
+            }
         }
     }
     let listed = run("team", "account list").unwrap();
@@ -271,7 +284,9 @@ async fn an_account_goes_to_another_service_while_its_host_goes_on() {
         says(host, "account create shop", "Created");
         says(host, "account credentials shop --out shop", "Wrote");
         let folder = host.setup.dir.path().join("shop").display().to_string();
-        flags += &format!(" {prefix}cacert={folder}/ca.crt {prefix}cert={folder}/client.crt {prefix}key={folder}/client.key");
+        flags += &format!(
+            " {prefix}cacert={folder}/ca.crt {prefix}cert={folder}/client.crt {prefix}key={folder}/client.key"
+        );
     }
     old.connect(&read_credentials(&old, "shop")).await.put("key", "value").await;
 

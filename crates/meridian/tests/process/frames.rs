@@ -170,14 +170,18 @@ async fn a_page_over_http2_waits_for_the_end_of_its_request() {
 
     let pki = TestPki::new();
     let served = Served::tls(&pki.plain()).await;
-    let stream = hyper_util::rt::TokioIo::new(dial(served.address(), &pki.client(None)).await.unwrap());
+    let stream =
+        hyper_util::rt::TokioIo::new(dial(served.address(), &pki.client(None)).await.unwrap());
     let executor = hyper_util::rt::TokioExecutor::new();
-    let (mut sender, connection) = hyper::client::conn::http2::handshake(executor, stream).await.unwrap();
+    let (mut sender, connection) =
+        hyper::client::conn::http2::handshake(executor, stream).await.unwrap();
     tokio::spawn(connection);
 
     // However slow the machine is, the wait for a request that never ends is not shorter.
-    let endless = futures::stream::pending::<Result<hyper::body::Frame<bytes::Bytes>, std::io::Error>>();
-    let request = http::Request::post("https://localhost/v3alpha/kv/range").body(StreamBody::new(endless));
+    let endless =
+        futures::stream::pending::<Result<hyper::body::Frame<bytes::Bytes>, std::io::Error>>();
+    let request =
+        http::Request::post("https://localhost/v3alpha/kv/range").body(StreamBody::new(endless));
     let began = std::time::Instant::now();
     let response = sender.send_request(request.unwrap()).await.unwrap();
     assert!(began.elapsed() >= Duration::from_secs(1));

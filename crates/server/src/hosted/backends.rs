@@ -119,14 +119,18 @@ impl Backends {
 
     pub(super) fn follow(&self, catalogue: Weak<Moves>) {
         self.default.lock().moves = catalogue;
-        // Asking takes note of where the catalogue is.
-        let _ = self.default_address();
+        self.update_home(&mut self.default.lock());
     }
 
     /// The backend in which the catalogue is now.
     #[must_use]
     pub fn default_address(&self) -> JournalAddress {
         let mut home = self.default.lock();
+        self.update_home(&mut home);
+        home.address.clone()
+    }
+
+    fn update_home(&self, home: &mut Home) {
         let present = home.moves.upgrade().and_then(|moves| moves.journal());
         let token = StoreName::Catalogue.token(&self.service);
         if let Some(present) = present.map(|journal| journal.of_service(&token))
@@ -139,7 +143,6 @@ impl Backends {
             let places = Vec::from_iter(named.chain([&home.address]).map(JournalAddress::place));
             self.connections.keep_only(&places);
         }
-        home.address.clone()
     }
 
     /// Tells the place of this catalogue from that of any copy of it.

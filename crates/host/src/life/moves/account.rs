@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::store::{leads, move_store};
 use crate::life::context::Life;
 use crate::life::error::LifeError;
+use crate::life::records::now;
 use crate::residents::Unavailable;
 
 /// How long an attempt waits for the account to be loaded. It goes on loading for the next one.
@@ -140,6 +141,7 @@ async fn update(
         let stored = stored.ok_or_else(|| LifeError::not_found("the account has been erased"))?;
         let mut account = Account::clone(stored);
         edit(&mut account.place);
+        account.place.note_stay(&stored.place.backend, now());
         let change = (account != **stored).then(|| Change::account(account));
         Ok((Vec::from_iter(change), ()))
     };

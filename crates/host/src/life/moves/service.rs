@@ -57,7 +57,9 @@ fn plan(
     }
 
     if life.site.backends().default_address().place().to_string() == target.place().to_string() {
-        return refuse("members tell journals apart by bucket and prefix: choose another prefix".to_owned());
+        return refuse(
+            "members tell journals apart by bucket and prefix: choose another prefix".to_owned(),
+        );
     }
 
     let has_arrivals = contents.accounts().any(|account| has_trace_of_move(account));

@@ -8,6 +8,7 @@ mod delete;
 mod export;
 mod job;
 mod list;
+mod record;
 mod restore;
 mod revoke;
 mod rollback;

@@ -5,6 +5,7 @@ use admin::model::{
     AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
 use admin::report::{Diagnosis, Finding};
+use admin::service_record::ServiceRecord;
 use admin::{AdminClient, Request, document};
 use basics::{counted, human_size};
 use diagnosis::latency;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use wire::doctor::Severity;
 
 use super::list::region_state;
+use super::record;
 use crate::commands::admin_task::{Task, warn};
 use crate::commands::findings::write_findings;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
@@ -20,6 +22,7 @@ use crate::commands::output::Console;
 const EXAMPLES: &str = "\
 Examples:
   meridian account show shop
+  meridian account show shop --record
   meridian account show shop -w json | jq -r .state";
 
 /// The width of the longest label with its indentation and two spaces.
@@ -34,6 +37,9 @@ const LABEL_WIDTH: usize = 24;
 pub(super) struct Show {
     /// The account
     name: Name,
+    /// Show its availability, latency and use by month and day, and its outages
+    #[arg(long)]
+    record: bool,
 }
 
 /// The JSON of the command.
@@ -43,6 +49,8 @@ struct Shown<'a> {
     account: &'a AccountView,
     /// Its own warnings and critical findings. It is also empty if they are not known.
     findings: &'a [Finding],
+    /// `None` if it is not known.
+    record: Option<&'a ServiceRecord>,
 }
 
 impl Task for Show {
@@ -54,8 +62,22 @@ impl Task for Show {
             Vec::new()
         });
 
-        let document = Shown { account: &view, findings: &findings };
-        console.result(&text(&view, &findings, admin.flags()), &document);
+        let record = match admin.call(Request::get(format!("/v1/accounts/{}/record", self.name))) {
+            Ok(record) => Some(record),
+            Err(why) if self.record => return Err(why.into()),
+            Err(why) => {
+                warn(console, &[format!("its service record is not known: {why}")]);
+                None
+            }
+        };
+
+        let shown = Shown { account: &view, findings: &findings, record: record.as_ref() };
+        let mut sheet = Sheet::new(Medium::of_stdout());
+        match shown.record {
+            Some(record) if self.record => record::write(record, &mut sheet),
+            _ => write(&shown, admin.flags(), &mut sheet),
+        }
+        console.result(&sheet.finish(), &shown);
         Ok(())
     }
 }
@@ -69,25 +91,24 @@ fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
 }
 
 /// `flags` lead the commands in the text to the same service.
-fn text(account: &AccountView, findings: &[Finding], flags: &str) -> String {
-    let mut sheet = Sheet::new(Medium::of_stdout());
+fn write(&Shown { account, findings, record }: &Shown<'_>, flags: &str, sheet: &mut Sheet) {
     let title = Cell::new(&format!("{}: ", account.name), HEADING);
     sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
 
     if !findings.is_empty() {
         let findings = Vec::from_iter(findings.iter().map(|finding| &finding.common));
-        write_findings(&findings, Wrap::OnTerminal, &mut sheet);
+        write_findings(&findings, Wrap::OnTerminal, sheet);
     }
 
-    for section in [usage(account), identity(account, flags), document::summary(&account.document)]
-    {
+    let mut usage = usage(account);
+    usage.extend(record.into_iter().flat_map(record::summary));
+    for section in [usage, identity(account, flags), document::summary(&account.document)] {
         sheet.gap();
         for (label, value) in section {
             let label = Cell::new(&format!("  {label}"), PLAIN).padded(LABEL_WIDTH);
             sheet.entry(&label, &value, Wrap::OnTerminal);
         }
     }
-    sheet.finish()
 }
 
 fn state(account: &AccountView, flags: &str) -> String {

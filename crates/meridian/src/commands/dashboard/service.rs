@@ -69,6 +69,7 @@ impl ServiceSite {
             ("service", None) => DIAGNOSIS.to_owned(),
             ("service", Some(name)) => format!("{DIAGNOSIS}&account={name}"),
             ("account", Some(name)) => format!("/v1/accounts/{name}"),
+            ("record", Some(name)) => format!("/v1/accounts/{name}/record"),
             _ => return Err(UNKNOWN_CALL),
         };
         let answer = self.admin.send(Request::get(path)).await;

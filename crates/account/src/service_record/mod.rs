@@ -1,0 +1,179 @@
+//! The service that an account has had, by day and by month.
+//!
+//! Hosts add what they see of an account to its [`Tally`] of the day. A host that does not run sees
+//! nothing, so they also note for each backend when they ran and reached it, which is its *uptime*.
+//! Every gap in that is an outage of all accounts in the backend, whether they were loaded or not.
+//!
+//! Both are in the catalogue, but not in its [`Contents`](crate::Contents), which every host keeps
+//! decoded.
+
+mod period;
+mod spans;
+mod tally;
+
+use std::collections::BTreeMap;
+
+pub use self::period::Period;
+pub use self::spans::Spans;
+pub use self::tally::{Durations, Tally};
+use crate::id::AccountId;
+use crate::place::{self, DEFAULT};
+use crate::record::{Account, Phase};
+
+/// The days that a record has, today included. An older day's tally is added to its month's.
+pub const DAYS: usize = 35;
+/// The months that it has, the present one included.
+pub const MONTHS: usize = 13;
+
+/// The start of the keys of an account's tallies. Each ends with its [`Period`].
+#[must_use]
+pub fn tallies_key(account: AccountId) -> String {
+    format!("tallies/{account}/")
+}
+
+/// The start of the keys of a backend's uptime. Each ends with its day.
+#[must_use]
+pub fn uptime_key(backend: &str) -> String {
+    format!("uptime/{backend}/")
+}
+
+/// The first moment that a record still has `now`.
+#[must_use]
+pub fn horizon(now: u64) -> u64 {
+    Period::month(now).backwards().take(MONTHS).last().map_or(0, |month| month.start)
+}
+
+/// Adds the days that have become too old to their months, and forgets the oldest months.
+pub fn fold(tallies: &mut BTreeMap<Period, Tally>, now: u64) {
+    let first_day = Period::day(now).backwards().take(DAYS).last().map_or(0, |day| day.start);
+    for (period, tally) in std::mem::take(tallies) {
+        let period = if period.start < first_day { Period::month(period.start) } else { period };
+        if period.start >= horizon(now) {
+            tallies.entry(period).or_default().add(&tally);
+        }
+    }
+}
+
+/// The record of one account.
+#[derive(Clone, Debug, Default)]
+pub struct ServiceRecord {
+    /// The latest first.
+    pub days: Vec<Figures>,
+    /// The latest first.
+    pub months: Vec<Figures>,
+    /// When the account could not be served.
+    pub outages: Spans,
+}
+
+/// One period of a record.
+#[derive(Clone, Debug)]
+pub struct Figures {
+    /// The day or the month.
+    pub period: Period,
+    /// The part of it in which the account existed, and a record was kept.
+    pub recorded_ms: u64,
+    /// Its outages include those of the account's backend.
+    pub tally: Tally,
+}
+
+impl ServiceRecord {
+    /// `uptime` gives that of a backend.
+    pub fn new(
+        account: &Account,
+        tallies: &BTreeMap<Period, Tally>,
+        uptime: impl Fn(&str) -> Spans,
+        now: u64,
+    ) -> Self {
+        let Some(kept_since) = uptime(DEFAULT).start() else { return Self::default() };
+        let start = kept_since.max(account.created * 1000);
+        let end = match account.phase {
+            Phase::Deleted { at, .. } => now.min((at + 1) * 1000),
+            _ => now,
+        };
+
+        let mut outages = Spans::default();
+        tallies.values().for_each(|tally| outages.add(&tally.outages));
+        let former = account.place.stays.iter().map(|stay| (&*stay.backend, stay.until * 1000));
+        let mut arrival = start;
+        for (backend, until) in former.chain([(place::shown(&account.place.backend), end)]) {
+            outages.add(&Spans::of(arrival, until).without(&uptime(backend)));
+            arrival = until;
+        }
+        let outages = outages.within(start, end);
+
+        let figures = |period: Period| {
+            let recorded_ms = Spans::of(start, end).within(period.start, period.end).milliseconds();
+            let is_part = |part: &Period| period.start <= part.start && part.end <= period.end;
+            let mut tally = Tally::default();
+            tallies.iter().filter(|(part, _)| is_part(part)).for_each(|(_, it)| tally.add(it));
+            tally.outages = outages.within(period.start, period.end);
+            (recorded_ms > 0).then_some(Figures { period, recorded_ms, tally })
+        };
+        let days = Period::day(now).backwards().take(DAYS).filter_map(figures).collect();
+        let months = Period::month(now).backwards().take(MONTHS).filter_map(figures).collect();
+        Self { days, months, outages }
+    }
+}
+
+impl Figures {
+    /// The share of the recorded time in which the account could be served.
+    #[must_use]
+    pub fn availability(&self) -> f64 {
+        1.0 - self.tally.outages.milliseconds() as f64 / self.recorded_ms as f64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Document;
+    use crate::place::Stay;
+
+    const HOUR: u64 = 60 * 60 * 1000;
+
+    fn period(text: &str) -> Period {
+        Period::parse(text).unwrap()
+    }
+
+    fn with_requests(requests: u64) -> Tally {
+        Tally { requests, ..Tally::default() }
+    }
+
+    #[test]
+    fn an_account_has_the_outages_of_a_backend_only_while_it_is_there() {
+        let midnight = period("2027-02-01").start;
+        let hours = |from, to| Spans::of(midnight + from * HOUR, midnight + to * HOUR);
+        let created = (midnight - 4 * HOUR) / 1000;
+        let mut account = Account::new(Document::new("shop".parse().unwrap()), created);
+        account.place.backend = "east".into();
+        account.place.stays =
+            vec![Stay { backend: DEFAULT.into(), until: (midnight + 5 * HOUR) / 1000 }];
+
+        // No host ran around midnight. Each backend has also failed while the other had the account.
+        let uptime = |backend: &str| {
+            let own = if backend == DEFAULT { hours(6, 7) } else { hours(3, 4) };
+            let around_midnight = Spans::of(midnight - HOUR, midnight + HOUR);
+            Spans::of(0, midnight + 9 * HOUR).without(&around_midnight).without(&own)
+        };
+        let today = Tally { outages: hours(0, 2), ..with_requests(3) };
+        let tallies = [(period("2027-02-01"), today), (period("2027-01-31"), with_requests(4))];
+
+        let record = ServiceRecord::new(&account, &tallies.into(), uptime, midnight + 10 * HOUR);
+        let brief =
+            |it: &Figures| format!("{} {:.2} {}", it.period, it.availability(), it.tally.requests);
+        assert_eq!(
+            Vec::from_iter(record.days.iter().chain(&record.months).map(brief)),
+            ["2027-02-01 0.70 3", "2027-01-31 0.75 4", "2027-02 0.70 3", "2027-01 0.75 4"]
+        );
+    }
+
+    #[test]
+    fn old_days_go_into_their_month_and_old_months_go() {
+        let stored = ["2026-01", "2026-02", "2027-01", "2027-01-06", "2027-01-07"];
+        let mut tallies = BTreeMap::from(stored.map(|text| (period(text), with_requests(1))));
+        fold(&mut tallies, period("2027-02-10").start);
+
+        let left = tallies.iter().map(|(period, tally)| format!("{period} {}", tally.requests));
+        assert_eq!(Vec::from_iter(left), ["2026-02 1", "2027-01 2", "2027-01-07 1"]);
+    }
+}

@@ -1,0 +1,242 @@
+//! Keeps the [service records](account::service_record) of the accounts.
+//!
+//! The `witness` has what this host has seen, and the `lookout` adds the outages for which no
+//! client is waiting. The recorder gives all that its time of day, and adds it to the catalogue now
+//! and then (`stored`). What it has not written when the host dies is lost, and the time since its
+//! last write counts as an outage unless another host ran.
+
+mod lookout;
+mod stored;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use account::place::DEFAULT;
+use account::service_record::{Period, ServiceRecord, Spans, Tally};
+use account::{Account, AccountId, Contents};
+use parking_lot::Mutex;
+use server::hosted::Site;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::lookout::Lookout;
+pub(crate) use self::stored::remove_tallies;
+use crate::catalogue::CatalogueError;
+use crate::host::Host;
+
+/// The pause between two looks.
+const TICK: Duration = Duration::from_millis(500);
+/// A process that is late for a look by this much has not been serving either.
+const FROZEN: Duration = Duration::from_secs(3);
+/// The time for a read that shows that the default backend answers.
+const READ_LIMIT: Duration = Duration::from_secs(2);
+/// The pause between two writes for each loaded account, and its bounds. So the catalogue's load
+/// grows with the hosts, and hardly with the accounts.
+const PAUSE_PER_ACCOUNT: Duration = Duration::from_secs(3);
+const SHORTEST_PAUSE: Duration = Duration::from_secs(10);
+const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
+/// The accounts whose tallies one change of the catalogue has.
+const ACCOUNTS_AT_ONCE: usize = 128;
+
+type Tallies = BTreeMap<AccountId, BTreeMap<Period, Tally>>;
+
+/// The recorder of one host.
+pub struct Recorder {
+    host: Host,
+    site: Arc<Site>,
+    /// What is not in the catalogue yet.
+    tallies: Mutex<Tallies>,
+    uptime: Mutex<BTreeMap<String, Spans>>,
+    /// The backends that answered at the last look, and its time on both clocks.
+    last_look: Mutex<(Vec<String>, Instant, u64)>,
+}
+
+impl Recorder {
+    pub(crate) fn new(host: Host, site: Arc<Site>) -> Self {
+        let last_look = Mutex::new((Vec::new(), Instant::now(), 0));
+        Self { host, site, tallies: Mutex::default(), uptime: Mutex::default(), last_look }
+    }
+
+    /// The record of `account`, without what other hosts have not written yet.
+    #[must_use]
+    pub fn record_of(&self, account: &Account) -> ServiceRecord {
+        self.collect();
+        let catalogue = self.host.catalogue();
+        let mut tallies = stored::tallies(catalogue, account.id);
+        for (day, tally) in self.tallies.lock().get(&account.id).into_iter().flatten() {
+            tallies.entry(*day).or_default().add(tally);
+        }
+
+        let now = self.note_uptime(None);
+        let uptime = |backend: &str| {
+            let mut all = self.uptime.lock().get(backend).cloned().unwrap_or_default();
+            all.add(&stored::uptime(catalogue, backend, 0));
+            all
+        };
+        ServiceRecord::new(account, &tallies, uptime, now)
+    }
+
+    /// Runs while the host accepts clients. Looks go on while a write waits for the catalogue.
+    pub(crate) async fn run(&self) -> Infallible {
+        tokio::join!(self.keep_looking(), self.keep_checking_backends(), self.keep_writing()).0
+    }
+
+    async fn keep_looking(&self) -> Infallible {
+        let mut lookout = Lookout::default();
+        loop {
+            lookout.look(self.host.context());
+            self.note_uptime(None);
+            sleep(TICK).await;
+        }
+    }
+
+    async fn keep_checking_backends(&self) -> Infallible {
+        loop {
+            // Without a leader the catalogue may only be electing one.
+            let door = self.host.catalogue_door();
+            let has_leader = door.is_some_and(|door| door.services().engine.cluster().has_leader());
+            let read = timeout(READ_LIMIT, self.host.catalogue().fresh());
+            let has_default = has_leader || matches!(read.await, Ok(Ok(_)));
+
+            let outages = self.site.backends().outages();
+            let mut answering = Vec::from_iter(self.site.backends().addresses().into_keys());
+            answering
+                .retain(|name| !outages.contains_key(name) && (has_default || name != DEFAULT));
+            self.note_uptime(Some(answering));
+            sleep(TICK).await;
+        }
+    }
+
+    /// Extends the uptime of the backends that answer, and returns the time. `answering` says which
+    /// do from now on.
+    fn note_uptime(&self, answering: Option<Vec<String>>) -> u64 {
+        let (backends, at, then) = &mut *self.last_look.lock();
+        let now = now_ms();
+
+        // A host of an earlier release notes nothing, so its time would count as an outage.
+        if at.elapsed() < FROZEN && !self.host.admits_earlier_releases() {
+            let mut uptime = self.uptime.lock();
+            for backend in &*backends {
+                uptime.entry(backend.clone()).or_default().add(&Spans::of(*then, now));
+            }
+        }
+        (*at, *then) = (Instant::now(), now);
+        if let Some(answering) = answering {
+            *backends = answering;
+        }
+        now
+    }
+
+    /// Takes over what the witness has seen.
+    fn collect(&self) {
+        let seen = self.host.context().witness.take();
+        let (instant, now) = (Instant::now(), now_ms());
+        let time_of = |at: &Instant| now.saturating_sub((instant - *at).as_millis() as u64);
+
+        let mut tallies = self.tallies.lock();
+        for (id, seen) in seen {
+            let days = tallies.entry(id).or_default();
+            days.entry(Period::day(now)).or_default().add(&seen.tally);
+            for (since, until) in &seen.outages {
+                for (day, outages) in stored::by_day(&Spans::of(time_of(since), time_of(until))) {
+                    days.entry(day).or_default().add(&Tally { outages, ..Tally::default() });
+                }
+            }
+        }
+    }
+
+    async fn keep_writing(&self) -> Infallible {
+        let mut written: Option<Instant> = None;
+        loop {
+            sleep(TICK).await;
+            let loaded = self.host.context().residents.all().len() as u32;
+            let pause = (PAUSE_PER_ACCOUNT * loaded).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            if written.is_none_or(|at| at.elapsed() >= pause) {
+                // The first write shows the other hosts a gap, which they close if they ran in it.
+                let is_first = written.replace(Instant::now()).is_none();
+                self.collect();
+                if !is_first && self.tallies.lock().is_empty() && !self.lacks_uptime(LONGEST_PAUSE)
+                {
+                    continue;
+                }
+            } else if !self.lacks_uptime(Duration::MAX) {
+                continue;
+            }
+
+            if let Err(error) = self.write().await {
+                tracing::debug!(%error, "cannot add to the service records");
+                sleep(SHORTEST_PAUSE).await;
+            }
+        }
+    }
+
+    /// Forgets the uptime that the catalogue has. True if some of the rest is older than `age`, or
+    /// lies in a gap there.
+    fn lacks_uptime(&self, age: Duration) -> bool {
+        let mut is_lacking = false;
+        for (backend, own) in self.uptime.lock().iter_mut() {
+            let Some(start) = own.start() else { continue };
+            let stored = stored::uptime(self.host.catalogue(), backend, start);
+            *own = own.without(&stored);
+            is_lacking |= own.start().is_some_and(|start| {
+                Some(start) < stored.end()
+                    || Duration::from_millis(now_ms().saturating_sub(start)) >= age
+            });
+        }
+        is_lacking
+    }
+
+    /// Adds all that this host has seen to the catalogue.
+    pub(crate) async fn write(&self) -> Result<(), CatalogueError> {
+        self.collect();
+        let now = self.note_uptime(None);
+        let catalogue = self.host.catalogue();
+        loop {
+            let mut taken = Tallies::new();
+            let mut is_first_plan = true;
+            let plan = |contents: &Contents| {
+                // This comes after a read of the journal, so an outage leaves the tallies here.
+                if std::mem::take(&mut is_first_plan) {
+                    let mut tallies = self.tallies.lock();
+                    taken.extend(std::iter::from_fn(|| tallies.pop_first()).take(ACCOUNTS_AT_ONCE));
+                }
+
+                let mut changes = Vec::new();
+                for (backend, own) in self.uptime.lock().iter() {
+                    changes.extend(stored::add_uptime(catalogue, backend, own, now));
+                }
+                for (id, days) in &taken {
+                    if contents.account_by_id(*id).is_some() && !contents.is_erased(*id) {
+                        changes.extend(stored::add_tallies(catalogue, *id, days, now));
+                    }
+                }
+                Ok((changes, ()))
+            };
+
+            let written = catalogue.change(plan).await;
+            if written.is_err() {
+                self.keep_outages(taken);
+            }
+            if written.is_err() || self.tallies.lock().is_empty() {
+                return written;
+            }
+        }
+    }
+
+    /// A change that has failed may take effect all the same. Counts would then be added twice,
+    /// which does no harm to outages.
+    fn keep_outages(&self, unsure: Tallies) {
+        let mut tallies = self.tallies.lock();
+        for (id, days) in unsure {
+            for (day, Tally { outages, .. }) in days {
+                let tally = tallies.entry(id).or_default().entry(day).or_default();
+                tally.outages.add(&outages);
+            }
+        }
+    }
+}
+
+fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
