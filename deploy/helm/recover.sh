@@ -92,13 +92,20 @@ require_empty_folders() {
   [ -z "$unseen" ] ||
     fail "nothing was restored, because the folder of $unseen cannot be seen while that pod does not run: get it to start, or give up its claim as docs/deploy/helm.md#restore-from-the-archive describes"
 
+  set_name=${pod%-*}
+  unseen=$(kube get persistentvolumeclaims,pods --output json | jq --raw-output --arg set "$set_name" '
+    [.items[] | select(.kind == "Pod") | "data-\(.metadata.name)"] as $used
+    | [.items[] | select(.kind != "Pod").metadata.name | select(ltrimstr("data-\($set)-") | test("^[0-9]+$"))] - $used | join(", ")')
+  [ -z "$unseen" ] ||
+    fail "nothing was restored, because no pod has the claim $unseen, which may have later writes than the archive: scale $set_name up, or give up the claim as docs/deploy/helm.md#restore-from-the-archive describes"
+
   pods=$(kube get pods --selector "$selector" --field-selector status.phase=Running --output name)
   for each in $pods; do
     echo "Looking at the folder of $each."
     found=$(run_in "${each#pod/}" check "$folder" 2>&1) || true
     case $found in
       *"it is no data directory of Meridian"* | *"cannot use $folder: No such file"*) ;;
-      *) fail "nothing was restored, because the folder of $each is not empty, and may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive. The report on that folder ends with: $(printf '%s\n' "$found" | tail -1)" ;;
+      *) fail "nothing was restored, because the folder of $each is not empty, and may have later writes than the archive: see docs/deploy/helm.md#restore-from-the-archive before you give it up. The report of 'meridian check', which judges that folder alone, ends with: $(printf '%s\n' "$found" | tail -1)" ;;
     esac
   done
 }

@@ -95,6 +95,12 @@ func (r *run) gitOps() {
 	release.deletePods()
 	r.expectGreeting(address, nil)
 
+	// Without the Job, nothing ends a permission that this brings back.
+	release.kubectl(must.Get(r.template(chartFolder, release.namespace, correct, "--skip-tests")), "delete", "--filename=-")
+	release.awaitNoPods()
+	must.Do(apply(correct.with("firstStartJob=false,journal.token=gitpos")))
+	release.awaitRefusedStart(emptyJournal)
+
 	release.kubectl("", "delete", "statefulset", fullName)
 	release.awaitNoPods()
 }
@@ -140,12 +146,27 @@ func (r *run) permission() {
 		expect(!release.mayCreate(), "the pods may still create a store")
 		release.uninstall()
 	}
+
+	release.install(release.values.with("metrics.service.enabled=false"))
+	_, err = r.helm(nil, "test", releaseName, "--namespace", release.namespace, "--timeout=15s")
+	expect(err != nil, "the test passes while the permission lasts")
+	release.uninstall()
+
+	// A claim that was made by hand has no label by which to tell that a release has used it.
+	release.createClaim("data-" + fullName + "-0")
+	for _, create := range []string{"journal.create=false", "journal.create=true"} {
+		release.startInstall(chartFolder, plain.with("image.repository=missing", create))
+		expect(!release.mayCreate(), "an installation on a claim that has had a store may create one")
+		release.uninstall()
+	}
 }
 
 // mayCreate tells what a server would be told that started now.
 func (r *release) mayCreate() bool {
-	permission := r.kubectl("", "get", "configmap", fullName+"-permission", "--ignore-not-found", "--output=jsonpath={.data}")
-	return permission != "" && !strings.Contains(permission, "STATE_ONCE_CREATED")
+	has := func(suffix string) bool {
+		return r.kubectl("", "get", "configmap", fullName+suffix, "--ignore-not-found", "--output=name") != ""
+	}
+	return has("-permission") && !has("-created")
 }
 
 func (r *release) awaitEndOfPermission() {

@@ -83,6 +83,11 @@ func (r *release) expectNoEviction() {
 func (r *release) expectNoRestore() {
 	_, err := r.tryFollow(manual.Block("restore"))
 	expectRefusal("a restore over the pods' own state", err, "may have later writes than the archive")
+
+	claim := "data-" + fullName + "-7"
+	r.createClaim(claim)
+	_, err = r.tryFollow(manual.Block("restore"))
+	expectRefusal("a restore beside the claim of a former pod", err, "no pod has the claim "+claim)
 }
 
 func (r *release) repairFirstPod() {

@@ -72,7 +72,8 @@ func (n *node) importUntilReady() {
 
 // importAgain uses the first migration's import.yaml. That migration's store would refuse the import, and wait for port 2379.
 func (s *site) importAgain() {
-	s.onEach(func(n *node) { n.Run(migration.Block("member")) })
+	s.onEach(func(n *node) { n.Run(migration.Block("stop-etcd") + migration.Block("member")) })
+	s.planes[0].requireHarmless("step 2 for a second time", migration.Block("member"))
 	s.awaitThreeMembers()
 	s.planes[0].importUntilReady()
 }

@@ -18,7 +18,7 @@ pub use self::dial::{Dialer, Limits, Protocol, TlsFilesError, authority};
 pub use self::exchange::{ExchangeError, exchange};
 pub use self::failure::{Failure, Port, Refusal};
 pub use self::identify::identify;
-pub use self::kubernetes::ApiServer;
+pub use self::kubernetes::{ApiServer, ApiServerError};
 pub use self::page::{FailedCheck, Page};
 pub use self::probe::{ProbeError, probe};
 pub use self::runtime::{NoRuntime, block_on};

@@ -65,7 +65,7 @@ impl Group {
             Stopped => "Examine and repair a stopped member",
             Migration => "Move in and out",
             Service => "Serve many stores",
-            Other => "Other commands",
+            Other => "Also",
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use remote::{ApiServer, block_on};
+use remote::{ApiServer, ApiServerError, block_on};
 use serde_json::json;
 
 use super::contract::{Job, Sources, Subcommand, UsageError};
@@ -18,9 +18,9 @@ Examples:
 
 /// End a Helm release's permission to create a store
 ///
-/// The chart runs this in a Job. It waits until a pod of the StatefulSet is ready, and then notes
-/// in the ConfigMap NAME-permission that the store exists. From then on, a pod that finds no store does
-/// not start. The command works only in a pod, whose service account it uses.
+/// The chart runs this in a Job. It waits until a pod of the StatefulSet is ready, and then makes
+/// the ConfigMap NAME-created. From then on, a pod that finds no store does not start. The command
+/// works only in a pod, whose service account it uses.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct FirstStartFlags {
@@ -67,7 +67,8 @@ impl Subcommand for FirstStartFlags {
         }
 
         let host = variable("KUBERNETES_SERVICE_HOST")?;
-        let api = ApiServer::new(&host, &variable("KUBERNETES_SERVICE_PORT")?)?;
+        let api = ApiServer::new(&host, &variable("KUBERNETES_SERVICE_PORT")?)
+            .map_err(|why| why.to_string())?;
         Ok(Arguments::End(Release { api, namespace: self.namespace, name: self.name }))
     }
 }
@@ -77,12 +78,13 @@ impl Job for Arguments {
         let ended = match self {
             Self::End(release) => {
                 console.say(&format!("Waiting until a pod of {} is ready.", release.name));
-                block_on(release.end_permission())
+                block_on(async { release.end_permission().await.map_err(|why| why.to_string()) })
             }
             Self::Check { may_create: false, .. } => Ok(()),
             Self::Check { name, .. } => Err(format!(
-                "see why the release's Job has not finished, or once they are ready, delete the \
-                 ConfigMap {name}-permission"
+                "see why the release's Job has not finished, or once they are ready, run 'kubectl \
+                 create configmap {name}-created \
+                 --from-literal=ETCD_INITIAL_CLUSTER_STATE=existing'"
             )),
         };
         match ended {
@@ -100,7 +102,7 @@ impl Job for Arguments {
 }
 
 impl Release {
-    async fn end_permission(&self) -> Result<(), String> {
+    async fn end_permission(&self) -> Result<(), ApiServerError> {
         let Self { api, namespace, name } = self;
 
         let pods = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}");
@@ -112,9 +114,13 @@ impl Release {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        // If the ConfigMap is gone, so is the permission.
-        let permission = format!("/api/v1/namespaces/{namespace}/configmaps/{name}-permission");
-        let note = json!({ "data": { "STATE_ONCE_CREATED": "existing" } });
-        api.patch(&permission, &note).await.map(drop)
+        let name = format!("{name}-created");
+        let note = json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": { "name": name },
+            "data": { "ETCD_INITIAL_CLUSTER_STATE": "existing" },
+        });
+        api.apply(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}"), &note).await
     }
 }

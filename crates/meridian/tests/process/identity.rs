@@ -308,7 +308,8 @@ fn no_store_is_founded_just_above_or_below_another() {
         stop(Process::start(&volume.path().join(store)));
 
         let mistake = volume.path().join(mistake);
-        run(meridian(&mistake, free_address())).said(1, &["holds no store, but", "--data-dir"]);
+        run(meridian(&mistake, free_address()))
+            .said(1, &["holds no store of Meridian, but", "--data-dir"]);
         assert!(!mistake.join("identity").exists());
     }
 }

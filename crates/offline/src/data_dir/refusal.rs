@@ -65,9 +65,9 @@ impl DataDir {
                  purpose, as by `meridian restore`, start with an empty --data-dir"
             ),
             Refusal::BesideStore(store) => format!(
-                "{dir} holds no store of Meridian, but {} does: give that as --data-dir, or move its \
-                 files. In a container, look up which folder is mounted there. For a new store, \
-                 choose a directory elsewhere",
+                "{dir} holds no store of Meridian, but {} holds a store: give that as \
+                 --data-dir, or move its files. In a container, look up which folder is mounted \
+                 there. For a new store, choose a directory elsewhere",
                 store.display()
             ),
             Refusal::JournalLost => format!(

@@ -73,7 +73,25 @@ impl DataDir {
     fn neighbour(&self) -> Option<PathBuf> {
         let above = if self.path.ends_with("data") { self.path.parent() } else { None };
         let below = ["data", "data/data"].map(|folder| self.path.join(folder));
-        let mut neighbours = below.into_iter().chain(above.map(Path::to_owned));
-        neighbours.find(|path| Self::at(path).has_role() && Self::at(path).has_segments())
+        let has_store = |path: &PathBuf| Self::at(path).has_role() && Self::at(path).has_segments();
+        let has_etcd = |path: &PathBuf| Self::at(path).etcd() == Etcd::Database;
+        let found = below.into_iter().find(|path| has_store(path) || has_etcd(path));
+        found.or_else(|| above.map(Path::to_owned).filter(has_store))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_etcd_is_a_neighbour_below_the_directory_but_not_above_it() {
+        let volume = tempfile::tempdir().unwrap();
+        let etcd = volume.path().join("data/data");
+        fs::create_dir_all(etcd.join("member/snap")).unwrap();
+        fs::write(etcd.join("member/snap/db"), "").unwrap();
+
+        assert_eq!(DataDir::at(&etcd.join("data")).neighbour(), None);
+        assert_eq!(DataDir::at(volume.path()).neighbour(), Some(etcd));
     }
 }

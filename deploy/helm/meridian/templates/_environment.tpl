@@ -13,10 +13,6 @@
     fieldRef: {fieldPath: status.podIP}
 {{- end }}
 
-{{- if include "meridian.isGuarded" . }}
-{{ include "meridian.stateEnv" . }}
-{{- end }}
-
 {{- with include "meridian.location.s3Secret" $journal | default (include "meridian.location.s3Secret" $archive) }}
 {{- $secret := . }}
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}

@@ -21,32 +21,32 @@ permission that is unused, so that an installation which lacked a Secret can be 
 {{- else if .Release.IsInstall -}}
   {{- if not (include "meridian.formerClaim" .) }}true{{ end -}}
 {{- else -}}
-  {{- $permission := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-permission") | dig "data" dict -}}
+  {{- $permission := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-permission") -}}
   {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 -}}
-  {{- if and $permission (not (hasKey $permission "STATE_ONCE_CREATED")) (not $ready) }}true{{ end -}}
+  {{- if and $permission (not (include "meridian.isCreated" .)) (not $ready) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* The name of the first pod's claim, if a StatefulSet has made it before. One made by hand lacks the label. */}}
+{{- define "meridian.isCreated" -}}
+{{ if lookup "v1" "ConfigMap" .Release.Namespace (print (include "meridian.fullname" .) "-created") }}true{{ end }}
+{{- end -}}
+
+{{/* The name of the first pod's claim, if an earlier release has used it. One made by hand lacks the label. */}}
 {{- define "meridian.formerClaim" -}}
 {{- if include "meridian.hasClaim" . -}}
   {{- $name := printf "data-%s-0" (include "meridian.fullname" .) -}}
   {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name -}}
-  {{- $isKept := not (dig "metadata" "deletionTimestamp" "" $claim) -}}
-  {{- if and $isKept (dig "metadata" "labels" "app.kubernetes.io/instance" "" $claim) }}{{ $name }}{{ end -}}
+  {{- $isKept := and $claim (not (dig "metadata" "deletionTimestamp" "" $claim)) -}}
+  {{- $isUsed := or (dig "metadata" "labels" "app.kubernetes.io/instance" "" $claim) (include "meridian.isCreated" .) -}}
+  {{- if and $isKept $isUsed }}{{ $name }}{{ end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* The sources of --initial-cluster-state, for envFrom and for env. The last one that has it wins. */}}
+{{/* The sources of --initial-cluster-state, for envFrom. The last one that has it wins. */}}
 {{- define "meridian.stateEnvFrom" -}}
 - configMapRef: {name: {{ include "meridian.fullname" . }}-start}
 - configMapRef: {name: {{ include "meridian.fullname" . }}-permission, optional: true}
-{{- end -}}
-
-{{- define "meridian.stateEnv" -}}
-- name: ETCD_INITIAL_CLUSTER_STATE
-  valueFrom:
-    configMapKeyRef: {name: {{ include "meridian.fullname" . }}-permission, key: STATE_ONCE_CREATED, optional: true}
+- configMapRef: {name: {{ include "meridian.fullname" . }}-created, optional: true}
 {{- end -}}
 
 {{/* What a container takes that only makes a few requests. A namespace with a quota admits none without it. */}}

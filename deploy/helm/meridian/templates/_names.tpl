@@ -51,7 +51,7 @@ meridian.internal/layout: {{ include "meridian.layout" . }}
 {{- define "meridian.metadata" -}}
 {{- $root := first . -}}
 name: {{ include "meridian.fullname" $root }}{{ last . }}
-namespace: {{ $root.Release.Namespace }}
+namespace: {{ quote $root.Release.Namespace }}
 labels:
   {{- include "meridian.labels" $root | nindent 2 }}
 {{- end -}}

@@ -1,12 +1,13 @@
 {{- /*
 Decides whether a pod may create a store. Pods start with --initial-cluster-state=existing, from the
 first ConfigMap. The second, which only an installation makes, overrides that with "new". Once a pod
-is ready, the Job adds the key STATE_ONCE_CREATED to it, which overrides both. The kubelet reads them
+is ready, the Job makes the third, NAME-created, which says "existing" again. The kubelet reads them
 at each start of a container, so no pod is replaced.
 
-* Under Helm the permission is a hook. That is no part of a revision, so no rollback touches it.
+* The third is no part of the release. So no rollback, sync or deletion of that takes it away.
+* Under Helm the permission is a hook, which no rollback touches either, and which an upgrade removes.
 * A tool that renders every revision as an installation, as Argo CD does, would make a hook anew at
-  every sync. There it is an ordinary object, whose added key a sync leaves alone.
+  every sync. There it is an ordinary object.
 */ -}}
 {{- $name := include "meridian.fullname" . }}
 {{- /* Even an empty list is an answer, and `helm template` gets none. */}}
@@ -51,6 +52,20 @@ metadata:
 {{- end }}
 {{- end }}
 
+{{- if and $underHelm .Release.IsInstall (include "meridian.isGuarded" .) }}
+---
+# An installation on a store that exists notes that itself. One that may create a store removes the note of an earlier release.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "meridian.metadata" (list . "-created") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-delete-policy: before-hook-creation{{ if include "meridian.mayCreate" . }},hook-succeeded{{ end }}
+data:
+  ETCD_INITIAL_CLUSTER_STATE: existing
+{{- end }}
+
 {{- if include "meridian.hasFirstStartJob" . }}
 {{- $pod := include "meridian.firstStartPod" . }}
 ---
@@ -75,7 +90,7 @@ metadata:
   {{- include "meridian.metadata" (list . "-start") | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ quote $name }}], verbs: [get]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-permission], verbs: [patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-created], verbs: [create, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "meridian.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
@@ -27,7 +27,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "meridian.fullname" . }}-headless
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
 spec:

@@ -1,11 +1,22 @@
+{{- $name := include "meridian.fullname" . }}
+{{- $tests := list }}
 {{- if .Values.metrics.service.enabled }}
+{{- $url := printf "http://%s-metrics.%s.svc:%v/readyz" $name .Release.Namespace .Values.metrics.port }}
+{{- $tests = append $tests (dict "suffix" "-test" "container" "probe" "arguments" (list "probe" $url)) }}
+{{- end }}
+{{- if include "meridian.isGuarded" . }}
+{{- $tests = append $tests (dict "suffix" "-test-start" "container" "permission" "arguments" (list "first-start" "--check" $name)) }}
+{{- end }}
+
+{{- range $tests }}
+---
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ include "meridian.fullname" . }}-test
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name }}{{ .suffix }}
+  namespace: {{ quote $.Release.Namespace }}
   labels:
-    app.kubernetes.io/managed-by: {{ .Release.Service }}
+    app.kubernetes.io/managed-by: {{ $.Release.Service }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -14,36 +25,23 @@ spec:
   restartPolicy: OnFailure
   activeDeadlineSeconds: 240
   automountServiceAccountToken: false
-  {{- with .Values.imagePullSecrets }}
+  {{- with $.Values.imagePullSecrets }}
   imagePullSecrets:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   securityContext:
-    {{- toYaml .Values.podSecurityContext | nindent 4 }}
+    {{- toYaml $.Values.podSecurityContext | nindent 4 }}
   containers:
-    - name: probe
-      image: {{ include "meridian.image" . | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
-      command:
-        - meridian
-        - probe
-        - http://{{ include "meridian.fullname" . }}-metrics.{{ .Release.Namespace }}.svc:{{ .Values.metrics.port }}/readyz
-      resources:
-        {{- include "meridian.smallResources" . | nindent 8 }}
-      securityContext:
-        {{- toYaml .Values.securityContext | nindent 8 }}
-    {{- if include "meridian.isGuarded" . }}
-    - name: permission
-      image: {{ include "meridian.image" . | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
-      command: [meridian, first-start, --check, {{ include "meridian.fullname" . | quote }}]
+    - name: {{ .container }}
+      image: {{ include "meridian.image" $ | quote }}
+      imagePullPolicy: {{ $.Values.image.pullPolicy }}
+      command: {{ prepend .arguments "meridian" | toJson }}
+      {{- if eq .container "permission" }}
       envFrom:
-        {{- include "meridian.stateEnvFrom" . | nindent 8 }}
-      env:
-        {{- include "meridian.stateEnv" . | nindent 8 }}
+        {{- include "meridian.stateEnvFrom" $ | nindent 8 }}
+      {{- end }}
       resources:
-        {{- include "meridian.smallResources" . | nindent 8 }}
+        {{- include "meridian.smallResources" $ | nindent 8 }}
       securityContext:
-        {{- toYaml .Values.securityContext | nindent 8 }}
-    {{- end }}
+        {{- toYaml $.Values.securityContext | nindent 8 }}
 {{- end }}
