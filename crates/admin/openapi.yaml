@@ -785,6 +785,68 @@ components:
       description: "The name of an account, which is a DNS label in lower case."
       pattern: "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"
       type: "string"
+    PeriodRecord:
+      description: "One day or month."
+      properties:
+        availability:
+          description: "The share of the recorded time in which it could, from 0 to 1."
+          format: "double"
+          type: "number"
+        backup_age_seconds:
+          description: "The longest that a write waited for the archive. Null without an archive, or without use."
+          format: "double"
+          type: ["number","null"]
+        errors:
+          description: "The calls that failed through no fault of the request."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        period:
+          description: "As 2026-03-01 or 2026-03."
+          type: "string"
+        "read_p99_seconds":
+          description: "99 % of its successful reads took at most this. Null without reads."
+          format: "double"
+          type: ["number","null"]
+        reads:
+          description: "The successful reads among them."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        received_bytes:
+          description: "The size of the messages from its clients."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        recorded_seconds:
+          description: "The part of it in which the account existed, and a record was kept."
+          format: "double"
+          type: "number"
+        requests:
+          description: "All calls. A stream counts once."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        sent_bytes:
+          description: "The size of the messages to them."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        unavailable_seconds:
+          description: "The part of that in which it could not be served."
+          format: "double"
+          type: "number"
+        "write_p99_seconds":
+          description: "The same for writes."
+          format: "double"
+          type: ["number","null"]
+        writes:
+          description: "The successful writes."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+      required: ["period","recorded_seconds","unavailable_seconds","availability","read_p99_seconds","write_p99_seconds","backup_age_seconds","requests","reads","writes","errors","received_bytes","sent_bytes"]
+      type: "object"
     Plan:
       description: "What documents change, or would change."
       properties:
@@ -1016,6 +1078,37 @@ components:
           $ref: "#/components/schemas/Texts"
           description: "Reasons to check the result."
       required: ["rolled_back","from_revision","to","changes","warnings"]
+      type: "object"
+    ServiceRecord:
+      description: "The service that an account has had. Each list has the latest first."
+      properties:
+        days:
+          description: "The last 35 days, in UTC."
+          items:
+            $ref: "#/components/schemas/PeriodRecord"
+          type: "array"
+        months:
+          description: "The last 13 months."
+          items:
+            $ref: "#/components/schemas/PeriodRecord"
+          type: "array"
+        outages:
+          description: "The last 50 outages."
+          items:
+            description: "A time in which the account could not be served."
+            properties:
+              seconds:
+                description: "How long it lasted, or has so far."
+                format: "double"
+                type: "number"
+              start:
+                description: "When it began."
+                format: "date-time"
+                type: "string"
+            required: ["start","seconds"]
+            type: "object"
+          type: "array"
+      required: ["days","months","outages"]
       type: "object"
     Texts:
       items:
@@ -1368,6 +1461,26 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "The rollback, branch or restore that writes to an account"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
+  "/v1/accounts/{name}/record":
+    get:
+      description: "It does not load the account. What other hosts have seen of it in the last five minutes may be missing."
+      operationId: "showServiceRecord"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/ServiceRecord"
+          description: "The record."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "An account's availability, latency and use by day and month"
     parameters:
       - in: "path"
         name: "name"
@@ -1782,6 +1895,26 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "The part of that list which one host gives to another"
+  "/v1/backends/{name}/adopt":
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          type: "string"
+    post:
+      description: "Idempotent. The accounts that were in the former one need a restore."
+      operationId: "adoptDatabase"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/BackendList"
+          description: "All backends as they are now."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "Accept the database that the hosts now have under this name"
   "/v1/diagnosis":
     get:
       description: "It loads no account, and answers also while the database or another host is unavailable."

@@ -83,7 +83,8 @@ impl Outcome {
         self.secret_ready()?;
 
         let View { name, state, .. } = view;
-        if ["failed", "waiting", "unplaced", "leaderless", "filling", "suspended"].contains(&state.as_str()) {
+        let not_serving = ["failed", "waiting", "unplaced", "leaderless", "filling", "suspended"];
+        if not_serving.contains(&state.as_str()) {
             let message = format!("the account is {state}: see 'meridian account show {name}'");
             return Err(Problem::new(Reason::NotServing, message));
         }

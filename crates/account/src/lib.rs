@@ -5,6 +5,7 @@
 //! [`placement`] computes from it which hosts run an account, and [`capacity`] whether they have
 //! the room. Nothing here does I/O.
 
+pub mod allotment;
 pub mod authority;
 pub mod capacity;
 mod contents;

@@ -1,8 +1,10 @@
 //! The record of the service as a whole, and the rotation of its CA.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-use crate::place::Relocation;
+use crate::place::{Database, Relocation};
 use crate::record::KeyPair;
 
 /// What belongs to the service as a whole. The first host writes it.
@@ -21,6 +23,9 @@ pub struct Service {
     /// The move of the default backend, while it is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relocation: Option<Relocation>,
+    /// By the name of a backend, the database that has its accounts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub databases: BTreeMap<String, Database>,
 }
 
 /// How far a rotation of the service's CA is.
@@ -44,7 +49,14 @@ impl Service {
     /// The record of a new service.
     #[must_use]
     pub const fn new(authority: KeyPair) -> Self {
-        Self { format: Self::FORMAT, authority, rotation: None, trust_changes: 0, relocation: None }
+        Self {
+            format: Self::FORMAT,
+            authority,
+            rotation: None,
+            trust_changes: 0,
+            relocation: None,
+            databases: BTreeMap::new(),
+        }
     }
 
     /// The CAs that a host's certificate may have, the one that signs first.

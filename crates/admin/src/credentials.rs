@@ -196,3 +196,17 @@ fn sign(authority: &KeyPair, user: &str, valid_for: Duration) -> Result<KeyPair,
         _ => ApiError::internal(why.to_string()),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_account_revokes_at_most_a_thousand_single_certificates() {
+        let mut account = Account::new(account::Document::new("shop".parse().unwrap()), 0);
+        let mut revoke =
+            |number: u32| revoke_one(&mut account, format!("{number:08x}").parse().unwrap());
+        assert!((1..=1000).all(|number| revoke(number).is_ok()));
+        assert!(revoke(1001).is_err());
+    }
+}

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderValue, Method, Response, StatusCode, header};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
 use remote::ExchangeError;
 use serde::Serialize;
 use wire::grpc::ByteStream;
 
 use crate::error::ApiError;
-use crate::transfer::{self, Download, OCTETS, Transfer};
+use crate::transfer::{self, Download, OCTETS, REVISION, Transfer};
 
 /// The largest body of a request.
 pub(crate) const MAX_REQUEST_BYTES: usize = 16 << 20;
@@ -115,7 +117,7 @@ impl Request {
         let mut request = self.to_http(authority)?.map(|_| transfer::in_pieces(file.pieces));
         request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(OCTETS));
         request.headers_mut().insert(header::CONTENT_LENGTH, file.bytes.into());
-        transfer::read_answer(transfer::send(stream, request).await?).await
+        read_answer(transfer::send(stream, request).await?).await
     }
 
     /// As [`Self::exchange`], for a request that is answered by a snapshot unless it is refused.
@@ -125,7 +127,7 @@ impl Request {
         authority: &str,
     ) -> Result<Result<Download, Answer>, ExchangeError> {
         let request = self.to_http(authority)?.map(transfer::whole);
-        transfer::read_download(transfer::send(stream, request).await?).await
+        read_download(transfer::send(stream, request).await?).await
     }
 
     fn to_http(&self, authority: &str) -> Result<http::Request<Bytes>, ExchangeError> {
@@ -147,4 +149,21 @@ impl Answer {
         }
         serde_json::from_slice(&self.body).ok()
     }
+}
+
+/// Reads a response that is no file.
+async fn read_answer(response: Response<Incoming>) -> Result<Answer, ExchangeError> {
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_REQUEST_BYTES).collect().await;
+    Ok(Answer { status: head.status, body: body.map_err(ExchangeError::Connection)?.to_bytes() })
+}
+
+/// The snapshot in a response, or else the answer that refuses it.
+async fn read_download(
+    response: Response<Incoming>,
+) -> Result<Result<Download, Answer>, ExchangeError> {
+    let revision = response.headers().get(REVISION).and_then(|it| it.to_str().ok()?.parse().ok());
+    let Some(revision) = revision else { return read_answer(response).await.map(Err) };
+    let file = Transfer::of(response.into_body()).ok_or(ExchangeError::NotHttp)?;
+    Ok(Ok(Download { revision, file }))
 }

@@ -30,7 +30,8 @@ pub(crate) struct Route {
 }
 
 macro_rules! route {
-    ($method:ident $path:literal, $scope:ident, $handler:path, $parameters:expr, $operation:expr) => {
+    ($method:ident $path:literal, $scope:ident, $handler:path, $parameters:expr,
+     $operation:expr) => {
         Route {
             method: Method::$method,
             path: $path,
@@ -67,7 +68,8 @@ static ROUTES: &[Route] = &[
             .details("It does not load the account.")
             .gives::<model::AccountView>(ACCOUNT)),
     route!(GET "/v1/accounts/{name}/record", Account, service_record::show, [],
-        operation("showServiceRecord", "An account's availability, latency and use by day and month")
+        operation("showServiceRecord",
+            "An account's availability, latency and use by day and month")
             .details("It does not load the account. What other hosts have seen of it in the last \
                 five minutes may be missing.")
             .gives::<service_record::ServiceRecord>("The record.")),
@@ -161,10 +163,14 @@ static ROUTES: &[Route] = &[
     route!(GET "/v1/backends/host", Service, backends::of_host, [],
         operation("observeBackends", "The part of that list which one host gives to another")
             .gives::<Opaque>("Its fields are private to the hosts.")),
+    route!(POST "/v1/backends/{name}/adopt", Service, backends::adopt, [],
+        operation("adoptDatabase", "Accept the database that the hosts now have under this name")
+            .details("Idempotent. The accounts that were in the former one need a restore.")
+            .gives::<backends::model::BackendList>(BACKENDS)),
     route!(POST "/v1/move", Service, backends::relocate, [],
         operation("moveService", "Begin to move the default backend, with its accounts")
-            .details("Idempotent. The hosts go on by themselves, also after a restart. The move has \
-                ended when the list of backends has no relocation.")
+            .details("Idempotent. The hosts go on by themselves, also after a restart. The move \
+                has ended when the list of backends has no relocation.")
             .takes::<backends::model::MoveRequest>()
             .gives::<backends::model::BackendList>(BACKENDS)),
     route!(POST "/v1/move/prepare", Service, backends::prepare, [],

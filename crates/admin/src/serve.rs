@@ -174,8 +174,8 @@ impl Port {
     }
 }
 
-/// Serves the requests of hosts, which the links between them have authenticated. A host has checked
-/// the rights of an administrator before it passes a request on.
+/// Serves the requests of hosts, which the links between them have authenticated. A host has
+/// checked the rights of an administrator before it passes a request on.
 async fn serve_hosts(
     admin: &Admin,
     api: &Api,

@@ -7,14 +7,12 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use http::{HeaderMap, Method, Response, header};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use remote::ExchangeError;
 use wire::grpc::ByteStream;
-
-use crate::request::{Answer, MAX_REQUEST_BYTES};
 
 /// The media type of a file.
 pub(crate) const OCTETS: &str = "application/octet-stream";
@@ -72,21 +70,4 @@ pub(crate) async fn send(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     Ok(sender.send_request(request).await?)
-}
-
-/// Reads a response that is no file.
-pub(crate) async fn read_answer(response: Response<Incoming>) -> Result<Answer, ExchangeError> {
-    let (head, body) = response.into_parts();
-    let body = Limited::new(body, MAX_REQUEST_BYTES).collect().await;
-    Ok(Answer { status: head.status, body: body.map_err(ExchangeError::Connection)?.to_bytes() })
-}
-
-/// The snapshot in a response, or else the answer that refuses it.
-pub(crate) async fn read_download(
-    response: Response<Incoming>,
-) -> Result<Result<Download, Answer>, ExchangeError> {
-    let revision = response.headers().get(REVISION).and_then(|it| it.to_str().ok()?.parse().ok());
-    let Some(revision) = revision else { return read_answer(response).await.map(Err) };
-    let file = Transfer::of(response.into_body()).ok_or(ExchangeError::NotHttp)?;
-    Ok(Ok(Download { revision, file }))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use account::{Account, AccountId, Contents, Phase, place, placement};
+use account::{Account, AccountId, Contents, Phase, allotment, place, placement};
 use aws_lc_rs::digest::{SHA256, digest};
 use config::grants::Access;
 use host::life::records::{find, time_text};
@@ -175,7 +175,8 @@ impl Survey {
             signer: signer(contents, account),
             last_size: size.map(|size| LastSize { size_bytes: size.bytes, keys: size.keys }),
             backend: Some(place::shown(&account.place.backend).to_owned()),
-            moving_to: place::destination(contents, account).map(|to| place::shown(to).to_owned()),
+            moving_to: allotment::destination(contents, account)
+                .map(|to| place::shown(to).to_owned()),
             placement,
             regions,
             members,

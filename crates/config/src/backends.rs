@@ -14,7 +14,7 @@ const MAX_BACKENDS: usize = 64;
 const MAX_NAME: usize = 63;
 
 /// The address of a journal with its parameters. It is displayed with only those that tell one
-/// bucket from another of the same name.
+/// bucket or schema from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalAddress {
     text: String,
@@ -83,6 +83,12 @@ impl JournalAddress {
 impl fmt::Display for JournalAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.place.fmt(f)?;
+        if let JournalPlace::Postgres(database) = &self.place
+            && let Some(options) = database.options.as_ref().filter(|it| it.contains("search_path"))
+        {
+            return write!(f, "?options={options}");
+        }
+
         let JournalPlace::Bucket(bucket) = &self.place else { return Ok(()) };
         let mut separator = '?';
         for name in ["account", "endpoint"] {
@@ -112,21 +118,46 @@ pub struct NamedBackend {
     pub replaces: Option<String>,
 }
 
+/// What is wrong with that file, or with a backend's name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BackendsError {
+    /// It is no YAML; the text says why.
+    #[error("{0}")]
+    Syntax(String),
+    /// It is no map.
+    #[error("write one line 'NAME: {{journal: URL}}' for each backend")]
+    Shape,
+    /// It has too many entries.
+    #[error("there are more than {MAX_BACKENDS} backends")]
+    TooMany,
+    /// An entry is wrong.
+    #[error("line {line}: {problem}")]
+    Entry {
+        /// From 1.
+        line: u64,
+        /// The cause and the remedy.
+        problem: String,
+    },
+    /// A name is malformed.
+    #[error("a backend's name has 1 to {MAX_NAME} lower-case letters, digits and hyphens")]
+    Name,
+}
+
 impl Backends {
     /// Reads the file's text.
     ///
     /// # Errors
     /// The first fault, with its line and its remedy.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let too_many = format!("there are more than {MAX_BACKENDS} backends");
-        let roots =
-            node::parse_all(text, MAX_BACKENDS, &too_many).map_err(|why| why.to_string())?;
+    pub fn parse(text: &str) -> Result<Self, BackendsError> {
+        let too_many = BackendsError::TooMany.to_string();
+        let roots = node::parse_all(text, MAX_BACKENDS, &too_many)
+            .map_err(|why| BackendsError::Syntax(why.to_string()))?;
         let entries = match &roots[..] {
             [node::Root { node: Node::Map(entries), .. }] => entries,
-            _ => return Err("write one line 'NAME: {journal: URL}' for each backend".to_owned()),
+            _ => return Err(BackendsError::Shape),
         };
         if entries.len() > MAX_BACKENDS {
-            return Err(too_many);
+            return Err(BackendsError::TooMany);
         }
 
         let mut backends = Self::default();
@@ -135,14 +166,14 @@ impl Backends {
                 Some(first) => Err(format!("this name is already in line {}", first.line)),
                 None => backends.add(entry),
             };
-            added.map_err(|why| format!("line {}: {why}", entry.line))?;
+            added.map_err(|problem| BackendsError::Entry { line: entry.line, problem })?;
         }
         Ok(backends)
     }
 
     fn add(&mut self, Entry { key: name, value, .. }: &Entry) -> Result<(), String> {
         const FIELDS: &str = "a backend has the fields journal, capacity and replaces, each once";
-        check_name(name)?;
+        check_name(name).map_err(|why| why.to_string())?;
         let Node::Map(fields) = value else { return Err(FIELDS.to_owned()) };
 
         let mut texts = BTreeMap::new();
@@ -180,12 +211,12 @@ impl Backends {
 ///
 /// # Errors
 /// What a name looks like.
-pub fn check_name(name: &str) -> Result<(), String> {
+pub fn check_name(name: &str) -> Result<(), BackendsError> {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
     if (1..=MAX_NAME).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
-    Err(format!("a backend's name has 1 to {MAX_NAME} lower-case letters, digits and hyphens"))
+    Err(BackendsError::Name)
 }
 
 #[cfg(test)]
@@ -207,6 +238,24 @@ mod tests {
     }
 
     #[test]
+    fn a_schema_is_part_of_what_is_shown_and_other_parameters_are_not() {
+        let shown = |query| {
+            JournalAddress::parse("", &format!("postgres://u@h/d{query}")).unwrap().to_string()
+        };
+        assert_eq!(shown("?sslmode=require&options=-c%20work_mem%3D1MB"), shown(""));
+        assert_ne!(shown("?options=-c%20search_path%3Dcopy"), shown(""));
+    }
+
+    #[test]
+    fn a_service_has_at_most_sixty_four_backends() {
+        let file = |count| {
+            Vec::from_iter((0..count).map(|n| format!("b{n}: {{journal: s3://bucket/{n}}}")))
+        };
+        assert_eq!(Backends::parse(&file(64).join("\n")).unwrap().named.len(), 64);
+        assert_eq!(Backends::parse(&file(65).join("\n")), Err(BackendsError::TooMany));
+    }
+
+    #[test]
     fn a_file_is_read_or_refused_with_its_line() {
         let text = "default: {capacity: 1GiB}\neast:\n  journal: postgres://u@a:1,b:2/d\n";
         let backends = Backends::parse(text).unwrap();
@@ -224,7 +273,7 @@ mod tests {
             ("a: {journal: file}", "only --journal can be a file"),
             ("default: {journal: s3://bucket}", "takes only a capacity"),
         ] {
-            let refusal = Backends::parse(text).unwrap_err();
+            let refusal = Backends::parse(text).unwrap_err().to_string();
             assert!(refusal.contains(words), "{text}: {refusal}");
         }
     }

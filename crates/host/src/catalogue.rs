@@ -114,8 +114,8 @@ impl Catalogue {
         }
     }
 
-    /// The values by key, from `prefix` + `first` to the end of `prefix`. They are no older than the
-    /// contents.
+    /// The values by key, from `prefix` + `first` to the end of `prefix`. They are no older than
+    /// the contents.
     pub(crate) fn read_from(&self, prefix: &str, first: &str) -> BTreeMap<String, Vec<u8>> {
         let Ok(engine) = self.engine() else { return BTreeMap::new() };
         let range = KeyRange { key: format!("{prefix}{first}").into(), ..with_prefix(prefix) };

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use account::{Account, AccountId, Contents, Host, Phase, Presence, place, placement};
+use account::{Account, AccountId, Contents, Host, Phase, Presence, allotment, placement};
 use budget::{MemoryBudget, MemoryPool};
 use config::Url;
 use fairness::Scheduler;
@@ -181,7 +181,7 @@ impl Context {
     /// `None` unless the account is active, or needs a member for a move.
     pub(crate) fn orders(&self, contents: &Contents, id: AccountId) -> Option<Orders> {
         let account = contents.account_by_id(id).filter(|account| {
-            account.phase == Phase::Active || place::destination(contents, account).is_some()
+            account.phase == Phase::Active || allotment::destination(contents, account).is_some()
         })?;
         // Without the database, this host's contents may never show that it was marked down.
         let hosts = match self.health.has_given_up() {

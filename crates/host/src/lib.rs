@@ -11,7 +11,8 @@
 //! what it carries, and `link` is what hosts say to each other. None of these touches a socket, a
 //! file or TLS, so that the simulation can run them. [`Running`] adds those for a real process, and
 //! `door` has its TLS. [`life`] restores, branches, rolls back and erases the accounts of such a
-//! process, and looks after those that are not loaded. Its [`Recorder`] keeps their service records.
+//! process, and looks after those that are not loaded. Its [`Recorder`] keeps their service
+//! records.
 
 mod admission;
 mod catalogue;

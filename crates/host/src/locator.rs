@@ -2,20 +2,45 @@
 
 use std::sync::Arc;
 
-use account::{AccountId, Contents};
-use server::hosted::{Locator, Relocating};
-use tokio::sync::watch;
+use account::{AccountId, Change, Contents, Service, place};
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use server::hosted::{Database, Locator, Relocating};
+use server::start::StartError;
 
-pub(crate) struct ByCatalogue(pub(crate) watch::Receiver<Arc<Contents>>);
+use crate::catalogue::{Catalogue, CatalogueError};
+
+pub(crate) struct ByCatalogue(pub(crate) Arc<Catalogue>);
 
 impl Locator for ByCatalogue {
     fn backends_of(&self, account: u64) -> Option<Vec<String>> {
-        Some(self.0.borrow().account_by_id(AccountId(account))?.place.all().cloned().collect())
+        Some(self.0.contents().account_by_id(AccountId(account))?.place.all().cloned().collect())
     }
 
     fn relocation(&self) -> Option<Relocating> {
-        let relocation = self.0.borrow().relocation()?.clone();
+        let relocation = self.0.contents().relocation()?.clone();
         Some(Relocating { from: relocation.from, to: relocation.to })
+    }
+
+    fn database_of(&self, backend: &str) -> Option<Database> {
+        let database = self.0.contents().service.as_ref()?.databases.get(backend)?.clone();
+        Some(Database { id: database.id, address: database.address })
+    }
+
+    fn record<'a>(
+        &'a self,
+        backend: &'a str,
+        database: Database,
+        replaces: bool,
+    ) -> BoxFuture<'a, Result<(), StartError>> {
+        let database = place::Database { id: database.id, address: database.address };
+        let plan = move |contents: &Contents| {
+            let missing = || CatalogueError::Unavailable("it is being created".to_owned());
+            let mut service = Service::clone(contents.service.as_ref().ok_or_else(missing)?);
+            let is_new = service.databases.insert(backend.to_owned(), database.clone()).is_none();
+            Ok((Vec::from_iter((is_new || replaces).then_some(Change::Service(service))), ()))
+        };
+        self.0.change::<_, CatalogueError>(plan).map_err(StartError::part).boxed()
     }
 }
 

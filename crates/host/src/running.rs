@@ -97,7 +97,7 @@ impl Running {
             incoming_links,
         });
         links.attach(&host);
-        site.backends().locate_by(Box::new(ByCatalogue(host.catalogue().subscribe())));
+        site.backends().locate_by(Box::new(ByCatalogue(Arc::clone(&host.context().catalogue))));
         let door = ClientDoor::new(host.clone(), &settings, files, clients);
 
         Ok(Self {
@@ -140,7 +140,12 @@ impl Running {
             (Arc::clone(&self.peer_port), self.links.clone(), self.host.clone());
         background.spawn(async move { port.serve(&links, &host).await });
         let site = Arc::clone(&self.site);
-        background.spawn(async move { match site.backends().keep_checking().await {} });
+        let mut origin = self.origin.subscribe();
+        background.spawn(async move {
+            // A check needs the service's record.
+            drop(origin.wait_for(Option::is_some).await);
+            match site.backends().keep_checking().await {}
+        });
 
         let mut refusal = None;
         let stop = async {

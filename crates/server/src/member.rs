@@ -98,8 +98,6 @@ pub(crate) struct Extras {
     /// Its archive. The accounts of a host go by that of the catalogue.
     pub(crate) binding: Option<backup::Binding>,
     pub(crate) lock: Option<DirectoryLock>,
-    /// Its services hold these.
-    pub(crate) moves: std::sync::Weak<crate::start::moves::Moves>,
     /// Has the listeners, and answers probes until the member runs.
     pub(crate) lobby: Option<Lobby>,
     pub(crate) further: Further,

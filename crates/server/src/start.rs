@@ -253,7 +253,8 @@ async fn assemble(
         dialer: Dialer::new(peer_credentials),
         committer: Committer::Own(commit_thread),
     };
-    let mut member = assembly.finish(&|what| lobby.waits_for(what), Box::new(on_recovery)).await?;
+    let (mut member, _) =
+        assembly.finish(&|what| lobby.waits_for(what), Box::new(on_recovery)).await?;
     let taken_over = listen::taken_over(config, client_credentials.as_ref(), member.engine())?;
     member.extras.further.late = taken_over;
     Ok(member)

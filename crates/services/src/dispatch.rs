@@ -236,7 +236,8 @@ impl Services {
     }
 
     /// Returns true if the gateway refuses this peer as etcd's does, because its certificate names
-    /// a user. An account's certificate also selects the account, so there the name is just ignored.
+    /// a user. An account's certificate also selects the account, so there the name is just
+    /// ignored.
     pub fn gateway_refuses(&self, peer: &Peer) -> bool {
         self.audience.sees_host() && authorize::authenticates_by_certificate(self, peer)
     }

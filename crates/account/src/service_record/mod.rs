@@ -20,7 +20,7 @@ use crate::id::AccountId;
 use crate::place::{self, DEFAULT};
 use crate::record::{Account, Phase};
 
-/// The days that a record has, today included. An older day's tally is added to its month's.
+/// The days that a record has, today included.
 pub const DAYS: usize = 35;
 /// The months that it has, the present one included.
 pub const MONTHS: usize = 13;
@@ -37,20 +37,18 @@ pub fn uptime_key(backend: &str) -> String {
     format!("uptime/{backend}/")
 }
 
-/// The first moment that a record still has `now`.
-#[must_use]
-pub fn horizon(now: u64) -> u64 {
-    Period::month(now).backwards().take(MONTHS).last().map_or(0, |month| month.start)
-}
+/// Adds all days but the last [`DAYS`] to their months, and forgets all months but the last
+/// [`MONTHS`]. It goes by their number, so that a wrong clock cannot erase a record.
+pub fn fold(tallies: &mut BTreeMap<Period, Tally>) {
+    let days = tallies.keys().rev().filter(|period| period.is_day());
+    for day in Vec::from_iter(days.skip(DAYS).copied()) {
+        let tally = tallies.remove(&day).unwrap_or_default();
+        tallies.entry(Period::month(day.start)).or_default().add(&tally);
+    }
 
-/// Adds the days that have become too old to their months, and forgets the oldest months.
-pub fn fold(tallies: &mut BTreeMap<Period, Tally>, now: u64) {
-    let first_day = Period::day(now).backwards().take(DAYS).last().map_or(0, |day| day.start);
-    for (period, tally) in std::mem::take(tallies) {
-        let period = if period.start < first_day { Period::month(period.start) } else { period };
-        if period.start >= horizon(now) {
-            tallies.entry(period).or_default().add(&tally);
-        }
+    let months = tallies.keys().rev().filter(|period| !period.is_day());
+    for month in Vec::from_iter(months.skip(MONTHS).copied()) {
+        tallies.remove(&month);
     }
 }
 
@@ -149,7 +147,8 @@ mod tests {
         account.place.stays =
             vec![Stay { backend: DEFAULT.into(), until: (midnight + 5 * HOUR) / 1000 }];
 
-        // No host ran around midnight. Each backend has also failed while the other had the account.
+        // No host ran around midnight. Each backend has also failed while the other had the
+        // account.
         let uptime = |backend: &str| {
             let own = if backend == DEFAULT { hours(6, 7) } else { hours(3, 4) };
             let around_midnight = Spans::of(midnight - HOUR, midnight + HOUR);
@@ -169,11 +168,13 @@ mod tests {
 
     #[test]
     fn old_days_go_into_their_month_and_old_months_go() {
-        let stored = ["2026-01", "2026-02", "2027-01", "2027-01-06", "2027-01-07"];
-        let mut tallies = BTreeMap::from(stored.map(|text| (period(text), with_requests(1))));
-        fold(&mut tallies, period("2027-02-10").start);
+        let days = period("2027-02-10").backwards().take(DAYS + 2);
+        let months = period("2027-01").backwards().take(MONTHS + 1);
+        let mut tallies = days.chain(months).map(|period| (period, with_requests(1))).collect();
+        fold(&mut tallies);
 
-        let left = tallies.iter().map(|(period, tally)| format!("{period} {}", tally.requests));
-        assert_eq!(Vec::from_iter(left), ["2026-02 1", "2027-01 2", "2027-01-07 1"]);
+        let requests = |text| tallies.get(&period(text)).map(|tally| tally.requests);
+        let left = ["2025-12", "2026-01", "2027-01", "2027-01-06", "2027-01-07"].map(requests);
+        assert_eq!(left, [None, Some(1), Some(3), None, Some(1)]);
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use account::place::{self, Rooms};
+use account::allotment::Rooms;
+use account::place;
 use account::{Account, AccountId, Change, Clients, Contents, Document, Name, Phase, trust};
 use host::CatalogueError;
 use host::life::guests;

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use account::place::{self, NEXT};
-use account::{AccountId, Contents, Phase, placement};
+use account::place::NEXT;
+use account::{AccountId, Contents, Phase, allotment, placement};
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
 use host::life::moves;
+use host::life::records::check_backend;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use server::hosted::StoreName;
@@ -37,7 +38,7 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
     let mut moves = Vec::from_iter(out_of_reach(&contents));
 
     let addresses = api.site.backends().addresses();
-    let occupancy = place::occupancy(&contents);
+    let occupancy = allotment::occupancy(&contents);
     let names: BTreeSet<&str> =
         addresses.keys().map(String::as_str).chain(occupancy.keys().copied()).collect();
     let describe = |name: &str| {
@@ -69,14 +70,14 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
     let relocation = contents.relocation().map(|relocation| RelocationView {
         to: relocation.to.split('?').next().unwrap_or_default().to_owned(),
         moved: contents.accounts().filter(|account| account.place.backend == NEXT).count() as u64,
-        remaining: place::awaited(&contents).count() as u64,
+        remaining: allotment::awaited(&contents).count() as u64,
     });
     Ok(Reply::json(&BackendList { backends, relocation, moves, warnings }))
 }
 
 /// The accounts for which a relocation waits, and which no host can try to move.
 fn out_of_reach(contents: &Contents) -> impl Iterator<Item = MoveView> {
-    let awaited = place::awaited(contents).filter(|_| contents.relocation().is_some());
+    let awaited = allotment::awaited(contents).filter(|_| contents.relocation().is_some());
     awaited.filter_map(|account| {
         let obstacle = match account.phase {
             Phase::Filling => {
@@ -113,6 +114,20 @@ pub(crate) async fn of_host(call: Call) -> Result<Reply, ApiError> {
         moves.push(MoveView { account, done_bytes, total_bytes, obstacle: report.obstacle });
     }
     Ok(Reply::json(&OfHost { outages: api.site.backends().outages(), moves }))
+}
+
+/// `POST /v1/backends/{name}/adopt`
+pub(crate) async fn adopt(call: Call) -> Result<Reply, ApiError> {
+    let (api, backend) = (&call.api, call.name());
+    // A host with the former address would go on serving the accounts that it has loaded.
+    check_backend(&api.life, &*api.fresh().await?, backend)?;
+    let adopted = timeout(PREPARE_TIMEOUT, api.site.backends().adopt(backend)).await;
+    let late =
+        |_| ApiError::unavailable(format!("{backend} has not answered within {PREPARE_TIMEOUT:?}"));
+    adopted.map_err(late)?.map_err(|why| ApiError::conflict(why.to_string()))?;
+
+    tracing::warn!(backend, by = %call.caller, "gave a backend another database");
+    list(call).await
 }
 
 /// `POST /v1/move`

@@ -3,4 +3,4 @@
 mod handlers;
 pub mod model;
 
-pub(crate) use self::handlers::{list, of_host, prepare, relocate};
+pub(crate) use self::handlers::{adopt, list, of_host, prepare, relocate};

@@ -259,8 +259,8 @@ fn in_file(field: &Field<'_>, files: Files<'_>, read_pem: ReadPem) -> Read<Strin
 }
 
 /// The certificates of a file in PEM, without anything else that it has.
-pub fn certificates_in(path: &Path) -> Result<String, String> {
-    read_file(path, certificates::bundle)
+pub fn certificates_in(path: &Path) -> Result<String, DocumentError> {
+    read_file(path, certificates::bundle).map_err(|why| DocumentError::at(0, why))
 }
 
 fn read_file(path: &Path, read_pem: ReadPem) -> Result<String, String> {

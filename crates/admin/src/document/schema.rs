@@ -30,8 +30,8 @@ impl JsonSchema for Written {
 
         json_schema!({
             "description": "What an operator declares. In an answer, every field is filled in, \
-                except clients.of, clients.passwords, memory, backend and protected if they are not set, and \
-                clients.unrestricted.",
+                except clients.of, clients.passwords, memory, backend and protected if they are \
+                not set, and clients.unrestricted.",
             "type": "object",
             "additionalProperties": false,
             "required": ["name"],

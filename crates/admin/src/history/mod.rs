@@ -1,9 +1,9 @@
 //! The handlers that roll an account back, branch it, restore it, and take it in or out as a
 //! snapshot.
 //!
-//! Each of the first three is one request that answers when the work is done, and runs to its end even if
-//! the client leaves. The host that gets it passes it on to the account's first host, which has its
-//! member and its folder. The work itself is in `host::life::history`.
+//! Each of the first three is one request that answers when the work is done, and runs to its end
+//! even if the client leaves. The host that gets it passes it on to the account's first host, which
+//! has its member and its folder. The work itself is in `host::life::history`.
 
 mod branch;
 mod common;

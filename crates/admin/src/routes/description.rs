@@ -101,8 +101,8 @@ fn description() -> Value {
             "version": "that of the program",
             "description": "Manages the accounts and hosts of a service. Every host serves the \
                 same API. POST and PUT need the header \"Content-Type: application/json\", also \
-                without a body, unless they take a file. Requests from browsers are refused. Later releases may add fields \
-                to answers.",
+                without a body, unless they take a file. Requests from browsers are refused. \
+                Later releases may add fields to answers.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "http://127.0.0.1:2383" }],

@@ -4,7 +4,8 @@
 //! some work on its store. `records` and `guests` say which record may be made. `history` rolls an
 //! account back, branches it and restores it. `deletion` deletes it, and `erasure` removes it when
 //! its retention has passed. `upkeep` and `missing` look after one that no client loads, and
-//! `moves` takes it to another backend. They all leave the journal, the archive and the folders to `store`.
+//! `moves` takes it to another backend. They all leave the journal, the archive and the folders to
+//! `store`.
 //!
 //! [`Life`] is what they share on one host. Its tables `agenda`, `jobs` and `obstacles` tell the
 //! admin API what is under way.

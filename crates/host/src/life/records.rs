@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use account::place::{self, Rooms};
+use account::allotment::Rooms;
+use account::place;
 use account::{
     Account, AccountId, AccountKey, Contents, Document, KeyPair, Name, Phase, authority,
 };

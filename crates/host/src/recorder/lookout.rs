@@ -33,10 +33,16 @@ impl Lookout {
         };
 
         for entry in context.residents.all() {
-            if has_failed(&contents, &entry) {
-                note(entry.id, None);
-            } else if let Some(slot) = waits_at(&entry) {
-                note(entry.id, Some(slot));
+            // The trouble of one copy among several is an outage only for its clients.
+            let is_felt = || {
+                let account = contents.account_by_id(entry.id);
+                *entry.clients.borrow() > 0
+                    || account.is_some_and(|it| placement::hosts(&contents, it).len() == 1)
+            };
+            let has_failed = matches!(*entry.state.borrow(), ResidentState::Failed(_));
+            let slot = waits_at(&entry);
+            if (has_failed || slot.is_some()) && is_felt() {
+                note(entry.id, slot);
             }
             note_backup_age(context, &entry);
         }
@@ -53,17 +59,9 @@ impl Lookout {
     }
 }
 
-/// The failure of one copy among several is no outage.
-fn has_failed(contents: &Contents, entry: &Entry) -> bool {
-    matches!(*entry.state.borrow(), ResidentState::Failed(_))
-        && contents
-            .account_by_id(entry.id)
-            .is_some_and(|it| placement::hosts(contents, it).len() == 1)
-}
-
-/// The newest slot of a member that has clients, and is waiting for its journal or a leader.
+/// The newest slot of a member that is waiting for its journal or a leader.
 fn waits_at(entry: &Entry) -> Option<Slot> {
-    let door = entry.open_door().filter(|_| *entry.clients.borrow() > 0)?;
+    let door = entry.open_door()?;
     let status = door.services().engine.status();
     (status.pending > 0 || status.leader.0 == 0 || status.journal_is_full).then_some(status.applied)
 }
@@ -95,7 +93,9 @@ fn note_crashes(context: &Context, before: &Contents, contents: &Contents) {
         let Some(since) = context.neighbours.last_answer(host).filter(|_| ran) else { continue };
 
         for account in contents.accounts().filter(|account| account.phase == Phase::Active) {
-            let is_only_on = |contents: &Contents, name: &str| matches!(placement::hosts(contents, account)[..], [only] if only.name == name);
+            let is_only_on = |contents: &Contents, name: &str| {
+                placement::hosts(contents, account).iter().map(|host| &*host.name).eq([name])
+            };
             if is_only_on(before, &host.name) && is_only_on(contents, context.name()) {
                 context.witness.note_outage(
                     account.id,

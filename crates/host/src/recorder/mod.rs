@@ -176,12 +176,12 @@ impl Recorder {
     fn lacks_uptime(&self, age: Duration) -> bool {
         let mut is_lacking = false;
         for (backend, own) in self.uptime.lock().iter_mut() {
-            let Some(start) = own.start() else { continue };
-            let stored = stored::uptime(self.host.catalogue(), backend, start);
+            let (Some(start), Some(end)) = (own.start(), own.end()) else { continue };
+            // What a host with a fast clock has written ahead leaves no gap yet.
+            let stored = stored::uptime(self.host.catalogue(), backend, start).within(start, end);
             *own = own.without(&stored);
             is_lacking |= own.start().is_some_and(|start| {
-                Some(start) < stored.end()
-                    || Duration::from_millis(now_ms().saturating_sub(start)) >= age
+                Some(start) < stored.end() || Duration::from_millis(end - start) >= age
             });
         }
         is_lacking
@@ -190,7 +190,7 @@ impl Recorder {
     /// Adds all that this host has seen to the catalogue.
     pub(crate) async fn write(&self) -> Result<(), CatalogueError> {
         self.collect();
-        let now = self.note_uptime(None);
+        self.note_uptime(None);
         let catalogue = self.host.catalogue();
         loop {
             let mut taken = Tallies::new();
@@ -204,11 +204,11 @@ impl Recorder {
 
                 let mut changes = Vec::new();
                 for (backend, own) in self.uptime.lock().iter() {
-                    changes.extend(stored::add_uptime(catalogue, backend, own, now));
+                    changes.extend(stored::add_uptime(catalogue, backend, own));
                 }
                 for (id, days) in &taken {
                     if contents.account_by_id(*id).is_some() && !contents.is_erased(*id) {
-                        changes.extend(stored::add_tallies(catalogue, *id, days, now));
+                        changes.extend(stored::add_tallies(catalogue, *id, days));
                     }
                 }
                 Ok((changes, ()))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use account::service_record::{Period, Spans, Tally, fold, horizon, tallies_key, uptime_key};
+use account::service_record::{MONTHS, Period, Spans, Tally, fold, tallies_key, uptime_key};
 use account::{AccountId, Change};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,6 +11,8 @@ use crate::catalogue::Catalogue;
 
 /// The most spans of uptime that one day tells apart.
 const MAX_SPANS: usize = 256;
+/// The days of uptime that the months of a record need.
+const MAX_DAYS: usize = 31 * MONTHS;
 
 pub(super) fn tallies(catalogue: &Catalogue, id: AccountId) -> BTreeMap<Period, Tally> {
     read(catalogue, &tallies_key(id), 0)
@@ -28,22 +30,16 @@ pub(super) fn add_tallies(
     catalogue: &Catalogue,
     id: AccountId,
     new: &BTreeMap<Period, Tally>,
-    now: u64,
 ) -> Vec<Change> {
     let before = tallies(catalogue, id);
     let mut after = before.clone();
     new.iter().for_each(|(day, tally)| after.entry(*day).or_default().add(tally));
-    fold(&mut after, now);
+    fold(&mut after);
     changes(&tallies_key(id), &before, &after)
 }
 
 /// The changes that add `new` to the uptime of a backend.
-pub(super) fn add_uptime(
-    catalogue: &Catalogue,
-    backend: &str,
-    new: &Spans,
-    now: u64,
-) -> Vec<Change> {
+pub(super) fn add_uptime(catalogue: &Catalogue, backend: &str, new: &Spans) -> Vec<Change> {
     let before: BTreeMap<Period, Spans> = read(catalogue, &uptime_key(backend), 0);
     let mut after = before.clone();
     for (day, part) in by_day(new) {
@@ -52,10 +48,8 @@ pub(super) fn add_uptime(
         spans.limit(MAX_SPANS);
     }
 
-    // The last day before the horizon stays, because it shows that a record was kept by then.
-    let expired = Vec::from_iter(after.keys().copied().filter(|day| day.end <= horizon(now)));
-    for day in expired.iter().rev().skip(1) {
-        after.remove(day);
+    while after.len() > MAX_DAYS {
+        after.pop_first();
     }
     changes(&uptime_key(backend), &before, &after)
 }

@@ -124,7 +124,12 @@ async fn a_wrong_request_is_refused_and_changes_nothing() {
         ("POST /v1/apply", json!([sharing("a"), sharing("b")]), 409, "a and b both trust"),
         ("POST /v1/apply", json!({ "name": "a", "clients": { "ca": hosts_ca } }), 409, "hosts"),
         ("POST /v1/apply", json!({ "name": "a", "clients": { "ca_file": "x" } }), 400, "no files"),
-        ("POST /v1/accounts/shop/credentials", json!({ "user": "", "rotate": true }), 400, "user"),
+        (
+            "POST /v1/accounts/shop/credentials",
+            json!({ "user": "a\n", "rotate": true }),
+            400,
+            "user",
+        ),
         ("POST /v1/accounts/shop/credentials", json!({ "valid_for": "0" }), 400, "above 0"),
         ("POST /v1/accounts/shop/revoke", json!({ "issued": "old" }), 409, "in no rotation"),
         ("DELETE /v1/accounts/other", Value::Null, 404, "no account other"),

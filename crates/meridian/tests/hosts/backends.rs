@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::commands::{refuses, says};
+use super::diagnosis::fetch;
 use super::support::{Host, REGION, Setup, get};
 use super::writer::Writer;
 use crate::flags::bucket::Bucket;
-use crate::process::running::run;
+use crate::process::running::Process;
 use crate::support::{eventually, soon};
 
 /// The backends `default`, `east` and `west`.
@@ -55,7 +56,9 @@ async fn arrived(host: &Host, name: &str, backend: &str) -> String {
 async fn a_new_account_goes_where_it_says_or_where_there_is_room() {
     let backends = Backends::start(", capacity: 40MiB", "").await;
     let host = backends.host("one", &[]);
-    let documents = json!([{ "name": "a" }, { "name": "b" }, { "name": "c" }, { "name": "d", "backend": "west" }]);
+    let documents = json!([
+        { "name": "a" }, { "name": "b" }, { "name": "c" }, { "name": "d", "backend": "west" },
+    ]);
     host.call("POST", "/v1/apply", documents).await;
 
     for (name, backend, bucket) in
@@ -155,7 +158,7 @@ async fn the_outage_of_a_backend_stops_only_its_accounts_even_if_it_has_the_cata
         bucket.set_silent(true);
         for host in &hosts {
             host.process.says(&["a backend is unavailable", backend]);
-            assert_eq!(host.call("GET", "/readyz", Value::Null).await, "ok\n");
+            assert!(fetch(host.setup.admin, "/readyz").await.ends_with("ok\n"));
             for (name, credentials) in accounts.iter().filter(|(name, _)| *name != away) {
                 let mut client = host.connect(credentials).await;
                 soon(client.put("during", backend)).await;
@@ -189,9 +192,44 @@ async fn a_copy_of_the_catalogue_does_not_get_the_backends_of_the_original() {
     let elsewhere = Bucket::start().await;
     let copy = Setup::new(&[&elsewhere.journal_flag(), &backends.flag()]);
     let home = format!("s3://bucket/log?endpoint=http://{}", backends.buckets[0].address());
-    run(copy.command()).said(1, &["belongs to the service whose catalogue is at", &home]);
+    // If the backend answers too late to refuse the start, the same words are those of its outage.
+    let refused = Process::spawn(copy.command(), copy.client);
+    refused.says(&["belongs to the service whose catalogue is at", &home]);
+    drop(refused);
 
     let replaces = format!(", replaces: '{home}'");
     backends.declare(&replaces, &replaces);
     copy.start();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backend_takes_no_other_database_until_the_operator_says_so() {
+    let backends = Backends::start("", "").await;
+    let [_, east, west] = &backends.buckets;
+    let host = backends.host("one", &[]);
+    for name in ["east", "west"] {
+        let account = host.declare(json!({ "name": name, "backend": name })).await;
+        host.connect(&account).await.put("key", name).await;
+    }
+    let restart = |host: Host, in_east: String, in_west: String| {
+        let text = format!("east: {{journal: '{in_east}'}}\nwest: {{journal: '{in_west}'}}");
+        fs::write(backends.folder.path().join("backends.yaml"), text).unwrap();
+        let host = host.stop("TERM").start();
+        host.process
+            .says(&["is not the database of the backend east, which was at s3://bucket/east"]);
+        host
+    };
+
+    let host = restart(host, west.journal("west"), east.journal("east"));
+    refuses(&host, "host backends --adopt east", "leads to the database of the backend west");
+
+    let host = restart(host, east.journal("typo"), west.journal("west"));
+    let new = host.declare(json!({ "name": "new", "backend": "east" })).await;
+    let first_put = async { host.connect(&new).await.put("key", "value").await };
+    let adoption = async {
+        let new = host.until("new", |new| new["state"] == "waiting").await;
+        assert_eq!(east.keys_with(new["id"].as_str().unwrap()), [""; 0]);
+        says(&host, "host backends --adopt east", "east     up");
+    };
+    tokio::join!(first_put, adoption);
 }

@@ -36,7 +36,7 @@ pub(super) fn says(host: &Host, line: &str, code: i32, words: &str) {
 }
 
 /// The whole response to a `GET`.
-async fn fetch(address: SocketAddr, path: &str) -> String {
+pub(super) async fn fetch(address: SocketAddr, path: &str) -> String {
     let mut stream = soon(async {
         loop {
             match TcpStream::connect(address).await {

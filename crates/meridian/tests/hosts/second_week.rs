@@ -285,7 +285,8 @@ async fn an_account_goes_to_another_service_while_its_host_goes_on() {
         says(host, "account credentials shop --out shop", "Wrote");
         let folder = host.setup.dir.path().join("shop").display().to_string();
         flags += &format!(
-            " {prefix}cacert={folder}/ca.crt {prefix}cert={folder}/client.crt {prefix}key={folder}/client.key"
+            " {prefix}cacert={folder}/ca.crt {prefix}cert={folder}/client.crt \
+             {prefix}key={folder}/client.key"
         );
     }
     old.connect(&read_credentials(&old, "shop")).await.put("key", "value").await;

@@ -260,8 +260,9 @@ fn trusting(
     versions: &[&'static SupportedProtocolVersion],
 ) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let mut roots = RootCertStore::empty();
-    let trusted = CertificateDer::from_pem_slice(trusted.as_bytes()).expect("a CA");
-    roots.add(trusted).expect("a CA");
+    for authority in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
+        roots.add(authority.expect("PEM")).expect("a CA");
+    }
     ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_protocol_versions(versions)
         .expect("versions")

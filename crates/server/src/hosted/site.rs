@@ -224,9 +224,9 @@ impl Site {
         }
 
         let mut config = after_moves(&listed)?;
-        let member = loop {
+        let (member, its_moves) = loop {
             let error = match self.assemble_in_folder(tenant, &config).await {
-                Ok(member) => break member,
+                Ok(assembled) => break assembled,
                 Err(error) => error,
             };
             match after_moves(&listed) {
@@ -238,9 +238,9 @@ impl Site {
 
         let mut moves = self.0.moves.lock();
         moves.retain(|_, moves| moves.strong_count() > 0);
-        moves.insert(tenant.store, Weak::clone(&member.extras.moves));
+        moves.insert(tenant.store, Weak::clone(&its_moves));
         if tenant.store == StoreName::Catalogue {
-            self.0.backends.follow(Weak::clone(&member.extras.moves));
+            self.0.backends.follow(its_moves);
         }
         Ok(member)
     }
@@ -249,7 +249,7 @@ impl Site {
         &self,
         tenant: &Tenant,
         config: &Config,
-    ) -> Result<Member, MemberError> {
+    ) -> Result<(Member, Weak<Moves>), MemberError> {
         let keys = &tenant.keys.encryption(self.service_keys())?;
         let authentication = Authentication {
             tokens: Tokens::open(&config.auth_token).map_err(StartError::part)?,

@@ -1,7 +1,7 @@
 //! Puts journal, engine and services together in an open data directory. These steps are the same
 //! for a single server and for each member of a host.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use audit::AuditLog;
 use backup::Clearance;
@@ -48,13 +48,13 @@ pub(crate) struct Assembly<'a> {
 
 impl Assembly<'_> {
     /// Opens the journal and the engine. `on_recovery` is called before the checkpoint is loaded,
-    /// which blocks the calling thread.
+    /// which blocks the calling thread. The member's services hold its moves.
     #[boxed]
     pub(crate) async fn finish(
         self,
         waits_for: Progress<'_>,
         on_recovery: Box<dyn FnOnce() + Send + '_>,
-    ) -> Result<Member, MemberError> {
+    ) -> Result<(Member, Weak<Moves>), MemberError> {
         let Self { keys, dialer, directory, clearance, .. } = self;
         let Directory { config, hosting, .. } = directory;
         let is_account = hosting.is_some_and(|hosting| hosting.is_account);
@@ -123,7 +123,7 @@ impl Assembly<'_> {
         };
         let services = services.with_examiner(examiner);
         let moves = Moves::start(movable, dialer, &services, &mut member);
-        member.extras.moves = Arc::downgrade(&moves);
+        let weak_moves = Arc::downgrade(&moves);
         let services = services.with_mover(Some(moves));
         let dashboard = Dashboard::new(config, &services.for_audience(audience), encryption);
         member.serving.dashboard = Some(Arc::clone(&dashboard));
@@ -140,7 +140,7 @@ impl Assembly<'_> {
                 metrics.usage.sample(&engine).await;
             }
         });
-        Ok(member)
+        Ok((member, weak_moves))
     }
 }
 

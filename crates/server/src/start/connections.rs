@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use postgres_journal::Pool;
 use tokio::sync::OnceCell;
 
-use super::{StartError, postgres};
+use super::StartError;
 
 /// The way to one backend.
 #[derive(Clone)]
@@ -78,7 +78,10 @@ async fn connect(place: &JournalPlace, config: &Config) -> Result<Connected, Sta
     Ok(match place {
         JournalPlace::File => Connected::None,
         JournalPlace::Postgres(address) => {
-            Connected::Postgres(postgres::pool(config, address).await?)
+            let unsafe_no_fsync = config.flags.unsafe_no_fsync;
+            let options = postgres_journal::Options { unsafe_no_fsync, ..Default::default() };
+            let pool = Pool::open((**address).clone(), options).await;
+            Connected::Postgres(pool.map_err(|why| StartError::of_journal(address, why))?)
         }
         JournalPlace::Cosmos(address) => {
             let opened = CosmosClient::open(address, &cosmos_journal::Options::default()).await;

@@ -5,22 +5,12 @@ use std::sync::Arc;
 use config::Config;
 use engine::incarnation::Continuation;
 use engine::{Database, Incarnation};
-use postgres_journal::{Address, Lifetime, Pool, PostgresJournal};
+use postgres_journal::{Address, Lifetime, PostgresJournal};
 
 use super::StartError;
 use super::connections::Connected;
 use super::journal::{Context, Opened, objects};
 use crate::backends::Status;
-
-/// Opens the connections that the journals of a host share.
-pub(super) async fn pool(config: &Config, address: &Address) -> Result<Pool, StartError> {
-    let options = postgres_journal::Options {
-        unsafe_no_fsync: config.flags.unsafe_no_fsync,
-        ..postgres_journal::Options::default()
-    };
-    let pool = Pool::open(address.clone(), options).await;
-    pool.map_err(|why| StartError::of_journal(address, why))
-}
 
 pub(super) async fn open(
     config: &Config,

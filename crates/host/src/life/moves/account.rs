@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::place::{self, NEXT, Place};
-use account::{Account, AccountId, Change, Contents};
+use account::place::{NEXT, Place};
+use account::{Account, AccountId, Change, Contents, allotment};
 use server::hosted::StoreName;
 use tokio::time::timeout;
 
@@ -28,7 +28,7 @@ pub(super) async fn go(life: &Life, id: AccountId) -> Result<(), LifeError> {
         let store = StoreName::Account(id.0);
         let Some(account) = record_arrival(life, id).await? else { return Ok(()) };
         let contents = life.host.catalogue().contents();
-        let Some(to) = place::destination(&contents, &account) else { return Ok(()) };
+        let Some(to) = allotment::destination(&contents, &account) else { return Ok(()) };
 
         check_available(life, to)?;
         let target = life.site.backends().reach(to).await?;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use ::account::{Account, AccountId, Contents, Phase, place, placement};
+use ::account::{Account, AccountId, Contents, Phase, allotment, place, placement};
 use boxed::boxed;
 use server::hosted::StoreName;
 use tokio::time::{Instant, timeout};
@@ -71,7 +71,7 @@ impl Schedule {
         });
         for account in contents.accounts() {
             let store = StoreName::Account(account.id.0);
-            if place::destination(contents, account).is_some() {
+            if allotment::destination(contents, account).is_some() {
                 wanted.push(store);
                 if is_responsible(life, contents, account) {
                     self.attempt(life, store, account::go(life, account.id)).await;

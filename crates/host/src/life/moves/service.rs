@@ -3,8 +3,8 @@
 //! From the beginning on, new accounts are made in the target, and the others go there one by one.
 //! The catalogue follows when none is left. Whoever has it then finds all of them beside it.
 
-use account::place::{self, DEFAULT, NEXT, Relocation};
-use account::{Account, Change, Contents, Service};
+use account::place::{DEFAULT, NEXT, Relocation};
+use account::{Account, Change, Contents, Service, allotment};
 use config::backends::JournalAddress;
 use server::hosted::StoreName;
 
@@ -58,7 +58,7 @@ fn plan(
 
     if life.site.backends().default_address().place().to_string() == target.place().to_string() {
         return refuse(
-            "members tell journals apart by bucket and prefix: choose another prefix".to_owned(),
+            "a move needs another name: choose another database, or another prefix".to_owned(),
         );
     }
 
@@ -118,7 +118,7 @@ pub(super) async fn advance(life: &Life, contents: &Contents) -> Result<(), Life
 
     if is_at_source {
         // An account that is created from now on is in the target, so this count only falls.
-        if place::awaited(contents).next().is_none() {
+        if allotment::awaited(contents).next().is_none() {
             let pause_ms = move_store(life, StoreName::Catalogue, &target).await?;
             tracing::info!(to = %target, pause_ms, "moved the catalogue");
         }

@@ -50,7 +50,8 @@ fn lacks_file(folder: &DataDir) -> bool {
 pub(crate) fn describe(site: &Site, store: StoreName) -> String {
     if !site.backends().is_shared(store) {
         return format!(
-            "its store is missing: {} has no journal. Check that the disk of --data-dir is mounted.",
+            "its store is missing: {} has no journal. Check that the disk of --data-dir is \
+             mounted.",
             site.folder(store).display()
         );
     }

@@ -24,8 +24,7 @@ use super::contract::{Sources, Subcommand, UsageError};
 const EXAMPLES: &str = "\
 Examples:
   meridian account create shop
-  meridian account credentials shop --out shop
-  meridian account apply -f accounts.yaml --dry-run";
+  meridian account credentials shop --out shop";
 
 /// Create, change and look at the accounts of a service
 ///

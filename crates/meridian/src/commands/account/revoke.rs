@@ -63,7 +63,12 @@ impl Task for Revoke {
         let revocation = Revocation {
             issued: self.all.then_some(Issued::All).or(self.old.then_some(Issued::Old)),
             serial: self.serial.as_ref().map(Serial::to_string),
-            certificate: self.certificate.as_deref().map(certificates_in).transpose()?,
+            certificate: self
+                .certificate
+                .as_deref()
+                .map(certificates_in)
+                .transpose()
+                .map_err(|why| why.problem)?,
         };
         let request = Request::post(format!("/v1/accounts/{name}/revoke"));
         let view: AccountView = admin.call(request.json(&revocation))?;

@@ -126,5 +126,5 @@ impl Task for SetTask {
 }
 
 fn read_certificates(path: &str) -> Result<Value, String> {
-    admin::document::certificates_in(Path::new(path)).map(Value::from)
+    admin::document::certificates_in(Path::new(path)).map(Value::from).map_err(|why| why.problem)
 }

@@ -3,6 +3,7 @@
 use admin::backends::model::{BackendList, BackendView};
 use admin::{AdminClient, Request};
 use basics::{human_size, without_controls};
+use config::backends::{BackendsError, check_name};
 
 use crate::commands::admin_task::{Task, warn};
 use crate::commands::layout::{BAD, Cell, GOOD, HEADING, Medium, PLAIN, Sheet};
@@ -17,11 +18,22 @@ const HEADINGS: [&str; 6] = ["NAME", "STATE", "ACCOUNTS", "USED", "CAPACITY", "J
 /// that names no backend goes to the one with the most of its CAPACITY left.
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  meridian host backends")]
-pub(super) struct Backends {}
+pub(super) struct Backends {
+    /// Accept another database for this backend, whose accounts then need a restore
+    #[arg(long, value_name = "BACKEND", value_parser = backend_name)]
+    adopt: Option<String>,
+}
+
+fn backend_name(text: &str) -> Result<String, BackendsError> {
+    check_name(text).map(|()| text.to_owned())
+}
 
 impl Task for Backends {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let list: BackendList = admin.call(Request::get("/v1/backends"))?;
+        let list: BackendList = admin.call(match &self.adopt {
+            Some(backend) => Request::post(format!("/v1/backends/{backend}/adopt")),
+            None => Request::get("/v1/backends"),
+        })?;
         warn(console, &list.warnings);
 
         let mut rows = vec![HEADINGS.map(|heading| Cell::new(heading, HEADING))];

@@ -16,7 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   meridian move --to 'postgres://meridian@db/meridian?password_file=/etc/pw'
   meridian move --to file
-  meridian move --admin http://127.0.0.1:2383 --to postgres://meridian@db/meridian";
+  meridian move --admin http://127.0.0.1:2383 --to postgres://meridian@db/main";
 
 /// Move a running store or service to another backend
 ///
@@ -28,8 +28,8 @@ Examples:
 ///
 /// It needs a client certificate, the root user, or a loopback endpoint.
 ///
-/// With --admin, the hosts of a service move each account in its --journal in the same way, and then
-/// the catalogue. They go on if the command or a host is stopped; run it again to follow them.
+/// With --admin, the hosts of a service move each account in its --journal in the same way, and
+/// then the catalogue. They go on if the command or a host is stopped; run it again to follow them.
 ///
 /// Exit code: 0 if the store has moved; 1 if not, or if that is not known; 2 for wrong usage.
 #[derive(clap::Args)]

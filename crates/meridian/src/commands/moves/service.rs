@@ -37,7 +37,8 @@ impl Task for MoveService {
         let default = list.backends.iter().find(|backend| backend.name == DEFAULT);
         let Some(default) = default.filter(|it| it.journal.as_ref() == Some(&to)) else {
             return Err(format!(
-                "the move has ended, and the service is not at {to}: see `meridian host backends{}`",
+                "the move has ended, and the service is not at {to}: see `meridian host \
+                 backends{}`",
                 admin.flags()
             ));
         };

@@ -49,7 +49,8 @@ pub(super) struct MovingMember {
     pub(super) dialer: Mutex<Dialer>,
     /// For the peer service of a member that has started on a file.
     pub(super) known: KnownStore,
-    /// Takes the peer listeners. `None` once the member has them, and for a host's, which needs none.
+    /// Takes the peer listeners. `None` once the member has them, and for a host's, which needs
+    /// none.
     pub(super) listeners: Mutex<Option<mpsc::Sender<Listener>>>,
     /// The last journal to which everything has been adapted.
     pub(super) settled: watch::Sender<JournalPlace>,

@@ -81,7 +81,8 @@ impl Moves {
         self.member.settled.borrow().clone()
     }
 
-    /// Marks `target` as this store's ahead of the move, so that nobody creates another store there.
+    /// Marks `target` as this store's ahead of the move, so that nobody creates another store
+    /// there.
     pub(crate) async fn reserve(&self, target: &JournalAddress) -> Result<(), StartError> {
         let member = &*self.member;
         check_request_limit(&member.config_for(target.place())?)?;

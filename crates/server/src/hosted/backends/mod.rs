@@ -1,9 +1,7 @@
 //! The backends of a service as one host knows them: their addresses, and whether they answer.
-//!
-//! **A named backend belongs to one catalogue.** A copy of the catalogue has the same accounts, and
-//! its hosts may well be given the same file of `--backends`. They would write to the journals of
-//! the original. So each named backend notes the address of its catalogue, which is the one thing
-//! that a copy cannot share, and a host with another address does not use it.
+//! `ownership` decides whether it may use a named one.
+
+mod ownership;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -12,7 +10,7 @@ use std::time::Duration;
 
 use config::Config;
 use config::backends::{Backends as Declared, DEFAULT_BACKEND, JournalAddress};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use journal::file::Footprint;
 use observe::store::StoreMetrics;
 use parking_lot::Mutex;
@@ -22,15 +20,12 @@ use tokio::time::{sleep, timeout};
 
 use super::tenant::{self, StoreName};
 use crate::start::journal::{Context, Opened};
-use crate::start::moves::{self, Moves};
+use crate::start::moves::Moves;
 use crate::start::{self, Clients, Connections, StartError};
 
 /// The target of a move of the whole service, while that is under way.
 pub const NEXT_BACKEND: &str = "(next)";
 
-/// The object that has the address of the catalogue. It is beside a journal without entries, which
-/// is also the one that is asked whether the backend answers.
-const HOME: &str = "service.catalogue";
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -42,6 +37,26 @@ pub trait Locator: Send + Sync {
 
     /// The move of the whole service, if one is under way.
     fn relocation(&self) -> Option<Relocating>;
+
+    /// The database that has the accounts of a named backend, once a host has used it.
+    fn database_of(&self, backend: &str) -> Option<Database>;
+
+    /// Records that database, unless another is recorded and `replaces` is false.
+    fn record<'a>(
+        &'a self,
+        backend: &'a str,
+        database: Database,
+        replaces: bool,
+    ) -> BoxFuture<'a, Result<(), StartError>>;
+}
+
+/// One database or bucket, whatever its address is now.
+#[derive(Clone)]
+pub struct Database {
+    /// A random text, which the database has too.
+    pub id: String,
+    /// Its address when it was recorded.
+    pub address: String,
 }
 
 /// A move of the whole service.
@@ -61,8 +76,9 @@ pub struct Backends {
     default: Mutex<Home>,
     /// Without one, every store is in the default backend.
     locator: OnceLock<Box<dyn Locator>>,
-    /// By the name of a backend, the home to which it was found to belong.
-    confirmed: Mutex<BTreeMap<String, String>>,
+    /// By the name of a backend, the home and the id of the database with which it was last
+    /// checked.
+    confirmed: Mutex<BTreeMap<String, (String, String)>>,
     /// The backends that fail their check, each with the reason.
     outages: watch::Sender<BTreeMap<String, String>>,
 }
@@ -98,17 +114,7 @@ impl Backends {
         };
         backends.connections.to(address.place(), template).await?;
 
-        let look = async |name: &String| {
-            let read = async { backends.read_home(name).await.map(|(_, home)| home) };
-            match timeout(CHECK_TIMEOUT, read).await {
-                Ok(Ok(Some(home))) => backends.check_home(name, &home),
-                _ => Ok(()),
-            }
-        };
-        join_all(backends.declared.named.keys().map(look))
-            .await
-            .into_iter()
-            .collect::<Result<(), _>>()?;
+        backends.refuse_foreign().await?;
         Ok(backends)
     }
 
@@ -209,8 +215,8 @@ impl Backends {
             },
             name => self.declared.named.get(name).map(|it| it.address.clone()).ok_or_else(|| {
                 StartError::Flags(format!(
-                    "this host has no backend {name}: add it to the file of --backends, and restart \
-                     the host. If that database is lost, give the name to an empty one"
+                    "this host has no backend {name}: add it to the file of --backends, and \
+                     restart the host"
                 ))
             }),
         }
@@ -231,50 +237,7 @@ impl Backends {
         )))
     }
 
-    /// The address of a backend that this service may use.
-    ///
-    /// # Errors
-    /// If it is unknown, does not answer the first time, or belongs to another catalogue.
-    pub async fn reach(&self, name: &str) -> Result<JournalAddress, StartError> {
-        let address = self.address(name)?;
-        let home = self.home();
-        let is_confirmed = self.confirmed.lock().get(name) == Some(&home);
-        if is_confirmed || !self.declared.named.contains_key(name) {
-            return Ok(address);
-        }
-
-        let (opened, found) = self.read_home(name).await?;
-        if let Some(found) = found {
-            self.check_home(name, &found)?;
-        }
-        let objects = opened.objects.expect("a shared journal stores objects");
-        moves::write_object(&*objects, HOME, home.clone().into()).await?;
-        self.confirmed.lock().insert(name.to_owned(), home);
-        Ok(address)
-    }
-
-    async fn read_home(&self, name: &str) -> Result<(Opened, Option<String>), StartError> {
-        let opened = self.open_own_journal(&self.address(name)?).await?;
-        let objects = opened.objects.as_deref().expect("a shared journal stores objects");
-        let home = moves::read_object(objects, HOME).await?;
-        Ok((opened, home.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())))
-    }
-
-    fn check_home(&self, name: &str, found: &str) -> Result<(), StartError> {
-        let home = self.home();
-        let is_replaced = self.declared.named[name].replaces.as_deref() == Some(found);
-        let has_moved = self.default.lock().former.iter().any(|former| former == found);
-        if found == home || is_replaced || has_moved {
-            return Ok(());
-        }
-        Err(StartError::Flags(format!(
-            "the backend {name} belongs to the service whose catalogue is at {found}, and this \
-             host's is at {home}: check --journal. A copy of a service needs databases of its own in \
-             the file of --backends. Only if this is that very service, whose catalogue was \
-             recovered or has got another address, add to the backend: replaces: {found:?}"
-        )))
-    }
-
+    /// Opens a journal without entries, by which the backend is asked whether it answers.
     async fn open_own_journal(&self, backend: &JournalAddress) -> Result<Opened, StartError> {
         let mut config = self.template.clone();
         tenant::name_store(&mut config, format!("{}.backend", self.service), backend);

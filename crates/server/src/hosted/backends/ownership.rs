@@ -1,0 +1,182 @@
+//! Binds a named backend and its catalogue to each other.
+//!
+//! **The backend notes the address of the catalogue.** A copy of the catalogue has the same
+//! accounts, and its hosts may well be given the same file of `--backends`. They would write to the
+//! journals of the original. The address is the one thing that a copy cannot share.
+//!
+//! **The catalogue notes an id that is in the backend.** Otherwise a mistyped address would lead to
+//! another database, and the accounts that are made there would be lost when it is corrected.
+
+use std::sync::Arc;
+
+use config::backends::JournalAddress;
+use futures::future::try_join_all;
+use futures::{StreamExt, stream};
+use journal::{JournalError, Objects};
+use tokio::time::timeout;
+
+use super::{Backends, CHECK_TIMEOUT, Database};
+use crate::start::StartError;
+use crate::start::moves::{read_object, write_object};
+
+/// The objects with the address of the catalogue, and with the id of the database.
+const HOME: &str = "service.catalogue";
+const ID: &str = "service.database";
+
+impl Backends {
+    /// The address of a backend that this service may use.
+    ///
+    /// # Errors
+    /// If it is unknown, does not answer the first time, belongs to another catalogue, or is not
+    /// the database that the catalogue has under this name.
+    pub async fn reach(&self, name: &str) -> Result<JournalAddress, StartError> {
+        let address = self.address(name)?;
+        let recorded = self.recorded(name).map(|database| (self.home(), database.id));
+        let is_confirmed =
+            recorded.is_some() && self.confirmed.lock().get(name) == recorded.as_ref();
+        if is_confirmed || !self.declared.named.contains_key(name) {
+            return Ok(address);
+        }
+
+        // A database that is refused must not be bound to this catalogue.
+        let objects = self.objects_of(name).await?;
+        self.check_database(name, read(&*objects, ID).await?.as_deref())?;
+        self.bind(name, &*objects, false).await?;
+        Ok(address)
+    }
+
+    /// Has the catalogue take the database that this host has under `name` in place of the one that
+    /// it has recorded.
+    ///
+    /// # Errors
+    /// If it does not answer, or belongs to another catalogue or to another name.
+    pub async fn adopt(&self, name: &str) -> Result<(), StartError> {
+        if !self.declared.named.contains_key(name) {
+            return Err(StartError::Flags(format!(
+                "{name} is no backend of the file of --backends"
+            )));
+        }
+
+        let objects = self.objects_of(name).await?;
+        let id = read(&*objects, ID).await?;
+        for (other, declared) in &self.declared.named {
+            let has_it = self.recorded(other).is_some_and(|database| Some(database.id) == id);
+            if has_it && declared.address != self.declared.named[name].address {
+                return Err(StartError::Flags(format!(
+                    "the address of {name} leads to the database of the backend {other}: correct \
+                     the file of --backends"
+                )));
+            }
+        }
+        self.bind(name, &*objects, true).await?;
+        self.note(name, None);
+        Ok(())
+    }
+
+    /// Refuses a start with a named backend that answers, and belongs to another catalogue.
+    pub(super) async fn refuse_foreign(&self) -> Result<(), StartError> {
+        let look = async |name: &String| {
+            let home = async { read(&*self.objects_of(name).await?, HOME).await };
+            match timeout(CHECK_TIMEOUT, home).await {
+                Ok(Ok(Some(home))) => self.check_home(name, &home),
+                _ => Ok(()),
+            }
+        };
+        try_join_all(self.declared.named.keys().map(look)).await.map(drop)
+    }
+
+    async fn bind(
+        &self,
+        name: &str,
+        objects: &dyn Objects,
+        replaces: bool,
+    ) -> Result<(), StartError> {
+        let home = self.home();
+        if let Some(found) = read(objects, HOME).await? {
+            self.check_home(name, &found)?;
+        }
+        self.check_home(name, &write(objects, HOME, home.clone()).await?)?;
+
+        let id = match read(objects, ID).await? {
+            Some(id) => id,
+            None => create(objects, ID, format!("{:032x}", rand::random::<u128>())).await?,
+        };
+        let is_recorded = self.recorded(name).is_some_and(|database| database.id == id);
+        if let Some(locator) = self.locator.get().filter(|_| !is_recorded) {
+            let database = Database { id: id.clone(), address: self.address(name)?.to_string() };
+            locator.record(name, database, replaces).await?;
+        }
+
+        self.check_database(name, Some(&id))?;
+        self.confirmed.lock().insert(name.to_owned(), (home, id));
+        Ok(())
+    }
+
+    fn recorded(&self, name: &str) -> Option<Database> {
+        self.locator.get()?.database_of(name)
+    }
+
+    fn check_database(&self, name: &str, id: Option<&str>) -> Result<(), StartError> {
+        let Some(recorded) = self.recorded(name).filter(|it| Some(&*it.id) != id) else {
+            return Ok(());
+        };
+        Err(StartError::Flags(format!(
+            "{} is not the database of the backend {name}, which was at {}: correct the file of \
+             --backends. Only if that database is lost or given up, or if this is a copy of the \
+             service, run `meridian host backends --adopt {name}`",
+            self.address(name)?,
+            recorded.address
+        )))
+    }
+
+    fn check_home(&self, name: &str, found: &str) -> Result<(), StartError> {
+        let home = self.home();
+        let is_replaced = self.declared.named[name].replaces.as_deref() == Some(found);
+        let has_moved = self.default.lock().former.iter().any(|former| former == found);
+        if found == home || is_replaced || has_moved {
+            return Ok(());
+        }
+        Err(StartError::Flags(format!(
+            "the backend {name} belongs to the service whose catalogue is at {found}, and this \
+             host's is at {home}: check --journal. A copy of a service needs databases of its own \
+             in the file of --backends. Only if this is that very service, whose catalogue was \
+             recovered or has got another address, add to the backend: replaces: {found:?}"
+        )))
+    }
+
+    async fn objects_of(&self, name: &str) -> Result<Arc<dyn Objects>, StartError> {
+        let opened = self.open_own_journal(&self.address(name)?).await?;
+        Ok(opened.objects.expect("a shared journal stores objects"))
+    }
+}
+
+async fn read(objects: &dyn Objects, name: &str) -> Result<Option<String>, StartError> {
+    Ok(read_object(objects, name).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Gives an object this content. Returns what it has, which differs if another host has come first.
+async fn write(objects: &dyn Objects, name: &str, text: String) -> Result<String, StartError> {
+    let written = write_object(objects, name, text.clone().into()).await;
+    outcome(objects, name, text, written).await
+}
+
+/// As [`write`], but never replaces a content.
+async fn create(objects: &dyn Objects, name: &str, text: String) -> Result<String, StartError> {
+    let written = objects.put(name, stream::iter([Ok(text.clone().into())]).boxed()).await;
+    outcome(objects, name, text, written).await
+}
+
+async fn outcome(
+    objects: &dyn Objects,
+    name: &str,
+    text: String,
+    written: Result<(), JournalError>,
+) -> Result<String, StartError> {
+    match written {
+        Ok(()) => Ok(text),
+        Err(error @ JournalError::Occupied(_)) => {
+            read(objects, name).await?.ok_or_else(|| error.into())
+        }
+        Err(error) => Err(error.into()),
+    }
+}
