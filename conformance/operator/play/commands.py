@@ -65,7 +65,7 @@ def let_run(process: Process, duration: str) -> None:
 
 def warnings(site: Site) -> set[str]:
     """The checks of doctor that keep the site from being healthy."""
-    target = ["--admin", _admin(site)] if site.is_service else []
+    target = ["--admin", admin(site)] if site.is_service else []
     answer = document(site, ["doctor", *target])
 
     findings = answer.get("findings", [{"check": "not-examined", "severity": "warning"}])
@@ -79,9 +79,9 @@ def _variables(site: Site) -> dict[str, str]:
         "PATH": f"{site.program.path.parent}{os.pathsep}{os.environ['PATH']}",
         "ETCDCTL_ENDPOINTS": ",".join(f"http://127.0.0.1:{node.client_port}" for node in nodes),
         "ETCDCTL_DIAL_TIMEOUT": f"{site.bench.patience.seconds:.0f}s",
-        "MERIDIAN_ADMIN": _admin(site),
+        "MERIDIAN_ADMIN": admin(site),
     }
 
 
-def _admin(site: Site) -> str:
+def admin(site: Site) -> str:
     return f"http://127.0.0.1:{(site.running or site.nodes)[0].admin_port}"

@@ -64,13 +64,16 @@ def _plan(bench: Bench, world: World) -> Site:
 
 
 def _create_account(site: Site, name: str) -> None:
-    folder = site.bench.new_path(name)
     commands.require(commands.run(site, ["account", "create", name]))
+    site.accounts[name] = issue_credentials(site, name)
+    site.ledgers[name] = Ledger(name)
+
+
+def issue_credentials(site: Site, name: str) -> Account:
+    folder = site.bench.new_path(name)
     commands.require(commands.run(site, ["account", "credentials", name, "--out", str(folder)]))
 
     tls = ssl.create_default_context(cafile=folder / "ca.crt")
     tls.load_cert_chain(folder / "client.crt", folder / "client.key")
     identity = commands.document(site, ["account", "show", name])["id"]
-
-    site.accounts[name] = Account(identity, tls, folder)
-    site.ledgers[name] = Ledger(name)
+    return Account(identity, tls, folder)

@@ -183,7 +183,7 @@ class Site:
         words = ["host", "--name", node.name, "--data-dir", str(node.directory)]
         words += ["--listen-client-urls", f"https://127.0.0.1:{node.client_port}"]
         words += ["--listen-admin-urls", f"http://127.0.0.1:{node.admin_port}"]
-        if flags.journal:
+        if flags.journal or node.program is self.bench.tools.program:
             words += ["--listen-peer-urls", f"https://127.0.0.1:{node.peer_port}"]
         if not self.is_busy:
             words += ["--unload-after", "2s"]

@@ -33,6 +33,13 @@ class Stage:
     def is_on_old_release(self) -> bool:
         return self.original.program is not self.bench.tools.program
 
+    @property
+    def is_calm_service(self) -> bool:
+        """True for an upgraded service that has lost nothing, and can write to its archive."""
+        site = self.original
+        can_archive = not site.archive or (site.archive.is_mounted and not self.has_rival)
+        return site.is_service and can_archive and not (site.disaster or self.is_on_old_release)
+
     def start(self, nodes: list[Node] | None = None) -> None:
         if self.original.disaster:
             self.discard_rival()

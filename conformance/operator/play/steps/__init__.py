@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from ..failure import SetupError
 from ..stage import Stage
 from . import (
+    accounts,
     archives,
     audit,
     beside,
@@ -27,6 +28,7 @@ MODULES = [
     mistakes,
     beside,
     moves,
+    accounts,
     history,
     prefixes,
     dry_runs,

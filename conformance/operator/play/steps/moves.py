@@ -60,6 +60,37 @@ def move_choices(stage: Stage) -> list[str]:
     return targets * len(commands.INTERRUPTIONS) + killed + contested
 
 
+def move_service(stage: Stage, words: list[str]) -> None:
+    """`move service [killed TIME]` ends as the manual does, with the new --journal on each host."""
+    site = stage.original
+    stage.start()
+    target = stage.bench.new_database()
+    command = ["move", "--admin", commands.admin(site), "--to", stage.bench.postgres.url(target)]
+
+    if words:
+        with clients.traffic(site):
+            process = commands.spawn(site, command)
+            commands.let_run(process, words[1])
+            site.kill()
+            process.kill()
+        stage.start()
+
+    clients.verify_all(site)
+    with clients.traffic(site):
+        commands.require(commands.run(site, command))
+    if site.unanswered:
+        raise ViolationError(Invariant.WORKS, "a request has failed in the move of the service")
+
+    site.database = site.journal_flag = target
+    site.generation += 1
+    for store in site.ledgers:
+        clients.write(site, store)
+
+
+def move_service_choices(stage: Stage) -> list[str]:
+    return only_if(stage.is_calm_service, *[""] * 3, *commands.INTERRUPTIONS)
+
+
 def update_flag(stage: Stage, _: list[str]) -> None:
     stage.original.journal_flag = stage.original.database
 
@@ -168,6 +199,7 @@ def _if_flag_is_outdated(stage: Stage) -> list[str]:
 
 ACTIONS = [
     Action("move", move, move_choices, 4, is_safe_on_old_release=True),
+    Action("move service", move_service, move_service_choices, 4),
     Action("update flag", update_flag, _if_flag_is_outdated, 4),
     Action("rename database", rename_database, rename_choices, 2),
     Action("revert", revert, revert_choices, 4),
