@@ -53,16 +53,21 @@ func (p *pauses) during(ctx context.Context, step func()) time.Duration {
 	p.mu.Unlock()
 
 	step()
+	p.awaitWrite(ctx)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.longest
+}
+
+// awaitWrite waits until the client has written after a calm.
+func (p *pauses) awaitWrite(ctx context.Context) {
 	end := time.Now().Add(calm)
 	must.Do(process.Await(ctx, requestLimit, "writes to go on", func(context.Context) (bool, string) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.last.After(end), ""
 	}))
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.longest
 }
 
 // moved is what a client has seen of some moves.

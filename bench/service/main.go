@@ -27,6 +27,7 @@ type bench struct {
 	lasts time.Duration
 	// The sizes of the parts.
 	moves, killed, changes, open, busy, creations, planes int
+	hosts, accounts                                       int
 	backends                                              []string
 	// roundTrip is that between the regions.
 	roundTrip time.Duration
@@ -43,6 +44,8 @@ type part struct {
 
 var parts = []part{
 	{"move", (*bench).move},
+	{"backends", (*bench).changeBackends},
+	{"record", (*bench).record},
 	{"kill", (*bench).kill},
 	{"regions", (*bench).regions},
 	{"idle", (*bench).idle},
@@ -51,6 +54,7 @@ var parts = []part{
 	{"kubernetes", (*bench).kubernetes},
 	{"fair", (*bench).fair},
 	{"cost", (*bench).cost},
+	{"scale", (*bench).scale},
 }
 
 // Main is the area accounts-bench. A missed goal is printed, and is no failure.
@@ -67,15 +71,18 @@ func Main(ctx context.Context) error {
 	chosen := flag.String("parts", strings.Join(names, ","), "the parts to measure")
 	backends := flag.String("backends", "file,postgres,cosmos,bucket", "cost: the backends")
 	flag.DurationVar(&b.lasts, "lasts", 10*time.Second, "the length of one measurement")
-	flag.IntVar(&b.moves, "moves", 10, "move: how often the account moves")
+	flag.IntVar(&b.moves, "moves", 10, "move, backends: how often the account moves")
 	flag.IntVar(&b.killed, "killed", 300, "kill: the accounts of the host that dies")
 	flag.IntVar(&b.changes, "changes", 5, "regions: how often the far region is added and removed")
 	flag.DurationVar(&b.roundTrip, "round-trip", 70*time.Millisecond, "regions: the distance of the far region")
 	flag.IntVar(&b.open, "open", 1000, "idle: the open accounts")
 	flag.IntVar(&b.busy, "busy", 100, "commits, cost: the accounts")
-	flag.IntVar(&b.creations, "creations", 11, "create: how many accounts and etcds")
+	flag.IntVar(&b.creations, "creations", 11, "create, scale: how many accounts and etcds")
 	flag.IntVar(&b.planes, "planes", 6, "kubernetes: the API servers")
-	b.binary = options.Parse(map[string]string{"parts": "move,kill,regions,idle,commits,create,fair,cost",
+	flag.IntVar(&b.hosts, "hosts", 12, "scale: the hosts")
+	flag.IntVar(&b.accounts, "accounts", 1000, "scale: the accounts")
+	b.binary = options.Parse(map[string]string{"parts": "move,backends,kill,regions,idle,commits,create,fair,cost,scale",
+		"hosts": "4", "accounts": "100",
 		"backends": "file,postgres,cosmos", "changes": "1",
 		"lasts": "2s", "moves": "2", "killed": "20", "open": "30", "busy": "10", "creations": "3", "planes": "1"}).Meridian
 	b.backends = strings.Split(*backends, ",")

@@ -34,15 +34,15 @@ func (b *bench) tempDir() string {
 	return dir
 }
 
-func (b *bench) startDatabase() *hosts.Database {
-	database := must.Get(hosts.StartDatabase(b.ctx, os.TempDir()))
+func (b *bench) startDatabase(settings ...string) *hosts.Database {
+	database := must.Get(hosts.StartDatabase(b.ctx, os.TempDir(), settings...))
 	b.atEnd(database.Stop)
 	return database
 }
 
 // startService starts so many hosts.
-func (b *bench) startService(journal func(string) string, count int) *hosts.Service {
-	service := must.Get(hosts.Start(b.ctx, hosts.Options{Binary: b.binary, Journal: journal, Dir: os.TempDir()}, count))
+func (b *bench) startService(journal func(string) string, count int, args ...string) *hosts.Service {
+	service := must.Get(hosts.Start(b.ctx, hosts.Options{Binary: b.binary, Journal: journal, Dir: os.TempDir(), Args: args}, count))
 	b.atEnd(service.Remove)
 	return service
 }

@@ -32,6 +32,7 @@ type Document struct {
 	Throughput Throughput `json:"throughput,omitzero"`
 	Regions    []string   `json:"regions,omitzero"`
 	Retention  Retention  `json:"retention,omitzero"`
+	Backend    string     `json:"backend,omitzero"`
 }
 
 // Clients are those that an account trusts beside the ones that the service issues.
@@ -54,6 +55,8 @@ type Retention struct {
 type Status struct {
 	Name, ID  string
 	Placement []string
+	// Backend has its journal.
+	Backend string
 	// Members are by the names of their hosts.
 	Members map[string]Member
 }
@@ -98,6 +101,25 @@ func (a Admin) Ready(ctx context.Context) error {
 // Apply creates or changes an account.
 func (a Admin) Apply(ctx context.Context, document Document) error {
 	return a.call(ctx, http.MethodPut, "/v1/accounts/"+document.Name, document, nil)
+}
+
+// ApplyAll creates or changes many accounts with one request.
+func (a Admin) ApplyAll(ctx context.Context, documents []Document) error {
+	return a.call(ctx, http.MethodPost, "/v1/apply", documents, nil)
+}
+
+// Unavailable is the time in which an account could not be served, by its service record.
+func (a Admin) Unavailable(ctx context.Context, name string) (sum time.Duration, err error) {
+	var record struct {
+		Months []struct {
+			Seconds float64 `json:"unavailable_seconds"`
+		}
+	}
+	err = a.call(ctx, http.MethodGet, "/v1/accounts/"+name+"/record", nil, &record)
+	for _, month := range record.Months {
+		sum += time.Duration(month.Seconds * float64(time.Second))
+	}
+	return sum, err
 }
 
 // Create applies a document, and has the service issue credentials for the account.

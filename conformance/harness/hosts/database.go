@@ -24,12 +24,12 @@ type Database struct {
 // roles are the names of the hosts that a service can have.
 var roles = []string{"h1", "h2", "h3"}
 
-// StartDatabase starts a PostgreSQL with its files below a directory that every user can enter.
-func StartDatabase(ctx context.Context, dir string) (*Database, error) {
+// StartDatabase starts a PostgreSQL with its files below a directory that every user can enter. A setting is NAME=VALUE.
+func StartDatabase(ctx context.Context, dir string, settings ...string) (*Database, error) {
 	d := &Database{dir: dir}
 	err := must.Try(func() {
 		d.port = fmt.Sprint(must.Get(process.FreePorts(1))[0])
-		must.Get(d.script(ctx, "start"))
+		must.Get(d.script(ctx, "start", settings...))
 		d.pool = must.Get(pgxpool.New(ctx, d.Journal("postgres")+"&pool_max_conns=1"))
 		for _, role := range roles {
 			must.Get(d.pool.Exec(ctx, "CREATE ROLE "+role+" LOGIN SUPERUSER"))
@@ -42,8 +42,9 @@ func StartDatabase(ctx context.Context, dir string) (*Database, error) {
 	return d, nil
 }
 
-func (d *Database) script(ctx context.Context, action string) (string, error) {
-	return process.Run(ctx, "env", "POSTGRES_BASE="+d.dir, filepath.Join(options.Root(), "backends", "postgres", "server.sh"), action, d.port)
+func (d *Database) script(ctx context.Context, action string, arguments ...string) (string, error) {
+	script := filepath.Join(options.Root(), "backends", "postgres", "server.sh")
+	return process.Run(ctx, "env", append([]string{"POSTGRES_BASE=" + d.dir, script, action, d.port}, arguments...)...)
 }
 
 // Stop ends it and deletes its files.
@@ -64,6 +65,18 @@ func (d *Database) Journal(host string) string { return JournalAt(d.Address(), h
 // JournalAt is the --journal of a host that reaches the database at another address.
 func JournalAt(address, host string) string {
 	return fmt.Sprintf("postgres://%s@%s/meridian?sslmode=disable", host, address)
+}
+
+// Create makes a further database in the server, and returns its address for any host.
+func (d *Database) Create(ctx context.Context, name string) (string, error) {
+	_, err := d.pool.Exec(ctx, "CREATE DATABASE "+name)
+	return fmt.Sprintf("postgres://postgres@%s/%s?sslmode=disable", d.Address(), name), err
+}
+
+// Connections is the number of connections to the database of that name.
+func (d *Database) Connections(ctx context.Context, name string) (count int, err error) {
+	err = d.pool.QueryRow(ctx, "SELECT count(*) FROM pg_stat_activity WHERE datname = $1", name).Scan(&count)
+	return count, err
 }
 
 // MostConnections is the number of connections of the host that has the most now.

@@ -172,6 +172,11 @@ func (s *Service) Undrain(ctx context.Context, h *Host) error {
 	return s.command(ctx, "host", "undrain", h.Name)
 }
 
+// Move takes the whole service to another journal with the command line, which returns when that is done.
+func (s *Service) Move(ctx context.Context, journal string) error {
+	return s.command(ctx, "move", "--to", journal)
+}
+
 func (s *Service) command(ctx context.Context, words ...string) error {
 	_, err := process.Run(ctx, s.options.Binary, append(words, "--admin", string(s.Admin()))...)
 	return err
