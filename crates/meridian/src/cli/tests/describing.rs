@@ -42,7 +42,10 @@ fn short_help_fits_a_screen_and_its_examples_are_accepted() {
             let call = call.split(['|', '>']).next().unwrap();
             let words = shlex::split(&format!("meridian {call}")).unwrap();
             let read = |_: &_| Ok("name: from-file".to_owned());
-            let invocation = from_process(words.into_iter().map(Into::into), [], read);
+            // `first-start` runs only in a pod.
+            let in_pod = [("KUBERNETES_SERVICE_HOST", "api"), ("KUBERNETES_SERVICE_PORT", "443")];
+            let variables = in_pod.map(|(name, value)| (name.into(), value.into()));
+            let invocation = from_process(words.into_iter().map(Into::into), variables, read);
             let is_accepted = matches!(
                 invocation,
                 Invocation::Run(..) | Invocation::Serve(..) | Invocation::Host(..)
