@@ -15,7 +15,7 @@ CALL = re.compile(rf"(?:^|[|;&(]) *{BEFORE}(?:[\w./-]*/)?meridian(?= |$)([^|;&)]
 FLAG = re.compile(r"(?<![\w-])--[a-z][\w.-]*\w")
 # A flag as help lists it, and not as a description or an example mentions it.
 LISTED = re.compile(r"^ {2,6}(?:-\w, )?(--[a-z][\w.-]*\w)", re.MULTILINE)
-COMMAND = re.compile(r" +([a-z][a-z-]*)(?: +([a-z]+)(?= |$))?")
+COMMAND = re.compile(r" +([a-z][a-z-]*)(?: +([a-z][a-z-]*)(?= |$))?")
 
 
 def check(parts: list[Part], meridian: Path) -> Iterator[Problem]:
