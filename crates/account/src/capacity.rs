@@ -95,7 +95,8 @@ pub fn fits_nowhere(contents: &Contents, account: &Account) -> bool {
 }
 
 /// Those of `loaded`, the accounts in memory on the host `name`, for which the other hosts would
-/// have no room if that one were lost. Small accounts go first, as they do after a real loss.
+/// have no room if that one were lost. Small accounts go first, as they do after a real loss,
+/// and the result has that order too.
 #[must_use]
 pub fn without_room_after_loss<'a>(
     contents: &Contents,

@@ -139,7 +139,8 @@ fn check_room(
         }
     }
 
-    match capacity::without_room_after_loss(&after, host, to_move).first() {
+    // The largest is named, because a host with room for that one may have room for them all.
+    match capacity::without_room_after_loss(&after, host, to_move).last() {
         None => Ok(()),
         Some(account) => Err(ApiError::conflict(format!(
             "no other host has the {} free that the account {} needs: add a host, or raise the \

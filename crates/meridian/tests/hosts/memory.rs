@@ -209,7 +209,7 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     let mut big = large.connect(&of_big).await;
     big.put("order", "paid").await;
     // The newest 16 MiB may still count as values, which could move to disk.
-    for nth in 0..200 {
+    for nth in 0..240 {
         put_large_key(&mut big, nth).await.unwrap();
     }
     large.connect(&of_tiny).await.put("order", "open").await;
@@ -217,6 +217,8 @@ async fn an_account_that_fits_nowhere_waits_alone_until_a_host_has_room() {
     // Whichever host the hash prefers, the account stays where it has room.
     let small = Host::start_on(&bucket, &["--name=small", LIMIT, REGION]);
     large.until("big", |account| account["placement"] == json!(["large"])).await;
+    // A published size may be short by an eighth, and one from the time of the puts by more.
+    large.until("big", |account| account["last_size"]["keys"].as_u64() >= Some(210)).await;
     let warning = finding(&large, "failover-memory").await;
     assert!(warning["problem"].as_str().unwrap().contains("big"), "{warning}");
     refuses(&large, "host drain large", "free that the account big needs");
