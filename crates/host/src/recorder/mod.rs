@@ -115,10 +115,11 @@ impl Recorder {
         let now = now_ms();
 
         // A host of an earlier release notes nothing, so its time would count as an outage.
-        if at.elapsed() < FROZEN && !self.host.admits_earlier_releases() {
+        if !self.host.admits_earlier_releases() {
+            let served = served_between(*then, now, at.elapsed());
             let mut uptime = self.uptime.lock();
             for backend in &*backends {
-                uptime.entry(backend.clone()).or_default().add(&Spans::of(*then, now));
+                uptime.entry(backend.clone()).or_default().add(&served);
             }
         }
         (*at, *then) = (Instant::now(), now);
@@ -237,6 +238,28 @@ impl Recorder {
     }
 }
 
+/// The time that a host has served between two looks, which the monotonic clock has `elapsed` apart.
+fn served_between(then: u64, now: u64, elapsed: Duration) -> Spans {
+    // If the time of day has advanced further, the clock was set or the machine was suspended.
+    let advanced = Duration::from_millis(now.saturating_sub(then));
+    if elapsed.max(advanced) < FROZEN { Spans::of(then, now) } else { Spans::default() }
+}
+
 fn now_ms() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_time_that_has_passed_on_both_clocks_is_uptime() {
+        const YEAR: u64 = 365 * 86_400_000;
+        assert_eq!(served_between(YEAR, YEAR + 500, TICK), Spans::of(YEAR, YEAR + 500));
+
+        for (now, elapsed) in [(3 * YEAR, TICK), (0, TICK), (YEAR + 500, 2 * FROZEN)] {
+            assert_eq!(served_between(YEAR, now, elapsed), Spans::default(), "{now}");
+        }
+    }
 }

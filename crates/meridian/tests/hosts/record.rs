@@ -101,3 +101,28 @@ async fn an_outage_of_the_backend_shows_while_it_lasts() {
     let recorded = total(&host, "shop", "recorded_seconds").await;
     assert!(during <= recorded - 1.0, "{during} of {recorded}, in {:?}", began.elapsed());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_age_of_a_backup_that_fell_behind_stays_in_the_record() {
+    let archive = Bucket::start().await;
+    let host = Host::start(&[&archive.archive_flag()]);
+    let mut client = host.connect(&host.create("shop").await).await;
+    client.put("order", "open").await;
+
+    archive.deny(Some(""));
+    client.put("order", "paid").await;
+    let oldest = async |host: &Host| {
+        let record = host.call("GET", "/v1/accounts/shop/record", Value::Null).await;
+        let days = record["days"].as_array().unwrap().iter();
+        days.filter_map(|day| day["backup_age_seconds"].as_f64()).fold(0.0, f64::max)
+    };
+    soon(async {
+        while oldest(&host).await < OUTAGE.as_secs_f64() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+
+    archive.deny(None);
+    assert!(oldest(&host.stop("TERM").start()).await >= OUTAGE.as_secs_f64());
+}
