@@ -21,7 +21,7 @@ const FOOTPRINTS: &str = "footprints/";
 const LOADS: &str = "loads/";
 const PROTECTED: &str = "protected/";
 
-/// All records of the catalogue. A clone shares them.
+/// All records of the catalogue. A clone shares them, and the lists that grow with the accounts.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// The revision of the catalogue's store that this shows.
@@ -33,11 +33,11 @@ pub struct Contents {
     /// By the name of a host, the load of its last process.
     pub loads: BTreeMap<String, HostLoad>,
     /// The footprints of accounts. One may outlast its account for a moment.
-    pub footprints: BTreeMap<AccountId, Arc<Footprint>>,
+    pub footprints: Arc<BTreeMap<AccountId, Arc<Footprint>>>,
     /// The keys whose values cannot be read, each with the reason. The other records still count.
     pub unreadable: BTreeMap<String, String>,
-    accounts: BTreeMap<Name, Arc<Account>>,
-    by_id: BTreeMap<AccountId, Arc<Account>>,
+    accounts: Arc<BTreeMap<Name, Arc<Account>>>,
+    by_id: Arc<BTreeMap<AccountId, Arc<Account>>>,
     erased: Arc<BTreeSet<AccountId>>,
     protected: Arc<BTreeSet<AccountId>>,
 }
@@ -120,6 +120,39 @@ impl Contents {
         self.loads.get(&host.name).filter(|load| load.process == host.process)
     }
 
+    /// True if `earlier` is known to have the same accounts. It takes no time.
+    #[must_use]
+    pub fn has_same_accounts(&self, earlier: &Self) -> bool {
+        Arc::ptr_eq(&self.by_id, &earlier.by_id)
+    }
+
+    /// True if an account that has not changed is [placed](crate::placement) as it was `earlier`.
+    #[must_use]
+    pub fn places_like(&self, earlier: &Self) -> bool {
+        self.hosts == earlier.hosts
+            && self.processes_with_load().eq(earlier.processes_with_load())
+            && (Arc::ptr_eq(&self.footprints, &earlier.footprints)
+                || self.declines().eq(earlier.declines()))
+    }
+
+    /// True if only measurements have changed since `earlier`, and nobody has new work for that.
+    #[must_use]
+    pub fn has_same_records(&self, earlier: &Self) -> bool {
+        self.service == earlier.service
+            && Arc::ptr_eq(&self.erased, &earlier.erased)
+            && self.has_same_accounts(earlier)
+            && self.places_like(earlier)
+    }
+
+    fn processes_with_load(&self) -> impl Iterator<Item = (&String, u64)> {
+        self.loads.iter().map(|(name, load)| (name, load.process))
+    }
+
+    fn declines(&self) -> impl Iterator<Item = (&AccountId, &Vec<String>)> {
+        let all = self.footprints.iter().map(|(id, footprint)| (id, &footprint.declined_by));
+        all.filter(|(_, hosts)| !hosts.is_empty())
+    }
+
     /// True if the account with this id is being erased, or has been.
     #[must_use]
     pub fn is_erased(&self, id: AccountId) -> bool {
@@ -190,8 +223,8 @@ impl Contents {
     fn insert_account(&mut self, mut account: Account) {
         account.document.is_protected = self.protected.contains(&account.id);
         let account = Arc::new(account);
-        self.by_id.insert(account.id, Arc::clone(&account));
-        self.accounts.insert(account.name().clone(), account);
+        Arc::make_mut(&mut self.by_id).insert(account.id, Arc::clone(&account));
+        Arc::make_mut(&mut self.accounts).insert(account.name().clone(), account);
     }
 
     fn remove(&mut self, key: &str) {
@@ -203,11 +236,11 @@ impl Contents {
         } else if let Some(name) = key.strip_prefix(LOADS) {
             self.loads.remove(name);
         } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
-            self.footprints.remove(&id);
+            Arc::make_mut(&mut self.footprints).remove(&id);
         } else if let Some(name) = key.strip_prefix(ACCOUNTS)
-            && let Some(account) = self.accounts.remove(name)
+            && let Some(account) = Arc::make_mut(&mut self.accounts).remove(name)
         {
-            self.by_id.remove(&account.id);
+            Arc::make_mut(&mut self.by_id).remove(&account.id);
         }
     }
 
@@ -220,7 +253,8 @@ impl Contents {
             // These two are measured anew, so a record that cannot be read may be replaced.
             self.loads.insert(name.to_owned(), serde_json::from_slice(value).unwrap_or_default());
         } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
-            self.footprints.insert(id, serde_json::from_slice(value).unwrap_or_default());
+            Arc::make_mut(&mut self.footprints)
+                .insert(id, serde_json::from_slice(value).unwrap_or_default());
         } else if let Some(id) = key.strip_prefix(ERASED).and_then(AccountId::parse) {
             Arc::make_mut(&mut self.erased).insert(id);
         } else if key.starts_with(ACCOUNTS) {
@@ -296,6 +330,32 @@ mod tests {
     }
 
     #[test]
+    fn the_fields_for_backends_suspensions_and_rotations_are_read_and_written_whole() {
+        let account = STORED
+            .replace(r#""names":[]"#, r#""names":[],"passwords":true"#)
+            .replace(r#"["west"],"#, r#"["west"],"backend":"b","#)
+            .replace(
+                r#""is_founded""#,
+                r#""place":{"backend":"a","others":["b"],"stays":[{"backend":"c","until":9}]},
+                "is_founded""#,
+            )
+            .replace(r#""K"}],"#, r#""K"}],"revoked_serials":["4d01"],"is_suspended":true,"#);
+        let service = r#"{"format":1,"authority":{"certificate":"C","key":"K"},
+            "rotation":{"begun":{"certificate":"D","key":"L"}},"trust_changes":1,
+            "relocation":{"from":"F","to":"T"},"databases":{"a":{"id":"I","addresses":["A"]}}}"#;
+        let mut contents = Contents::default();
+        contents.set("accounts/shop", Some(account.as_bytes()));
+        contents.set("service", Some(service.as_bytes()));
+
+        let written = [
+            Change::account(Account::clone(contents.account("shop").unwrap())),
+            Change::Service(Service::clone(contents.service.as_ref().unwrap())),
+        ];
+        let written = written.map(|change| String::from_utf8(change.value().unwrap()).unwrap());
+        assert_eq!(written, [&account, service].map(|stored| stored.replace(['\n', ' '], "")));
+    }
+
+    #[test]
     fn a_protection_outlasts_a_record_that_is_written_without_it() {
         let id = AccountId(255);
         let mut contents = Contents::default();
@@ -341,6 +401,32 @@ mod tests {
         ];
         let written = written.map(|change| String::from_utf8(change.value().unwrap()).unwrap());
         assert_eq!(written, [footprint, load].map(|stored| stored.replace(['\n', ' '], "")));
+    }
+
+    #[test]
+    fn of_the_measurements_only_those_that_steer_the_placement_are_news() {
+        let id = AccountId(255);
+        let mut earlier = Contents::default();
+        earlier.set("accounts/shop", Some(STORED.as_bytes()));
+        earlier.apply(&Change::Load("h".into(), Some(HostLoad::default())));
+
+        let load = |load| Change::Load("h".into(), Some(load));
+        let footprint = |footprint| Change::Footprint(id, Some(footprint));
+        for (change, is_news) in [
+            (Change::Figures { key: "uptime/default/1".into(), json: Some(Vec::new()) }, false),
+            (load(HostLoad { units: 9, ..HostLoad::default() }), false),
+            (load(HostLoad { process: 9, ..HostLoad::default() }), true),
+            (footprint(Footprint { data_memory: 9, ..Footprint::default() }), false),
+            (footprint(Footprint { declined_by: vec!["h".into()], ..Footprint::default() }), true),
+            (Change::Host(Host::named("h")), true),
+            (Change::Protection { id, is_protected: true }, true),
+            (Change::RemoveAccount("shop".parse().unwrap()), true),
+            (Change::Erased(id), true),
+        ] {
+            let mut contents = earlier.clone();
+            contents.apply(&change);
+            assert_eq!(!contents.has_same_records(&earlier), is_news, "{change:?}");
+        }
     }
 
     #[test]

@@ -74,6 +74,12 @@ impl Catalogue {
         self.contents.subscribe()
     }
 
+    /// Completes when more than measurements have changed since `known`. Those change all the time
+    /// in a large service, so a task that goes over all accounts waits for this.
+    pub async fn records_changed(&self, known: &Contents) {
+        drop(self.subscribe().wait_for(|contents| !contents.has_same_records(known)).await);
+    }
+
     /// The contents with every change that any host has acknowledged before this call.
     ///
     /// # Errors

@@ -84,7 +84,8 @@ impl Roster {
         // The contents are read under the lock, so that a slow caller cannot put older ones back.
         let mut known = self.known.write();
         let contents = catalogue.contents();
-        let changed = known.index.update(&contents);
+        let is_same = contents.has_same_accounts(&known.contents);
+        let changed = if is_same { Vec::new() } else { known.index.update(&contents) };
         known.contents = contents;
         drop(known);
 

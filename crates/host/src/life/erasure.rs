@@ -27,10 +27,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 #[boxed]
 pub async fn run(life: &Life) -> Infallible {
     life.host.ready().await;
-    let mut changes = life.host.catalogue().subscribe();
+    let catalogue = life.host.catalogue();
     let mut countdown = Countdown::default();
     loop {
-        let contents = changes.borrow_and_update().clone();
+        let contents = catalogue.contents();
         countdown.follow(&contents, Instant::now());
         life.obstacles.retain(|id| {
             let due = contents.account_by_id(id).filter(|it| is_due(it));
@@ -53,9 +53,8 @@ pub async fn run(life: &Life) -> Infallible {
         }
 
         tokio::select! {
-            Ok(()) = changes.changed() => {}
+            () = catalogue.records_changed(&contents) => {}
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-            else => std::future::pending().await,
         }
     }
 }

@@ -35,14 +35,14 @@ const RETRY: Duration = Duration::from_secs(10);
 #[boxed]
 pub async fn run(life: &Life) -> Infallible {
     life.host.ready().await;
-    let mut changes = life.host.catalogue().subscribe();
+    let catalogue = life.host.catalogue();
     let mut schedule = Schedule::default();
     loop {
-        let contents = changes.borrow_and_update().clone();
+        let contents = catalogue.contents();
         if schedule.pass(life, &contents).await {
-            drop(timeout(POLL, changes.changed()).await);
+            drop(timeout(POLL, catalogue.records_changed(&contents)).await);
         } else {
-            drop(changes.changed().await);
+            catalogue.records_changed(&contents).await;
         }
     }
 }

@@ -39,6 +39,8 @@ struct Survey<'a> {
     /// The start of the catalogue's newest timeline. Another one may mean another archive.
     timeline: Option<Point>,
     looks: BTreeMap<AccountId, Look>,
+    /// The contents of the last pass, and the accounts that had this host as their first then.
+    placed: (Arc<Contents>, BTreeSet<AccountId>),
 }
 
 /// What the last look at an account's backup has left.
@@ -63,6 +65,7 @@ pub(super) async fn run(life: &Life, hosts: &dyn Hosts) -> Infallible {
         catalogue: None,
         timeline: None,
         looks: BTreeMap::new(),
+        placed: Default::default(),
     };
     let mut changes = life.host.catalogue().subscribe();
     let began = Instant::now();
@@ -100,13 +103,28 @@ impl Survey<'_> {
         }
     }
 
-    async fn pass(&mut self, contents: &Contents) {
-        let life = self.life;
-        let is_first_host = |account: &&Arc<Account>| {
+    /// The accounts that have this host as their first. A placement ranks all hosts, so it is only
+    /// computed again if it may have changed.
+    fn own_accounts<'c>(&mut self, contents: &'c Arc<Contents>) -> Vec<&'c Arc<Account>> {
+        let (earlier, ours) = &self.placed;
+        let places_alike = contents.places_like(earlier);
+        let is_ours = |account: &&Arc<Account>| {
+            let before = earlier.account_by_id(account.id);
+            if places_alike && before.is_some_and(|before| Arc::ptr_eq(before, account)) {
+                return ours.contains(&account.id);
+            }
             let hosts = placement::hosts(contents, account);
-            hosts.first().is_some_and(|first| first.name == life.host.name())
+            hosts.first().is_some_and(|first| first.name == self.life.host.name())
         };
-        let mut ours = Vec::from_iter(contents.accounts().filter(is_first_host));
+
+        let ours = Vec::from_iter(contents.accounts().filter(is_ours));
+        self.placed = (Arc::clone(contents), ours.iter().map(|account| account.id).collect());
+        ours
+    }
+
+    async fn pass(&mut self, contents: &Arc<Contents>) {
+        let life = self.life;
+        let mut ours = self.own_accounts(contents);
         ours.retain(|account| account.phase != Phase::Erasing);
         let ids = BTreeSet::from_iter(ours.iter().map(|account| account.id));
 
