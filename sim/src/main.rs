@@ -1,6 +1,7 @@
 //! The command line of the simulator. Runs seeds on all cores and prints a summary; `--first` stops
 //! at the first failure. Each failing seed is printed with the command that reproduces it.
-//! `--planted` looks for the planted faults instead, and `--plant` turns one of them on.
+//! `--planted` looks for the planted faults instead, and `--plant` turns one of them on. `--large`
+//! prints the figures of one large service.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -10,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use sim::planted::{self, Fault};
-use sim::world::{Counts, Deployment, Plan, Report, run};
+use sim::world::{Counts, Deployment, Plan, Report, Size, run, run_large};
 
 fn main() -> ExitCode {
     let args = match Args::parse(std::env::args().skip(1)) {
@@ -21,11 +22,16 @@ fn main() -> ExitCode {
                  [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
                  [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
                  [--no-regions] [--moves] [--no-moves] [--plant NAME]\n       \
-                 sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]"
+                 sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]\n       \
+                 sim [--from N] --large HOSTS ACCOUNTS"
             ));
             return ExitCode::FAILURE;
         }
     };
+    if let Some(size) = args.large {
+        let print = |figure: &str, value: f64| print_line(&format!("{value:10.2} {figure}"));
+        return conclude(&run_large(args.from, size, print));
+    }
     if let Some(faults) = &args.planted {
         return run_planted(&args, faults);
     }
@@ -57,6 +63,7 @@ struct Args {
     kind: Option<Deployment>,
     regions: Option<bool>,
     moves: Option<bool>,
+    large: Option<Size>,
     /// The fault that is on in this process.
     plant: Option<Fault>,
     /// The faults to look for; all if it is empty.
@@ -78,6 +85,7 @@ impl Args {
             kind: None,
             regions: None,
             moves: None,
+            large: None,
             plant: None,
             planted: None,
         };
@@ -114,6 +122,11 @@ impl Args {
                     args.kind = Some(Deployment::Cluster);
                 }
                 "--no-moves" => args.moves = Some(false),
+                "--large" => {
+                    let hosts = u8::try_from(number()?).ok().filter(|it| (2..=100).contains(it));
+                    let hosts = hosts.ok_or("--large needs 2 to 100 hosts")?;
+                    args.large = Some(Size { hosts, accounts: number()? as usize });
+                }
                 "--plant" | "--planted" if !cfg!(feature = "planted") => {
                     return Err(format!("{argument} needs a build with --features planted"));
                 }
@@ -206,10 +219,14 @@ fn run_one(args: &Args, seed: u64) -> ExitCode {
         report.watched
     ));
     print_counts(&report.counts);
-    for finding in &report.findings {
+    conclude(&report.findings)
+}
+
+fn conclude(findings: &[String]) -> ExitCode {
+    for finding in findings {
         print_line(&format!("FOUND: {finding}"));
     }
-    if report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 #[derive(Default)]

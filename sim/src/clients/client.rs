@@ -68,7 +68,11 @@ impl Client {
             .initial_stream_window_size(window)
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE);
-        Self { grpc: Grpc::new(endpoint.connect_with_connector_lazy(Connector(network.clone()))) }
+        Self::on(endpoint.connect_with_connector_lazy(Connector(network.clone())))
+    }
+
+    pub(crate) fn on(channel: Channel) -> Self {
+        Self { grpc: Grpc::new(channel) }
     }
 
     /// Makes a unary call with a timeout.

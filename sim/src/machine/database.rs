@@ -71,6 +71,8 @@ pub(crate) struct Database {
     pub(crate) rates: FaultRates,
     /// True during an outage.
     pub(crate) is_down: bool,
+    /// How many requests have arrived.
+    pub(crate) requests: u64,
     /// Every record ever committed, including trimmed ones.
     pub(crate) committed: Vec<Record>,
     /// Only `committed` is used, to mirror the file journal of a single server.
@@ -89,6 +91,7 @@ impl Database {
     pub(crate) fn arrive(&mut self, message: JournalMessage, net: &mut State) {
         match message {
             JournalMessage::Request { from, operation, tries } => {
+                self.requests += 1;
                 self.request(from, operation, tries, net)
             }
             JournalMessage::Response { to, deliver, tries } => {

@@ -14,7 +14,7 @@ use super::journal_message::JournalMessage;
 use crate::runtime::counts::Counts;
 use crate::runtime::node::{JOURNAL, Node};
 use crate::runtime::rng::Rng;
-use crate::runtime::time::{MILLISECOND, Nanos, SECOND};
+use crate::runtime::time::{MILLISECOND, Nanos, SECOND, TICK};
 use crate::runtime::trace::Trace;
 
 /// The bytes that may be in flight in one direction of a connection.
@@ -78,6 +78,8 @@ pub(crate) struct Machine {
     pub(crate) dies_after: Option<u64>,
     /// The process is an observer that has started, so it must not append.
     pub(crate) is_observing: bool,
+    /// How often its processes have written to a connection.
+    pub(crate) messages: u64,
     listeners: BTreeMap<u16, Listener>,
 }
 
@@ -139,6 +141,16 @@ impl Side {
 #[derive(Clone)]
 pub(crate) struct Net(pub(crate) Arc<Mutex<State>>);
 
+impl Net {
+    /// Begins the next tick, and returns its time.
+    pub(crate) fn advance(&self) -> Nanos {
+        let mut net = self.0.lock();
+        net.now += TICK;
+        net.trace.at(net.now);
+        net.now
+    }
+}
+
 impl std::fmt::Debug for Net {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Net")
@@ -175,6 +187,11 @@ impl State {
 
     pub(crate) fn machine(&mut self, node: Node) -> &mut Machine {
         self.machines.entry(node).or_default()
+    }
+
+    /// The number of connections of which a side is open.
+    pub(crate) fn connections(&self) -> usize {
+        self.conns.len()
     }
 
     /// Counts an externally visible action of a process, which is a possible crash point. Returns
@@ -423,6 +440,7 @@ impl State {
         let node = side.node;
         side.sent += 1;
         side.in_flight += room;
+        self.machine(node).messages += 1;
         if self.effect(node) {
             let bytes = Bytes::copy_from_slice(&bytes[..room]);
             self.send(conn, 1 - at, Payload::Data { number, bytes });

@@ -75,6 +75,31 @@ pub(crate) struct ServerConfig {
     pub(crate) memory_limit: Option<u64>,
 }
 
+/// The settings of a server without flags.
+impl Default for ServerConfig {
+    fn default() -> Self {
+        let Options {
+            checkpoint_after, eager_bytes, max_batch_bytes, max_in_flight, watch, ..
+        } = Options::default();
+        Self {
+            election_timeout: Duration::from_secs(1),
+            digest_every: Duration::from_secs(60),
+            checkpoint_after,
+            recent_bytes: None,
+            progress_every: watch.progress_interval,
+            limits: ServerLimits {
+                eager_bytes,
+                batch_bytes: max_batch_bytes,
+                in_flight: max_in_flight,
+                response_bytes: watch.max_response_bytes,
+                queued_responses: watch.max_queued_responses,
+                queued_bytes: watch.max_queued_bytes,
+            },
+            memory_limit: None,
+        }
+    }
+}
+
 impl ServerConfig {
     pub(crate) fn of(rng: &mut Rng, kind: Deployment, scenario: &Scenario) -> Self {
         let recent_bytes: &[Option<u64>] = match kind {

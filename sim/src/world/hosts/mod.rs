@@ -9,6 +9,7 @@
 
 mod addresses;
 mod checks;
+pub(super) mod large;
 mod machine;
 mod memory;
 mod nemesis;

@@ -2,26 +2,25 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::task::Waker;
 use std::time::Duration;
 
 use account::AccountId;
 use parking_lot::Mutex;
 
 use super::machine::Machine;
+use super::memory::Memory;
 use super::nemesis::{Nemesis, drain};
 use super::site::Stores;
 use super::tenancy::{Tenancy, change};
 use crate::clients::workload::Workload;
-use crate::machine::journal_message::JournalMessage;
-use crate::machine::net::{self, Event, Net};
+use crate::machine::net::{self, Net};
 use crate::member::server::ServerConfig;
 use crate::plan::scenario::{Scenario, random_links};
 use crate::plan::{Deployment, Plan};
 use crate::runtime::host::Host as Runtime;
 use crate::runtime::node::{CLIENTS, JOURNAL, Node};
 use crate::runtime::rng::Rng;
-use crate::runtime::time::{Nanos, SECOND, TICK};
+use crate::runtime::time::{Nanos, SECOND};
 use crate::runtime::trace::Trace;
 use crate::runtime::{capture, entropy};
 use crate::world::report::Report;
@@ -54,8 +53,9 @@ impl Service {
         let state = net::State::new(Rng::new(plan.seed, 2), links, trace.clone());
         let net = Net(Arc::new(Mutex::new(state)));
         let config = ServerConfig::of(&mut rng, Deployment::Hosts, &scenario);
-        let ids = (0..ACCOUNTS).map(|_| AccountId(rng.number())).collect();
-        let stores = Stores::new(ids, &mut Rng::new(plan.seed, 5));
+        let ids = Vec::from_iter((0..ACCOUNTS).map(|_| AccountId(rng.number())));
+        let memory = Memory::new(&ids, &mut Rng::new(plan.seed, 5));
+        let stores = Stores::new(ids, memory);
         let machines =
             HOSTS.map(|node| Machine::new(node, &net, &stores, folder, &config, &mut rng));
 
@@ -90,14 +90,9 @@ impl Service {
 
     /// Advances the simulation by one tick.
     pub(super) fn tick(&mut self) {
-        let now = {
-            let mut net = self.net.0.lock();
-            net.now += TICK;
-            net.trace.at(net.now);
-            net.now
-        };
+        let now = self.net.advance();
         entropy::set_time(now, 0);
-        self.deliver();
+        self.stores.deliver(&self.net);
 
         let mut order: Vec<usize> = (0..=self.machines.len()).collect();
         self.rng.shuffle(&mut order);
@@ -124,27 +119,6 @@ impl Service {
                 }
             }
         }
-    }
-
-    /// Delivers the network events that are due.
-    fn deliver(&self) {
-        let mut wakers = Vec::new();
-        let mut net = self.net.0.lock();
-        while let Some(event) = net.due() {
-            match event {
-                Event::Packet(packet) => net.arrive(packet, &mut wakers),
-                Event::Journal(message) => {
-                    let number = match &message {
-                        JournalMessage::Request { from, .. } => from.database,
-                        // Any database can pass a response on.
-                        JournalMessage::Response { .. } => 0,
-                    };
-                    self.stores.databases()[number].lock().arrive(message, &mut net);
-                }
-            }
-        }
-        drop(net);
-        wakers.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn report(mut self, seed: u64) -> Report {

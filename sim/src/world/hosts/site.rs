@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::task::Waker;
 use std::time::Duration;
 
 use account::AccountId;
@@ -25,11 +26,11 @@ use tokio::sync::watch;
 use super::memory::Memory;
 use crate::machine::addresses::CLUSTER;
 use crate::machine::database::Database;
-use crate::machine::net::Net;
+use crate::machine::journal_message::JournalMessage;
+use crate::machine::net::{Event, Net};
 use crate::member::server::Spec;
 use crate::member::spawner::SimSpawner;
 use crate::runtime::capture;
-use crate::runtime::rng::Rng;
 
 const RETIRE_AFTER: Duration = Duration::from_secs(5);
 
@@ -43,8 +44,7 @@ pub(super) struct Stores {
 }
 
 impl Stores {
-    pub(super) fn new(accounts: Vec<AccountId>, rng: &mut Rng) -> Self {
-        let memory = Memory::new(&accounts, rng);
+    pub(super) fn new(accounts: Vec<AccountId>, memory: Memory) -> Self {
         let database = |number| Arc::new(Mutex::new(Database::numbered(number)));
         Self { databases: (0..=accounts.len()).map(database).collect(), accounts, memory }
     }
@@ -55,6 +55,27 @@ impl Stores {
 
     pub(super) fn databases(&self) -> &[Arc<Mutex<Database>>] {
         &self.databases
+    }
+
+    /// Delivers the network events that are due.
+    pub(super) fn deliver(&self, net: &Net) {
+        let mut wakers = Vec::new();
+        let mut net = net.0.lock();
+        while let Some(event) = net.due() {
+            match event {
+                Event::Packet(packet) => net.arrive(packet, &mut wakers),
+                Event::Journal(message) => {
+                    let number = match &message {
+                        JournalMessage::Request { from, .. } => from.database,
+                        // Any database can pass a response on.
+                        JournalMessage::Response { .. } => 0,
+                    };
+                    self.databases[number].lock().arrive(message, &mut net);
+                }
+            }
+        }
+        drop(net);
+        wakers.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn database(&self, store: StoreName) -> &Arc<Mutex<Database>> {

@@ -42,13 +42,7 @@ pub(crate) fn run_until(
 
 /// Advances the simulation by one tick.
 pub(crate) fn tick(world: &mut World) {
-    let now = {
-        let mut net = world.net.0.lock();
-        net.now += TICK;
-        let now = net.now;
-        net.trace.at(now);
-        now
-    };
+    let now = world.net.advance();
     entropy::set_time(now, 0);
     deliver(world);
     world.database = world.databases.present();
