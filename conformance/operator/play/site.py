@@ -101,6 +101,9 @@ class Site:
     unanswered: dict[str, Write] = field(default_factory=dict)
     """For each store, the put that a client has yet to repeat."""
 
+    backends: Path | None = None
+    """The file of --backends. Only a step that removes it again gives a service one."""
+
     has_served: bool = False
     disaster: Preference | None = None
     """Set while the operator has given the next start a reason to refuse."""
@@ -185,7 +188,9 @@ class Site:
         words += ["--listen-admin-urls", f"http://127.0.0.1:{node.admin_port}"]
         if flags.journal or node.program is self.bench.tools.program:
             words += ["--listen-peer-urls", f"https://127.0.0.1:{node.peer_port}"]
-        if not self.is_busy:
+        if self.backends:
+            words += ["--backends", str(self.backends)]
+        if self.backends or not self.is_busy:
             words += ["--unload-after", "2s"]
         return words
 

@@ -1,6 +1,9 @@
 """The store changes its backend, or goes back to etcd."""
 
-from .. import clients, commands, etcd, recovery, remedies
+import json
+from pathlib import Path
+
+from .. import backups, clients, commands, etcd, recovery, remedies
 from ..failure import Invariant, ViolationError, checking
 from ..ledger import Ledger
 from ..script import Kind, Trait
@@ -89,6 +92,59 @@ def move_service(stage: Stage, words: list[str]) -> None:
 
 def move_service_choices(stage: Stage) -> list[str]:
     return only_if(stage.is_calm_service, *[""] * 3, *commands.INTERRUPTIONS)
+
+
+def visit_backend(stage: Stage, words: list[str]) -> None:
+    """`visit backend ACCOUNT [killed TIME]` adds a backend, uses it, and retires it."""
+    site, name = stage.original, words[0]
+    backend, database = f"extra{stage.bench.new_number()}", stage.bench.new_database()
+    file = stage.bench.new_path("backends")
+    file.write_text(json.dumps({backend: {"journal": stage.bench.postgres.url(database)}}))
+    _restart_with_backends(stage, file)
+
+    for target in (backend, "default"):
+        with clients.traffic(site):
+            commands.require(commands.run(site, ["account", "set", name, f"backend={target}"]))
+            if "killed" in words:
+                assert site.nodes[0].process
+                commands.let_run(site.nodes[0].process, words[2])
+                site.kill()
+        stage.start()
+        clients.verify_all(site)
+        with clients.traffic(site):
+            _await_arrival(site, name, target)
+        if site.unanswered:
+            raise ViolationError(Invariant.WORKS, f"a request has failed in the move to {target}")
+
+    _restart_with_backends(stage, None)
+    site.generation += 1
+    # The model does not follow the catalogue, so no recovery may find it in mid-step.
+    if site.archive:
+        backups.catch_up(site)
+
+
+def visit_choices(stage: Stage) -> list[str]:
+    site = stage.original
+    if not stage.is_calm_service or not site.database:
+        return []
+    ways = [*[""] * 3, *commands.INTERRUPTIONS]
+    return [f"{name} {way}".strip() for name in site.accounts for way in ways]
+
+
+def _await_arrival(site: Site, name: str, backend: str) -> None:
+    for _ in site.bench.patience.attempts(f"{name} is in the backend {backend}, and in no other"):
+        has_arrived = commands.document(site, ["account", "show", name])["backend"] == backend
+        listed = commands.document(site, ["host", "backends"])["backends"]
+        if has_arrived and not any(it["leftovers"] for it in listed):
+            return
+
+
+def _restart_with_backends(stage: Stage, file: Path | None) -> None:
+    stage.start()
+    stage.original.stop()
+    stage.original.backends = file
+    stage.start()
+    clients.verify_all(stage.original)
 
 
 def update_flag(stage: Stage, _: list[str]) -> None:
@@ -200,6 +256,7 @@ def _if_flag_is_outdated(stage: Stage) -> list[str]:
 ACTIONS = [
     Action("move", move, move_choices, 4, is_safe_on_old_release=True),
     Action("move service", move_service, move_service_choices, 4),
+    Action("visit backend", visit_backend, visit_choices, 3),
     Action("update flag", update_flag, _if_flag_is_outdated, 4),
     Action("rename database", rename_database, rename_choices, 2),
     Action("revert", revert, revert_choices, 4),
