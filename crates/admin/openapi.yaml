@@ -243,6 +243,11 @@ components:
               journal:
                 description: "Its address without parameters; `null` if the host that was asked lacks it."
                 type: ["string","null"]
+              leftovers:
+                description: "The accounts that are elsewhere, and have left a journal or an unfinished copy in it."
+                format: "int64"
+                minimum: 0
+                type: "integer"
               name:
                 description: "Its name; `default` has the catalogue."
                 type: "string"
@@ -256,7 +261,7 @@ components:
                 format: "int64"
                 minimum: 0
                 type: "integer"
-            required: ["name","journal","accounts","used_bytes","capacity_bytes","outages"]
+            required: ["name","journal","accounts","used_bytes","leftovers","capacity_bytes","outages"]
             type: "object"
           type: "array"
         moves:

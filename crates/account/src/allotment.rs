@@ -43,9 +43,11 @@ pub struct Occupancy {
     pub accounts: u64,
     /// What they count as against its capacity.
     pub bytes: u64,
+    /// The number of further accounts, which have only something to be removed there.
+    pub leftovers: u64,
 }
 
-/// The occupancy of each backend that has accounts, by its [`shown`] name.
+/// The occupancy of each backend that has anything of an account, by its [`shown`] name.
 #[must_use]
 pub fn occupancy(contents: &Contents) -> BTreeMap<&str, Occupancy> {
     let mut all: BTreeMap<&str, Occupancy> = BTreeMap::new();
@@ -54,6 +56,13 @@ pub fn occupancy(contents: &Contents) -> BTreeMap<&str, Occupancy> {
         let of_backend = all.entry(shown(&account.place.backend)).or_default();
         of_backend.accounts += 1;
         of_backend.bytes += size.map_or(0, |size| size.bytes).max(LEAST_BYTES);
+
+        // A relocation leaves its old journals to the operator.
+        for other in
+            account.place.others.iter().filter(|it| shown(it) != shown(&account.place.backend))
+        {
+            all.entry(shown(other)).or_default().leftovers += 1;
+        }
     }
     all
 }

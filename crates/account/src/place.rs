@@ -44,8 +44,9 @@ pub struct Stay {
 pub struct Database {
     /// A random text, which the database has too.
     pub id: String,
-    /// Its address when it was recorded. It is only for messages.
-    pub address: String,
+    /// The addresses that are known to lead to it, the newest last. A copy has the id too, so hosts
+    /// use it at no other. They only compare these, and never connect to one.
+    pub addresses: Vec<String>,
 }
 
 /// The move of the default backend: first of its accounts, and then of the catalogue.

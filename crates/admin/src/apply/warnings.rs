@@ -74,6 +74,12 @@ fn of_one(api: &Api, contents: &Contents, document: &Document) -> Vec<String> {
         warnings.push("it would be led far from the journal, which slows every write".into());
     }
 
+    let outages = api.site.backends().outages();
+    if let Some(backend) = document.backend.as_ref().filter(|name| outages.contains_key(*name)) {
+        warnings
+            .push(format!("the backend {backend} is unavailable: see `meridian host backends`"));
+    }
+
     if document.clients.passwords && api.host.domain().is_none() {
         warnings.push("clients need a certificate until the hosts have a --domain".into());
     }

@@ -48,6 +48,7 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
             journal: addresses.get(name).cloned(),
             accounts: taken.accounts,
             used_bytes: taken.bytes,
+            leftovers: taken.leftovers,
             capacity_bytes: api.site.backends().capacities().get(name).copied(),
             outages: BTreeMap::new(),
         }

@@ -61,6 +61,13 @@ impl Bucket {
         Self { address, contents, is_silent }
     }
 
+    /// Another bucket with the objects that this one has now.
+    pub(crate) async fn copy(&self) -> Self {
+        let copy = Self::start().await;
+        copy.contents.lock().objects = self.contents.lock().objects.clone();
+        copy
+    }
+
     /// Holds all requests, or lets them go on.
     pub(crate) fn set_silent(&self, is_silent: bool) {
         self.is_silent.send_replace(is_silent);

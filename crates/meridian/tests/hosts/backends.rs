@@ -91,6 +91,7 @@ async fn an_account_moves_there_and_back_while_it_serves_and_leaves_nothing_behi
         id = arrived(&hosts[1], "shop", backend).await;
     }
     let last = writer.finish().await;
+    says(&hosts[1], "host backends", "west still has old or unfinished journals of 1 account");
 
     // Neither folder is left, so this host has only the new backend to go by.
     drop(hosts.map(|host| host.stop("KILL")));
@@ -232,4 +233,72 @@ async fn a_backend_takes_no_other_database_until_the_operator_says_so() {
         says(&host, "host backends --adopt east", "east     up");
     };
     tokio::join!(first_put, adoption);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backend_gets_another_address_only_if_that_is_no_copy() {
+    let backends = Backends::start("", "").await;
+    let east = &backends.buckets[1];
+    let [one, two] = ["one", "two"].map(|name| backends.host(name, &[]));
+    let shop = one.declare(json!({ "name": "shop", "backend": "east" })).await;
+    one.connect(&shop).await.put("order", "open").await;
+    let copy = east.copy().await;
+    one.connect(&shop).await.put("order", "paid").await;
+    let restart = |host: Host, in_east: String| {
+        let text = format!("east: {{journal: '{in_east}'}}");
+        fs::write(backends.folder.path().join("backends.yaml"), text).unwrap();
+        host.stop("TERM").start()
+    };
+
+    let two = restart(two, copy.journal("east"));
+    two.process.says(&["may be a copy of it that lacks later writes"]);
+    refuses(&two, "host backends --adopt east", "give all hosts the same");
+
+    // The first host confirms another name of the same machine.
+    let two = restart(two, east.journal("east").replace("127.0.0.1", "localhost"));
+    two.process.says(&["a backend is available again"]);
+    one.stop("TERM");
+    assert_eq!(get(&mut two.connect(&shop).await, "order").await.unwrap(), "paid");
+
+    let two = restart(two, copy.journal("east"));
+    two.process.says(&["may be a copy of it that lacks later writes"]);
+    let applied =
+        two.call("PUT", "/v1/accounts/new", json!({ "name": "new", "backend": "east" })).await;
+    assert!(applied.to_string().contains("the backend east is unavailable"), "{applied}");
+    let new = two.credentials("new", json!({})).await;
+    let first_put = async { two.connect(&new).await.put("key", "value").await };
+    let adoption = async {
+        let new = two.until("new", |new| new["state"] == "waiting").await;
+        assert_eq!(copy.keys_with(new["id"].as_str().unwrap()), [""; 0]);
+        says(&two, "host backends --adopt east", "east     up");
+    };
+    tokio::join!(first_put, adoption);
+
+    // The original is the one that lacks writes now.
+    restart(two, east.journal("east")).process.says(&["may be a copy of it"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_accounts_of_a_lost_backend_are_restored_and_no_others() {
+    let backends = Backends::start("", "").await;
+    let archive = Bucket::start().await;
+    let host = backends.host("one", &[&archive.archive_flag()]);
+    let mut accounts = Vec::new();
+    for name in ["east", "west"] {
+        let account = host.declare(json!({ "name": name, "backend": name })).await;
+        let revision = host.connect(&account).await.put("key", name).await.header.unwrap().revision;
+        accounts.push((account, revision));
+    }
+
+    let setup = host.stop("TERM");
+    backends.buckets[1].tamper("", |_, _| false);
+    let host = setup.start();
+    says(&host, "host backends --adopt east", "east     up");
+    refuses(&host, "account restore --all --backend north", "no account is in a backend north");
+    says(&host, "account restore --all --backend east", "restored east");
+
+    assert_eq!(get(&mut host.connect(&accounts[0].0).await, "key").await.unwrap(), "east");
+    let (west, revision) = &accounts[1];
+    let next = host.connect(west).await.put("key", "next").await.header.unwrap().revision;
+    assert_eq!(next, revision + 1);
 }

@@ -44,6 +44,10 @@ pub(super) struct RestoreFlags {
     #[arg(long, conflicts_with_all = ["name", "at", "revision", "timeline", "discard_journal"])]
     all: bool,
 
+    /// With --all: only the accounts of this backend
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    backend: Option<String>,
+
     /// Give up the journal without reading it, if it is damaged
     #[arg(long)]
     discard_journal: bool,
@@ -60,6 +64,7 @@ pub(super) struct RestoreFlags {
 pub(super) struct RestoreTask {
     /// `None` for all accounts.
     name: Option<Name>,
+    backend: Option<String>,
     body: RestoreRequest,
     is_dry_run: bool,
 }
@@ -75,7 +80,7 @@ impl RestoreFlags {
     pub(super) fn resolve(self) -> Result<RestoreTask, UsageError> {
         let at = self.selection.resolve()?.into();
         let body = RestoreRequest { at, discard_journal: self.discard_journal };
-        Ok(RestoreTask { name: self.name, body, is_dry_run: self.dry_run })
+        Ok(RestoreTask { name: self.name, backend: self.backend, body, is_dry_run: self.dry_run })
     }
 }
 
@@ -97,9 +102,19 @@ impl RestoreTask {
         admin: &AdminClient,
         console: &mut Console<'_>,
     ) -> Result<(), String> {
+        let is_chosen = |account: &&AccountView| {
+            can_be_restored(account) && (self.backend.is_none() || self.backend == account.backend)
+        };
+        let chosen = Vec::from_iter(list.accounts.iter().filter(is_chosen));
+        if let Some(backend) = self.backend.as_ref().filter(|_| chosen.is_empty()) {
+            return Err(format!(
+                "no account is in a backend {backend}: see `meridian host backends`"
+            ));
+        }
+
         let mut answers = Vec::new();
         let mut failed = Vec::new();
-        for account in list.accounts.iter().filter(|account| can_be_restored(account)) {
+        for account in chosen {
             let name = account.name.as_str();
             match self.restore(name, admin, console) {
                 Ok(answer) => answers.push(answer),

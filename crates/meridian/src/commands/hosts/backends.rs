@@ -2,7 +2,7 @@
 
 use admin::backends::model::{BackendList, BackendView};
 use admin::{AdminClient, Request};
-use basics::{human_size, without_controls};
+use basics::{counted, human_size, without_controls};
 use config::backends::{BackendsError, check_name};
 
 use crate::commands::admin_task::{Task, warn};
@@ -19,7 +19,7 @@ const HEADINGS: [&str; 6] = ["NAME", "STATE", "ACCOUNTS", "USED", "CAPACITY", "J
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  meridian host backends")]
 pub(super) struct Backends {
-    /// Accept another database for this backend, whose accounts then need a restore
+    /// Accept the address or database that the hosts now have for this backend
     #[arg(long, value_name = "BACKEND", value_parser = backend_name)]
     adopt: Option<String>,
 }
@@ -42,7 +42,11 @@ impl Task for Backends {
         sheet.table(&rows);
 
         let mut notes = Vec::new();
-        for BackendView { name, outages, .. } in &list.backends {
+        for BackendView { name, outages, leftovers, .. } in &list.backends {
+            if *leftovers > 0 {
+                let accounts = counted(*leftovers as usize, "account");
+                notes.push(format!("{name} still has old or unfinished journals of {accounts}"));
+            }
             notes.extend(outages.iter().map(|(host, why)| format!("{name}, from {host}: {why}")));
         }
         if let Some(it) = &list.relocation {

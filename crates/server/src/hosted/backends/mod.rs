@@ -48,15 +48,26 @@ pub trait Locator: Send + Sync {
         database: Database,
         replaces: bool,
     ) -> BoxFuture<'a, Result<(), StartError>>;
+
+    /// True if a running host has an address for a backend that its [`Database`] lacks.
+    fn has_unknown_address(&self, backend: &str) -> bool;
+
+    /// Adds an address to the database of a backend, if `known` is still one of its addresses.
+    fn add_address<'a>(
+        &'a self,
+        backend: &'a str,
+        known: &'a str,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<(), StartError>>;
 }
 
-/// One database or bucket, whatever its address is now.
+/// One database or bucket.
 #[derive(Clone)]
 pub struct Database {
     /// A random text, which the database has too.
     pub id: String,
-    /// Its address when it was recorded.
-    pub address: String,
+    /// The addresses that are known to lead to it, the newest last.
+    pub addresses: Vec<String>,
 }
 
 /// A move of the whole service.
@@ -269,6 +280,9 @@ impl Backends {
                     None => self.open_own_journal(&address).await?,
                 };
                 opened.journal.ping().await?;
+                if let Some(objects) = &opened.objects {
+                    self.vouch(&name, &**objects).await;
+                }
                 own = Some((address, opened));
                 Ok::<_, StartError>(())
             };

@@ -6,8 +6,14 @@
 //!
 //! **The catalogue notes an id that is in the backend.** Otherwise a mistyped address would lead to
 //! another database, and the accounts that are made there would be lost when it is corrected.
+//!
+//! **The catalogue notes the addresses that lead there.** A copy of the database has the id too,
+//! and lacks what was written since. So a host with another address only leaves that address in the
+//! database. If a host with a known address finds it there, both have the same database, and it
+//! records the address. Without such a host, only the operator can tell.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
@@ -22,6 +28,9 @@ use crate::start::moves::{read_object, write_object};
 /// The objects with the address of the catalogue, and with the id of the database.
 const HOME: &str = "service.catalogue";
 const ID: &str = "service.database";
+/// The object with an address that a host asks to have recorded.
+const ASKED: &str = "service.address";
+const VOUCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Backends {
     /// The address of a backend that this service may use.
@@ -31,7 +40,7 @@ impl Backends {
     /// the database that the catalogue has under this name.
     pub async fn reach(&self, name: &str) -> Result<JournalAddress, StartError> {
         let address = self.address(name)?;
-        let recorded = self.recorded(name).map(|database| (self.home(), database.id));
+        let recorded = self.recorded_here(name).map(|database| (self.home(), database.id));
         let is_confirmed =
             recorded.is_some() && self.confirmed.lock().get(name) == recorded.as_ref();
         if is_confirmed || !self.declared.named.contains_key(name) {
@@ -43,6 +52,23 @@ impl Backends {
         self.check_database(name, read(&*objects, ID).await?.as_deref())?;
         self.bind(name, &*objects, false).await?;
         Ok(address)
+    }
+
+    /// Records the address that another host has left in the database of a backend. Call it only
+    /// when [`Backends::reach`] has accepted that database. A failure leaves that host waiting.
+    pub(super) async fn vouch(&self, name: &str, objects: &dyn Objects) {
+        let Some(locator) = self.locator.get().filter(|it| it.has_unknown_address(name)) else {
+            return;
+        };
+        let record = async {
+            let Some(address) = read(objects, ASKED).await? else { return Ok(()) };
+            locator.add_address(name, &self.address(name)?.to_string(), &address).await
+        };
+
+        // While the catalogue is unavailable, this backend must not count as such.
+        if let Ok(Err(error)) = timeout(VOUCH_TIMEOUT, record).await {
+            tracing::debug!(backend = name, %error, "cannot record another address of a backend");
+        }
     }
 
     /// Has the catalogue take the database that this host has under `name` in place of the one that
@@ -101,19 +127,36 @@ impl Backends {
             Some(id) => id,
             None => create(objects, ID, format!("{:032x}", rand::random::<u128>())).await?,
         };
-        let is_recorded = self.recorded(name).is_some_and(|database| database.id == id);
-        if let Some(locator) = self.locator.get().filter(|_| !is_recorded) {
-            let database = Database { id: id.clone(), address: self.address(name)?.to_string() };
+        let address = self.address(name)?.to_string();
+        if let Some(locator) = self.locator.get()
+            && (replaces || self.recorded(name).is_none())
+        {
+            let database = Database { id: id.clone(), addresses: vec![address.clone()] };
             locator.record(name, database, replaces).await?;
         }
 
         self.check_database(name, Some(&id))?;
+        if let Some(recorded) = self.recorded(name).filter(|it| !it.addresses.contains(&address)) {
+            write(objects, ASKED, address.clone()).await?;
+            return Err(unknown_address(name, &address, &recorded));
+        }
+        // That address may lead elsewhere one day. A host that still waits writes it again.
+        if objects.holds(ASKED).await? {
+            objects.delete(ASKED).await?;
+        }
+
         self.confirmed.lock().insert(name.to_owned(), (home, id));
         Ok(())
     }
 
     fn recorded(&self, name: &str) -> Option<Database> {
         self.locator.get()?.database_of(name)
+    }
+
+    /// The recorded database, if this host's address is known to lead there.
+    fn recorded_here(&self, name: &str) -> Option<Database> {
+        let address = self.declared.named.get(name)?.address.to_string();
+        self.recorded(name).filter(|database| database.addresses.contains(&address))
     }
 
     fn check_database(&self, name: &str, id: Option<&str>) -> Result<(), StartError> {
@@ -125,7 +168,7 @@ impl Backends {
              --backends. Only if that database is lost or given up, or if this is a copy of the \
              service, run `meridian host backends --adopt {name}`",
             self.address(name)?,
-            recorded.address
+            recorded.addresses.join(" and ")
         )))
     }
 
@@ -148,6 +191,17 @@ impl Backends {
         let opened = self.open_own_journal(&self.address(name)?).await?;
         Ok(opened.objects.expect("a shared journal stores objects"))
     }
+}
+
+fn unknown_address(name: &str, address: &str, recorded: &Database) -> StartError {
+    StartError::Flags(format!(
+        "the backend {name} was at {}, and {address} may be a copy of it that lacks later writes. \
+         If it is the same database, a running host with the former address confirms that within \
+         seconds. Otherwise correct the file of --backends. Only if no host has the former address \
+         and this database has all writes, or the other is lost, run \
+         `meridian host backends --adopt {name}`",
+        recorded.addresses.join(" and ")
+    ))
 }
 
 async fn read(objects: &dyn Objects, name: &str) -> Result<Option<String>, StartError> {
