@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rpds::RedBlackTreeMapSync as SharedMap;
+
 use crate::document::Clients;
 use crate::host::Host;
 use crate::id::AccountId;
@@ -21,7 +23,10 @@ const FOOTPRINTS: &str = "footprints/";
 const LOADS: &str = "loads/";
 const PROTECTED: &str = "protected/";
 
-/// All records of the catalogue. A clone shares them, and the lists that grow with the accounts.
+/// All records of the catalogue.
+///
+/// A clone shares them, and also the maps that grow with the accounts. Every host makes one for each
+/// change, which must not cost more in a larger service.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// The revision of the catalogue's store that this shows.
@@ -33,11 +38,11 @@ pub struct Contents {
     /// By the name of a host, the load of its last process.
     pub loads: BTreeMap<String, HostLoad>,
     /// The footprints of accounts. One may outlast its account for a moment.
-    pub footprints: Arc<BTreeMap<AccountId, Arc<Footprint>>>,
+    pub footprints: SharedMap<AccountId, Arc<Footprint>>,
     /// The keys whose values cannot be read, each with the reason. The other records still count.
     pub unreadable: BTreeMap<String, String>,
-    accounts: Arc<BTreeMap<Name, Arc<Account>>>,
-    by_id: Arc<BTreeMap<AccountId, Arc<Account>>>,
+    accounts: SharedMap<Name, Arc<Account>>,
+    by_id: SharedMap<AccountId, Arc<Account>>,
     erased: Arc<BTreeSet<AccountId>>,
     protected: Arc<BTreeSet<AccountId>>,
 }
@@ -123,23 +128,23 @@ impl Contents {
     /// True if `earlier` is known to have the same accounts. It takes no time.
     #[must_use]
     pub fn has_same_accounts(&self, earlier: &Self) -> bool {
-        Arc::ptr_eq(&self.by_id, &earlier.by_id)
+        self.by_id.ptr_eq(&earlier.by_id)
     }
 
     /// True if an account that has not changed is [placed](crate::placement) as it was `earlier`.
     #[must_use]
     pub fn places_like(&self, earlier: &Self) -> bool {
         self.hosts == earlier.hosts
+            && self.service == earlier.service
             && self.processes_with_load().eq(earlier.processes_with_load())
-            && (Arc::ptr_eq(&self.footprints, &earlier.footprints)
+            && (self.footprints.ptr_eq(&earlier.footprints)
                 || self.declines().eq(earlier.declines()))
     }
 
     /// True if only measurements have changed since `earlier`, and nobody has new work for that.
     #[must_use]
     pub fn has_same_records(&self, earlier: &Self) -> bool {
-        self.service == earlier.service
-            && Arc::ptr_eq(&self.erased, &earlier.erased)
+        Arc::ptr_eq(&self.erased, &earlier.erased)
             && self.has_same_accounts(earlier)
             && self.places_like(earlier)
     }
@@ -223,8 +228,8 @@ impl Contents {
     fn insert_account(&mut self, mut account: Account) {
         account.document.is_protected = self.protected.contains(&account.id);
         let account = Arc::new(account);
-        Arc::make_mut(&mut self.by_id).insert(account.id, Arc::clone(&account));
-        Arc::make_mut(&mut self.accounts).insert(account.name().clone(), account);
+        self.by_id.insert_mut(account.id, Arc::clone(&account));
+        self.accounts.insert_mut(account.name().clone(), account);
     }
 
     fn remove(&mut self, key: &str) {
@@ -236,11 +241,12 @@ impl Contents {
         } else if let Some(name) = key.strip_prefix(LOADS) {
             self.loads.remove(name);
         } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
-            Arc::make_mut(&mut self.footprints).remove(&id);
+            self.footprints.remove_mut(&id);
         } else if let Some(name) = key.strip_prefix(ACCOUNTS)
-            && let Some(account) = Arc::make_mut(&mut self.accounts).remove(name)
+            && let Some(account) = self.accounts.get(name)
         {
-            Arc::make_mut(&mut self.by_id).remove(&account.id);
+            self.by_id.remove_mut(&account.id);
+            self.accounts.remove_mut(name);
         }
     }
 
@@ -253,8 +259,7 @@ impl Contents {
             // These two are measured anew, so a record that cannot be read may be replaced.
             self.loads.insert(name.to_owned(), serde_json::from_slice(value).unwrap_or_default());
         } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
-            Arc::make_mut(&mut self.footprints)
-                .insert(id, serde_json::from_slice(value).unwrap_or_default());
+            self.footprints.insert_mut(id, serde_json::from_slice(value).unwrap_or_default());
         } else if let Some(id) = key.strip_prefix(ERASED).and_then(AccountId::parse) {
             Arc::make_mut(&mut self.erased).insert(id);
         } else if key.starts_with(ACCOUNTS) {

@@ -6,7 +6,7 @@ use crate::machine::net::Event;
 use crate::member::single::SingleServer;
 use crate::oracle::history::{Positions, Time};
 use crate::runtime::node::{CLIENTS, JOURNAL};
-use crate::runtime::time::{MILLISECOND, Nanos, TICK};
+use crate::runtime::time::{MILLISECOND, Nanos};
 use crate::runtime::{capture, entropy};
 
 /// The interval at which the members' positions are sampled.
