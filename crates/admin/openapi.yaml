@@ -245,9 +245,9 @@ components:
                 type: ["string","null"]
               leftovers:
                 description: "The accounts that are elsewhere, and have left a journal or an unfinished copy in it."
-                format: "int64"
-                minimum: 0
-                type: "integer"
+                items:
+                  type: "string"
+                type: "array"
               name:
                 description: "Its name; `default` has the catalogue."
                 type: "string"

@@ -43,11 +43,9 @@ pub struct Occupancy {
     pub accounts: u64,
     /// What they count as against its capacity.
     pub bytes: u64,
-    /// The number of further accounts, which have only something to be removed there.
-    pub leftovers: u64,
 }
 
-/// The occupancy of each backend that has anything of an account, by its [`shown`] name.
+/// The occupancy of each backend that has accounts, by its [`shown`] name.
 #[must_use]
 pub fn occupancy(contents: &Contents) -> BTreeMap<&str, Occupancy> {
     let mut all: BTreeMap<&str, Occupancy> = BTreeMap::new();
@@ -56,15 +54,21 @@ pub fn occupancy(contents: &Contents) -> BTreeMap<&str, Occupancy> {
         let of_backend = all.entry(shown(&account.place.backend)).or_default();
         of_backend.accounts += 1;
         of_backend.bytes += size.map_or(0, |size| size.bytes).max(LEAST_BYTES);
-
-        // A relocation leaves its old journals to the operator.
-        for other in
-            account.place.others.iter().filter(|it| shown(it) != shown(&account.place.backend))
-        {
-            all.entry(shown(other)).or_default().leftovers += 1;
-        }
     }
     all
+}
+
+/// The accounts that are elsewhere, and may have an old journal or an unfinished copy in the backend
+/// of this [`shown`] name.
+pub fn leftovers<'a>(
+    contents: &'a Contents,
+    backend: &'a str,
+) -> impl Iterator<Item = &'a Account> {
+    let has_leftover = move |account: &&Account| {
+        let Place { backend: present, others, .. } = &account.place;
+        shown(present) != backend && others.iter().any(|other| shown(other) == backend)
+    };
+    contents.accounts().map(|account| &**account).filter(has_leftover)
 }
 
 /// Chooses the backends of new accounts.

@@ -121,6 +121,10 @@ fn ranked<'a>(
     if !document.regions.is_empty() {
         hosts.retain(|host| region_of(document, host).is_some());
     }
+    // Observers cannot replace the others, which had better say why they do not serve.
+    if hosts.iter().any(|host| !host.is_observer && may_use_backend(contents, account, host)) {
+        hosts.retain(|host| may_use_backend(contents, account, host));
+    }
     leave_out_drained(&mut hosts);
 
     let detours = Detours::new(contents);
@@ -133,6 +137,15 @@ fn ranked<'a>(
         (host.is_observer, is_far, region_of(document, host), declined, score)
     });
     hosts
+}
+
+/// False if the account is in a named backend, and `host` has no address that is known to lead there.
+#[must_use]
+pub fn may_use_backend(contents: &Contents, account: &Account, host: &Host) -> bool {
+    let backend = &account.place.backend;
+    let database = contents.service.as_ref().and_then(|service| service.databases.get(backend));
+    database
+        .is_none_or(|it| host.backends.get(backend).is_some_and(|own| it.addresses.contains(own)))
 }
 
 /// The first hosts of each region. Without regions, all hosts count as one.
@@ -237,7 +250,8 @@ fn score(account: AccountId, host: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Change;
+    use crate::place::{Database, Place};
+    use crate::{Change, Service};
 
     fn host(name: &str, region: &str) -> Host {
         Host { region: region.to_owned(), detour_ms: Some(0), ..Host::named(name) }
@@ -381,6 +395,27 @@ mod tests {
         // The observer keeps its copy, from which it still answers reads.
         contents.apply(&Change::Host(Host { presence: Presence::Down, ..far("e", "east") }));
         assert_eq!(names(&contents, &account), ["w"]);
+    }
+
+    #[test]
+    fn a_host_with_an_unknown_address_of_the_backend_gets_the_account_only_if_all_have_one() {
+        let at = |name: &str, address: &str| Host {
+            backends: [("east".to_owned(), address.to_owned())].into(),
+            ..host(name, "")
+        };
+        let mut contents = service([at("a", "known"), at("b", "copy"), host("c", "")]);
+        let mut record = Service::new(crate::authority::of_service().unwrap());
+        let database = Database { id: "id".into(), addresses: vec!["known".into()] };
+        record.databases.insert("east".into(), database);
+        contents.apply(&Change::Service(record));
+        let mut account = Account { place: Place::at("east"), ..account(1) };
+        account.document.copies = 3;
+
+        contents.apply(&Change::Host(Host { is_drained: true, ..at("a", "known") }));
+        assert_eq!(names(&contents, &account), ["a"]);
+        assert_eq!(in_use(&contents), ["b", "c"]);
+        contents.apply(&Change::RemoveHost("a".into()));
+        assert_eq!(names(&contents, &account).len(), 2);
     }
 
     #[test]

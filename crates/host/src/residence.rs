@@ -12,7 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use account::{Account, AccountId, AccountKey, Change, Contents, Phase, Throughput};
+use account::{
+    Account, AccountId, AccountKey, Change, Contents, Host, Phase, Throughput, placement,
+};
 use budget::Seat;
 use engine::Engine;
 use engine::replication::Role;
@@ -396,6 +398,10 @@ impl Residence {
             if tenant::needs_restart(started, &orders.account) {
                 return Ok(Departure::Restart);
             }
+            // A hand-over would go on serving from a database that the service has given up.
+            if self.has_lost_backend(&orders.account) {
+                return Ok(Departure::Restart);
+            }
             engine.set_quota(Some(orders.account.document.quota_bytes));
             engine.set_auto_compaction(tenant::auto_compaction(&orders.account));
             self.context.set_limit(self.entry.id, &self.entry.budget);
@@ -421,6 +427,13 @@ impl Residence {
             }
         }
         Ok(Departure::Unwanted)
+    }
+
+    /// True if this host's address for the account's backend is no longer known to lead there.
+    fn has_lost_backend(&self, account: &Account) -> bool {
+        let parts = &self.context.parts;
+        let own = Host { backends: parts.members.backend_addresses(), ..parts.identity.clone() };
+        !placement::may_use_backend(&self.context.catalogue.contents(), account, &own)
     }
 
     /// Waits until the account has had no visitor for `--unload-after`, and closes it to new ones.

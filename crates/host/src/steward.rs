@@ -16,13 +16,14 @@ use crate::residence;
 /// others' folders as they were.
 const TIDY_DELAY: Duration = Duration::from_secs(10);
 
-/// Wakes only the accounts whose record or placement has changed, unless the hosts have.
+/// Wakes only the accounts whose record or placement has changed, unless the hosts or the service
+/// have.
 pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
     let mut changes = context.catalogue.subscribe();
     let mut known = Arc::new(Contents::default());
     loop {
         let contents = Arc::clone(&changes.borrow_and_update());
-        let have_hosts_changed = contents.hosts != known.hosts;
+        let concerns_all = contents.hosts != known.hosts || contents.service != known.service;
         for entry in context.residents.all() {
             let record = |contents: &Contents| contents.account_by_id(entry.id).map(Arc::as_ptr);
             // An account that is in neither may have come and gone between the two.
@@ -31,7 +32,7 @@ pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
             let has_new_footprint = contents.footprints.get(&entry.id).map(Arc::as_ptr)
                 != known.footprints.get(&entry.id).map(Arc::as_ptr);
             let is_declined = has_new_footprint && declined_by(&contents) != declined_by(&known);
-            if have_hosts_changed || !is_same || is_declined {
+            if concerns_all || !is_same || is_declined {
                 entry.nudge.send_replace(());
             }
         }

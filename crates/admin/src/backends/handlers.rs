@@ -1,10 +1,11 @@
 //! Joins what the catalogue says of the backends with what each host sees, and begins a move.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use account::place::NEXT;
-use account::{AccountId, Contents, Phase, allotment, placement};
+use account::place::{DEFAULT, NEXT, shown};
+use account::{AccountId, Contents, Host, Phase, allotment, placement};
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
 use host::life::moves;
@@ -39,8 +40,8 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
 
     let addresses = api.site.backends().addresses();
     let occupancy = allotment::occupancy(&contents);
-    let names: BTreeSet<&str> =
-        addresses.keys().map(String::as_str).chain(occupancy.keys().copied()).collect();
+    let in_use = contents.accounts().flat_map(|account| account.place.all());
+    let names: BTreeSet<&str> = addresses.keys().chain(in_use).map(|name| shown(name)).collect();
     let describe = |name: &str| {
         let taken = occupancy.get(name).copied().unwrap_or_default();
         BackendView {
@@ -48,7 +49,9 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
             journal: addresses.get(name).cloned(),
             accounts: taken.accounts,
             used_bytes: taken.bytes,
-            leftovers: taken.leftovers,
+            leftovers: allotment::leftovers(&contents, name)
+                .map(|it| it.name().to_string())
+                .collect(),
             capacity_bytes: api.site.backends().capacities().get(name).copied(),
             outages: BTreeMap::new(),
         }
@@ -121,7 +124,9 @@ pub(crate) async fn of_host(call: Call) -> Result<Reply, ApiError> {
 pub(crate) async fn adopt(call: Call) -> Result<Reply, ApiError> {
     let (api, backend) = (&call.api, call.name());
     // A host with the former address would go on serving the accounts that it has loaded.
-    check_backend(&api.life, &*api.fresh().await?, backend)?;
+    let contents = api.fresh().await?;
+    check_backend(&api.life, &contents, backend)?;
+    check_silent_hosts(&contents, &api.site.backends().addresses(), backend)?;
     let adopted = timeout(PREPARE_TIMEOUT, api.site.backends().adopt(backend)).await;
     let late =
         |_| ApiError::unavailable(format!("{backend} has not answered within {PREPARE_TIMEOUT:?}"));
@@ -129,6 +134,30 @@ pub(crate) async fn adopt(call: Call) -> Result<Reply, ApiError> {
 
     tracing::warn!(backend, by = %call.caller, "gave a backend another database");
     list(call).await
+}
+
+/// A host that is down without having stopped in order may be only frozen or cut off. Those of
+/// another catalogue do not count, which a copy of a service has among its hosts.
+fn check_silent_hosts(
+    contents: &Contents,
+    own: &BTreeMap<String, String>,
+    backend: &str,
+) -> Result<(), ApiError> {
+    let may_use_another = |host: &&Arc<Host>| {
+        contents.load_of(host).is_some()
+            && host.backends.get(DEFAULT) == own.get(DEFAULT)
+            && host.backends.get(backend).is_some_and(|address| Some(address) != own.get(backend))
+    };
+    match contents.hosts.values().find(may_use_another) {
+        None => Ok(()),
+        Some(host) => Err(ApiError::conflict(format!(
+            "the host {name} has not stopped in order, and may still write to {}: start it with \
+             the new file of --backends, or make sure that its process has ended and run \
+             'meridian host forget {name}'",
+            host.backends[backend],
+            name = host.name
+        ))),
+    }
 }
 
 /// `POST /v1/move`

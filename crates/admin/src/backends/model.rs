@@ -32,7 +32,7 @@ pub struct BackendView {
     /// What they count as against its capacity.
     pub used_bytes: u64,
     /// The accounts that are elsewhere, and have left a journal or an unfinished copy in it.
-    pub leftovers: u64,
+    pub leftovers: Vec<String>,
     /// Up to this it takes accounts that name no backend.
     pub capacity_bytes: Option<u64>,
     /// The hosts for which it does not answer, each with the reason.

@@ -91,7 +91,7 @@ async fn an_account_moves_there_and_back_while_it_serves_and_leaves_nothing_behi
         id = arrived(&hosts[1], "shop", backend).await;
     }
     let last = writer.finish().await;
-    says(&hosts[1], "host backends", "west still has old or unfinished journals of 1 account");
+    says(&hosts[1], "host backends", "west still has old or unfinished journals of shop");
 
     // Neither folder is left, so this host has only the new backend to go by.
     drop(hosts.map(|host| host.stop("KILL")));
@@ -240,7 +240,7 @@ async fn a_backend_gets_another_address_only_if_that_is_no_copy() {
     let backends = Backends::start("", "").await;
     let east = &backends.buckets[1];
     let [one, two] = ["one", "two"].map(|name| backends.host(name, &[]));
-    let shop = one.declare(json!({ "name": "shop", "backend": "east" })).await;
+    let shop = one.declare(json!({ "name": "shop", "backend": "east", "copies": 2 })).await;
     one.connect(&shop).await.put("order", "open").await;
     let copy = east.copy().await;
     one.connect(&shop).await.put("order", "paid").await;
@@ -253,6 +253,7 @@ async fn a_backend_gets_another_address_only_if_that_is_no_copy() {
     let two = restart(two, copy.journal("east"));
     two.process.says(&["may be a copy of it that lacks later writes"]);
     refuses(&two, "host backends --adopt east", "give all hosts the same");
+    assert_eq!(get(&mut two.connect(&shop).await, "order").await.unwrap(), "paid");
 
     // The first host confirms another name of the same machine.
     let two = restart(two, east.journal("east").replace("127.0.0.1", "localhost"));
@@ -290,15 +291,54 @@ async fn the_accounts_of_a_lost_backend_are_restored_and_no_others() {
         accounts.push((account, revision));
     }
 
-    let setup = host.stop("TERM");
+    host.declare(json!({ "name": "gone", "backend": "east" })).await;
+    says(&host, "account delete gone", "gone");
+    let moved = host.declare(json!({ "name": "moved", "backend": "east" })).await;
+    host.connect(&moved).await.put("key", "value").await;
+    says(&host, "account set moved backend=west", "1 changed");
+    arrived(&host, "moved", "west").await;
+
+    let mut setup = host.stop("TERM");
     backends.buckets[1].tamper("", |_, _| false);
+    setup.flags.push("--unload-after=200ms".to_owned());
     let host = setup.start();
     says(&host, "host backends --adopt east", "east     up");
     refuses(&host, "account restore --all --backend north", "no account is in a backend north");
-    says(&host, "account restore --all --backend east", "restored east");
+    says(&host, "account restore --all --backend east", "gone is deleted");
 
     assert_eq!(get(&mut host.connect(&accounts[0].0).await, "key").await.unwrap(), "east");
     let (west, revision) = &accounts[1];
     let next = host.connect(west).await.put("key", "next").await.header.unwrap().revision;
     assert_eq!(next, revision + 1);
+
+    // The old journal of the moved account was lost with the database.
+    soon(async {
+        while host.call("GET", "/v1/backends", Value::Null).await.to_string().contains("\"moved\"]")
+        {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_copy_is_adopted_while_a_silent_host_may_write_to_the_original() {
+    let backends = Backends::start("", "").await;
+    let [one, two] = ["one", "two"].map(|name| backends.host(name, &[]));
+    let shop = one.declare(json!({ "name": "shop", "backend": "east" })).await;
+    one.connect(&shop).await.put("order", "open").await;
+
+    let one = one.stop("TERM");
+    two.process.signal("STOP");
+    let copy = backends.buckets[1].copy().await;
+    let text = format!("east: {{journal: '{}'}}", copy.journal("east"));
+    fs::write(backends.folder.path().join("backends.yaml"), text).unwrap();
+    let one = one.start();
+    one.process.says(&["a host is down"]);
+    refuses(&one, "host backends --adopt east", "the host two has not stopped in order");
+
+    drop(two.stop("KILL"));
+    says(&one, "host forget two", "two");
+    says(&one, "host backends --adopt east", "east     up");
+    assert_eq!(get(&mut one.connect(&shop).await, "order").await.unwrap(), "open");
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use boxed::boxed;
 use config::backends::JournalAddress;
+use journal::Slot;
 use services::Mover;
 use wire::moves::Progress;
 use wire::moves::move_response::Step;
@@ -92,7 +93,8 @@ impl Site {
         Ok(self.open_journal_in(store, backend).await?.journal.successor().await?.is_some())
     }
 
-    /// Removes the journal that a store has left in `backend`, and returns true if there was one.
+    /// Removes the journal that a store has left in `backend`. Returns true if that has nothing of
+    /// the store then, and so no seal can lead there.
     ///
     /// Only a sealed journal is ever removed. Whatever names and addresses have been mixed up, that
     /// is not the one in which the store lives.
@@ -105,11 +107,14 @@ impl Site {
         store: StoreName,
         backend: &JournalAddress,
     ) -> Result<bool, StartError> {
-        let has_left = self.has_left(store, backend).await?;
-        if has_left {
+        if self.has_left(store, backend).await? {
             self.erase_journal_in(store, backend).await?;
+            return Ok(true);
         }
-        Ok(has_left)
+
+        let opened = self.open_journal_in(store, backend).await?;
+        let objects = opened.objects.expect("a shared journal stores objects");
+        Ok(opened.journal.tail().await? == Slot(1) && objects.names().await?.is_empty())
     }
 
     fn moves_of(&self, store: StoreName) -> Result<Arc<Moves>, StartError> {

@@ -102,9 +102,7 @@ impl RestoreTask {
         admin: &AdminClient,
         console: &mut Console<'_>,
     ) -> Result<(), String> {
-        let is_chosen = |account: &&AccountView| {
-            can_be_restored(account) && (self.backend.is_none() || self.backend == account.backend)
-        };
+        let is_chosen = |it: &&AccountView| self.backend.is_none() || self.backend == it.backend;
         let chosen = Vec::from_iter(list.accounts.iter().filter(is_chosen));
         if let Some(backend) = self.backend.as_ref().filter(|_| chosen.is_empty()) {
             return Err(format!(
@@ -114,8 +112,12 @@ impl RestoreTask {
 
         let mut answers = Vec::new();
         let mut failed = Vec::new();
-        for account in chosen {
+        for account in chosen.into_iter().filter(|it| it.state != AccountState::Erasing) {
             let name = account.name.as_str();
+            if account.state == AccountState::Deleted {
+                console.say(&format!("{name} is deleted: if you undelete it, restore it then"));
+                continue;
+            }
             match self.restore(name, admin, console) {
                 Ok(answer) => answers.push(answer),
                 Err(why) => {
@@ -180,10 +182,6 @@ fn await_silent_hosts(
         }
         std::thread::sleep(SILENCE_PAUSE);
     }
-}
-
-fn can_be_restored(account: &AccountView) -> bool {
-    !matches!(account.state, AccountState::Deleted | AccountState::Erasing)
 }
 
 fn describe(name: &str, outcome: Outcome) -> String {

@@ -2,7 +2,7 @@
 
 use admin::backends::model::{BackendList, BackendView};
 use admin::{AdminClient, Request};
-use basics::{counted, human_size, without_controls};
+use basics::{human_size, without_controls};
 use config::backends::{BackendsError, check_name};
 
 use crate::commands::admin_task::{Task, warn};
@@ -43,8 +43,11 @@ impl Task for Backends {
 
         let mut notes = Vec::new();
         for BackendView { name, outages, leftovers, .. } in &list.backends {
-            if *leftovers > 0 {
-                let accounts = counted(*leftovers as usize, "account");
+            if let Some(first) = leftovers.first() {
+                let accounts = match leftovers.len() - 1 {
+                    0 => first.clone(),
+                    more => format!("{first} and {more} more"),
+                };
                 notes.push(format!("{name} still has old or unfinished journals of {accounts}"));
             }
             notes.extend(outages.iter().map(|(host, why)| format!("{name}, from {host}: {why}")));

@@ -288,7 +288,9 @@ impl Backends {
             };
             let outage = match timeout(CHECK_TIMEOUT, check).await {
                 Ok(checked) => checked.err().map(|error| error.to_string()),
-                Err(_) => Some(format!("no answer within {CHECK_TIMEOUT:?}")),
+                Err(_) => {
+                    Some(format!("no answer within {CHECK_TIMEOUT:?}; the host's log may say why"))
+                }
             };
             self.note(&name, outage);
             sleep(CHECK_INTERVAL).await;
