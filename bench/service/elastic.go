@@ -78,10 +78,10 @@ type moved struct {
 }
 
 // measureMoves has a client write and watch during each move. `after` puts things back, and is not measured.
-func (b *bench) measureMoves(client *clientv3.Client, move func(number int), after func()) (m moved) {
+func (b *bench) measureMoves(client *clientv3.Client, moves int, move func(number int), after func()) (m moved) {
 	watchHasEnded := b.watch(client)
 	p := b.measurePauses(client)
-	for number := range b.moves {
+	for number := range moves {
 		m.pauses = append(m.pauses, p.during(b.ctx, func() { move(number) }))
 		after()
 	}
@@ -102,7 +102,7 @@ func (b *bench) move() {
 		service := b.startService(b.startDatabase().Journal, 3)
 		client := b.connect(b.createAccounts(service, 1), toAll(service.Endpoints()...))[0]
 		home := service.Named(must.Get(service.Admin().Show(b.ctx, accountName(0))).Placement[0])
-		meridian = b.measureMoves(client, func(number int) {
+		meridian = b.measureMoves(client, b.moves, func(number int) {
 			if number%2 == 0 {
 				must.Do(service.Drain(b.ctx, home))
 			} else {
@@ -115,7 +115,7 @@ func (b *bench) move() {
 		etcds := b.startEtcds()
 		client := b.connect(plaintext(1), toAll(etcds.Endpoints()...))[0]
 		leader := must.Get(etcds.Leader(b.ctx))
-		etcd = b.measureMoves(client, func(int) { must.Do(leader.Stop()) }, func() {
+		etcd = b.measureMoves(client, b.moves, func(int) { must.Do(leader.Stop()) }, func() {
 			must.Do(leader.Restart())
 			process.Pause(b.ctx, calm)
 			leader = must.Get(etcds.Leader(b.ctx))

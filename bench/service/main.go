@@ -79,8 +79,8 @@ func Main(ctx context.Context) error {
 	flag.IntVar(&b.busy, "busy", 100, "commits, cost: the accounts")
 	flag.IntVar(&b.creations, "creations", 11, "create, scale: how many accounts and etcds")
 	flag.IntVar(&b.planes, "planes", 6, "kubernetes: the API servers")
-	flag.IntVar(&b.hosts, "hosts", 12, "scale: the hosts")
-	flag.IntVar(&b.accounts, "accounts", 1000, "scale: the accounts")
+	flag.IntVar(&b.hosts, "hosts", 16, "scale: the hosts")
+	flag.IntVar(&b.accounts, "accounts", 10000, "scale: the accounts")
 	b.binary = options.Parse(map[string]string{"parts": "move,backends,kill,regions,idle,commits,create,fair,cost,scale",
 		"hosts": "4", "accounts": "100",
 		"backends": "file,postgres,cosmos", "changes": "1",

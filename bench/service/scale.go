@@ -27,7 +27,7 @@ func (b *bench) scale() {
 	for i := 1; i < databases; i++ {
 		names = append(names, fmt.Sprint("backend", i))
 	}
-	service := b.startService(inOneRole(database), 1, b.declareBackends(database, names...), "--memory-limit=4GiB")
+	service := b.startService(inOneRole(database), 1, b.declareBackends(b.createDatabases(database, names...)), "--memory-limit=4GiB")
 
 	documents := make([]hosts.Document, b.accounts)
 	for i := range documents {
