@@ -97,8 +97,16 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
 
     let stays =
         |account: &Account| placement::hosts(&after, account).iter().any(|it| it.name == *name);
+    let lacks_backend = |account: &Account| {
+        let mut others = after.hosts.values().filter(|it| it.is_running() && !it.is_drained);
+        !others.any(|host| placement::may_use_backend(&after, account, host))
+    };
     match active(&after).find(|account| stays(account)) {
         None => Ok(()),
+        Some(account) if lacks_backend(account) => Err(ApiError::conflict(format!(
+            "no other host may use the backend of the account {}: 'meridian host backends' says why",
+            account.name()
+        ))),
         Some(account) => Err(ApiError::conflict(format!(
             "no other host could take the account {}, whose regions are {:?}: start or undrain a \
              host there that is no observer, or add a region to the account",

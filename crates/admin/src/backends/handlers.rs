@@ -1,19 +1,17 @@
 //! Joins what the catalogue says of the backends with what each host sees, and begins a move.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use account::place::{DEFAULT, NEXT, shown};
-use account::{AccountId, Contents, Host, Phase, allotment, placement};
+use account::{AccountId, Contents, Phase, allotment, placement};
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
 use host::life::moves;
-use host::life::records::check_backend;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use server::hosted::StoreName;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::model::{BackendList, BackendView, MoveRequest, MoveView, RelocationView};
 use crate::api::Known;
@@ -23,6 +21,9 @@ use crate::request::Request;
 
 /// A backend would wait a minute for a database that does not answer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an adoption waits for the other hosts to notice it, and the pause between two looks.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
+const NOTICE_PAUSE: Duration = Duration::from_millis(250);
 
 /// What one host tells another.
 #[derive(Serialize, Deserialize)]
@@ -123,41 +124,55 @@ pub(crate) async fn of_host(call: Call) -> Result<Reply, ApiError> {
 /// `POST /v1/backends/{name}/adopt`
 pub(crate) async fn adopt(call: Call) -> Result<Reply, ApiError> {
     let (api, backend) = (&call.api, call.name());
-    // A host with the former address would go on serving the accounts that it has loaded.
-    let contents = api.fresh().await?;
-    check_backend(&api.life, &contents, backend)?;
-    check_silent_hosts(&contents, &api.site.backends().addresses(), backend)?;
+    check_no_host_has_another(&*api.fresh().await?, &api.site.backends().addresses(), backend)?;
     let adopted = timeout(PREPARE_TIMEOUT, api.site.backends().adopt(backend)).await;
     let late =
         |_| ApiError::unavailable(format!("{backend} has not answered within {PREPARE_TIMEOUT:?}"));
     adopted.map_err(late)?.map_err(|why| ApiError::conflict(why.to_string()))?;
-
     tracing::warn!(backend, by = %call.caller, "gave a backend another database");
+
+    // The other hosts go on asking for the adoption until their next check.
+    let all_have_noticed = async {
+        loop {
+            let answers = api.ask_all::<OfHost>("/v1/backends/host").await;
+            let mut answers = answers.into_iter().filter_map(|(_, answer)| answer.ok());
+            if answers.all(|answer| !answer.outages.contains_key(backend)) {
+                return;
+            }
+            sleep(NOTICE_PAUSE).await;
+        }
+    };
+    drop(timeout(NOTICE_TIMEOUT, all_have_noticed).await);
     list(call).await
 }
 
-/// A host that is down without having stopped in order may be only frozen or cut off. Those of
-/// another catalogue do not count, which a copy of a service has among its hosts.
-fn check_silent_hosts(
+/// A host with another address would go on writing there, and one that is down without having
+/// stopped in order may be only frozen or cut off. The hosts of another catalogue do not count,
+/// which a copy of a service has among its own.
+fn check_no_host_has_another(
     contents: &Contents,
     own: &BTreeMap<String, String>,
     backend: &str,
 ) -> Result<(), ApiError> {
-    let may_use_another = |host: &&Arc<Host>| {
-        contents.load_of(host).is_some()
-            && host.backends.get(DEFAULT) == own.get(DEFAULT)
-            && host.backends.get(backend).is_some_and(|address| Some(address) != own.get(backend))
-    };
-    match contents.hosts.values().find(may_use_another) {
-        None => Ok(()),
-        Some(host) => Err(ApiError::conflict(format!(
-            "the host {name} has not stopped in order, and may still write to {}: start it with \
-             the new file of --backends, or make sure that its process has ended and run \
-             'meridian host forget {name}'",
-            host.backends[backend],
-            name = host.name
-        ))),
+    let Some(wanted) = own.get(backend) else { return Ok(()) };
+    for host in contents.hosts.values().filter(|it| it.backends.get(DEFAULT) == own.get(DEFAULT)) {
+        let Some(other) = host.backends.get(backend).filter(|it| *it != wanted) else { continue };
+        let name = &host.name;
+        if host.is_running() {
+            return Err(ApiError::conflict(format!(
+                "the host {name} has {other} as the backend {backend}, and not {wanted}: give all \
+                 hosts the same file of --backends"
+            )));
+        }
+        if contents.load_of(host).is_some() {
+            return Err(ApiError::conflict(format!(
+                "the host {name} has not stopped in order, and what it may still write to {other} \
+                 would be lost. First make sure that its process has ended. Then start it with the \
+                 new file of --backends, or run 'meridian host forget {name}'"
+            )));
+        }
     }
+    Ok(())
 }
 
 /// `POST /v1/move`

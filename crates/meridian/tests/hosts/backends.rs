@@ -253,6 +253,7 @@ async fn a_backend_gets_another_address_only_if_that_is_no_copy() {
     let two = restart(two, copy.journal("east"));
     two.process.says(&["may be a copy of it that lacks later writes"]);
     refuses(&two, "host backends --adopt east", "give all hosts the same");
+    refuses(&two, "host drain one", "no other host may use the backend of the account shop");
     assert_eq!(get(&mut two.connect(&shop).await, "order").await.unwrap(), "paid");
 
     // The first host confirms another name of the same machine.

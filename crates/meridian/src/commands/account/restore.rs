@@ -40,7 +40,7 @@ pub(super) struct RestoreFlags {
     #[arg(required_unless_present = "all")]
     name: Option<Name>,
 
-    /// Restore every account that does not serve, each to its newest state
+    /// Restore every account that is not serving now, also the idle ones
     #[arg(long, conflicts_with_all = ["name", "at", "revision", "timeline", "discard_journal"])]
     all: bool,
 

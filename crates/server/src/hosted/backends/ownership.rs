@@ -197,8 +197,8 @@ fn unknown_address(name: &str, address: &str, recorded: &Database) -> StartError
     StartError::Flags(format!(
         "the backend {name} was at {}, and {address} may be a copy of it that lacks later writes. \
          If it is the same database, a running host with the former address confirms that within \
-         seconds. Otherwise correct the file of --backends. Only if no host has the former address \
-         and this database has all writes, or the other is lost, run \
+         seconds. Otherwise correct the file of --backends. Only if all processes with the former \
+         address have ended, and this database has all their writes or the other is lost, run \
          `meridian host backends --adopt {name}`",
         recorded.addresses.join(" and ")
     ))
