@@ -58,8 +58,8 @@ pub fn occupancy(contents: &Contents) -> BTreeMap<&str, Occupancy> {
     all
 }
 
-/// The accounts that are elsewhere, and may have an old journal or an unfinished copy in the backend
-/// of this [`shown`] name.
+/// The accounts that are elsewhere, and may have an old journal or an unfinished copy in the
+/// backend of this [`shown`] name.
 pub fn leftovers<'a>(
     contents: &'a Contents,
     backend: &'a str,

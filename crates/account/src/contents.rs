@@ -25,8 +25,8 @@ const PROTECTED: &str = "protected/";
 
 /// All records of the catalogue.
 ///
-/// A clone shares them, and also the maps that grow with the accounts. Every host makes one for each
-/// change, which must not cost more in a larger service.
+/// A clone shares them, and also the maps that grow with the accounts. Every host makes one for
+/// each change, which must not cost more in a larger service.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// The revision of the catalogue's store that this shows.

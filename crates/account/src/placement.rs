@@ -139,7 +139,7 @@ fn ranked<'a>(
     hosts
 }
 
-/// False if the account is in a named backend, and `host` has no address that is known to lead there.
+/// False if the account is in a named backend for which `host` has no recorded address.
 #[must_use]
 pub fn may_use_backend(contents: &Contents, account: &Account, host: &Host) -> bool {
     let backend = &account.place.backend;

@@ -104,7 +104,7 @@ fn check_others_take_over(contents: &Contents, drained: &Host) -> Result<(), Api
     match active(&after).find(|account| stays(account)) {
         None => Ok(()),
         Some(account) if lacks_backend(account) => Err(ApiError::conflict(format!(
-            "no other host may use the backend of the account {}: 'meridian host backends' says why",
+            "no other host may use the backend of the account {}: see 'meridian host backends'",
             account.name()
         ))),
         Some(account) => Err(ApiError::conflict(format!(

@@ -135,7 +135,7 @@ pub(crate) async fn adopt(call: Call) -> Result<Reply, ApiError> {
     let all_have_noticed = async {
         loop {
             let answers = api.ask_all::<OfHost>("/v1/backends/host").await;
-            let mut answers = answers.into_iter().filter_map(|(_, answer)| answer.ok());
+            let mut answers = answers.into_values().flatten();
             if answers.all(|answer| !answer.outages.contains_key(backend)) {
                 return;
             }

@@ -238,7 +238,7 @@ impl Recorder {
     }
 }
 
-/// The time that a host has served between two looks, which the monotonic clock has `elapsed` apart.
+/// The time that a host has served between two looks. `elapsed` is from the monotonic clock.
 fn served_between(then: u64, now: u64, elapsed: Duration) -> Spans {
     // If the time of day has advanced further, the clock was set or the machine was suspended.
     let advanced = Duration::from_millis(now.saturating_sub(then));

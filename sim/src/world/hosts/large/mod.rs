@@ -2,8 +2,8 @@
 //! simulated time, neither of which depends on the machine.
 //!
 //! The hosts start together, and the accounts are declared. Each account then gets a client that
-//! writes now and then, through any host. At last the host that leads the catalogue loses its power.
-//! Every account must go on with what it has acknowledged.
+//! writes now and then, through any host. At last the host that leads the catalogue loses its
+//! power. Every account must go on with what it has acknowledged.
 
 mod client;
 mod fleet;
@@ -94,7 +94,7 @@ impl Run<'_> {
     }
 
     fn load(&mut self) -> Result<(), Stuck> {
-        // The clients run inside the hosts' processes, so none enters at the host that will be lost.
+        // Clients run inside the hosts' processes, so none enters at the one that will be lost.
         let leader = self.leader();
         let before = self.catalogue_entries();
         let mut entrances = Vec::from_iter(self.fleet.machines.iter().enumerate());
