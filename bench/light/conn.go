@@ -1,10 +1,11 @@
 // Package light is a gRPC client that costs a few microseconds a call, so that it can share two cores with the servers
-// that it measures. It has no goroutine for each call, no deadlines and no TLS, and a request must fit into one frame.
+// that it measures. It has no goroutine for each call and no deadlines, and a request must fit into one frame.
 package light
 
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type Call struct {
 // Conn is a connection to one server.
 type Conn struct {
 	socket net.Conn
+	scheme string
 	// flush wakes the goroutine that writes.
 	flush chan struct{}
 
@@ -66,7 +68,26 @@ func Dial(endpoint string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{socket: socket, flush: make(chan struct{}, 1), open: map[uint32]*Call{}, nextID: 1,
+	return open(socket, "http"), nil
+}
+
+// DialTLS is Dial with TLS. Without a configuration it uses none.
+func DialTLS(endpoint string, config *tls.Config) (*Conn, error) {
+	if config == nil {
+		return Dial(endpoint)
+	}
+
+	config = config.Clone()
+	config.NextProtos = []string{http2.NextProtoTLS}
+	socket, err := tls.Dial("tcp", endpoint, config)
+	if err != nil {
+		return nil, err
+	}
+	return open(socket, "https"), nil
+}
+
+func open(socket net.Conn, scheme string) *Conn {
+	c := &Conn{socket: socket, scheme: scheme, flush: make(chan struct{}, 1), open: map[uint32]*Call{}, nextID: 1,
 		maxOpen: math.MaxUint32, sendable: firstWindow}
 	c.frames, c.headers = http2.NewFramer(&c.out, nil), hpack.NewEncoder(&c.block)
 
@@ -77,7 +98,7 @@ func Dial(endpoint string) (*Conn, error) {
 	go c.write()
 	go func() { c.fail(c.read()) }()
 	c.Flush()
-	return c, nil
+	return c
 }
 
 // Close ends the connection, and with it all calls.
@@ -123,7 +144,7 @@ func (c *Conn) admit() {
 		c.waiting = c.waiting[1:]
 
 		c.block.Reset()
-		for _, field := range [...][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", call.Method},
+		for _, field := range [...][2]string{{":method", "POST"}, {":scheme", c.scheme}, {":path", call.Method},
 			{":authority", "localhost"}, {"content-type", "application/grpc"}, {"te", "trailers"}} {
 			_ = c.headers.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]})
 		}
