@@ -103,12 +103,15 @@ func (n *Node) postmaster() (int, error) {
 }
 
 // PIDs are all processes of the node: keeper, postmaster, backends.
-func (n *Node) PIDs() (pids []int) {
+func (n *Node) PIDs() []int { return processesIn(n.dir) }
+
+// processesIn finds the processes whose working directory is in a folder.
+func processesIn(root string) (pids []int) {
 	folders, _ := filepath.Glob("/proc/[0-9]*/cwd")
 	for _, folder := range folders {
 		// A process may have exited, or belong to another user.
 		dir, err := os.Readlink(folder)
-		if err == nil && strings.HasPrefix(dir+"/", n.dir+"/") {
+		if err == nil && strings.HasPrefix(dir+"/", root+"/") {
 			pid, _ := strconv.Atoi(strings.Split(folder, "/")[2])
 			pids = append(pids, pid)
 		}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -23,9 +24,24 @@ type Replicas struct {
 	Servers []*Server
 	Primary *Server
 
-	dir, programs string
-	owner         owner
-	way           Way
+	// Dir holds the data and the logs of all servers.
+	Dir string
+
+	programs string
+	owner    owner
+	options  ReplicaOptions
+}
+
+// ReplicaOptions say how Replicas are made.
+type ReplicaOptions struct {
+	// Names are those of the servers, the primary's first. A primary without standbys commits alone.
+	Names []string
+	// Way is nil if the standbys connect directly.
+	Way Way
+	// TempDir holds the servers' directory; a tmpfs if empty.
+	TempDir string
+	// Settings are given to each server, and win over those of this package.
+	Settings map[string]string
 }
 
 // Server is one of them.
@@ -42,9 +58,9 @@ type Server struct {
 type Way func(standby, upstream *Server) (string, error)
 
 // StartReplicas starts a server of each name, and returns when the first one commits. A commit waits for any one of the others.
-func StartReplicas(ctx context.Context, names []string, way Way) (*Replicas, error) {
-	r := &Replicas{way: way}
-	if err := must.Try(func() { r.bringUp(ctx, names) }); err != nil {
+func StartReplicas(ctx context.Context, options ReplicaOptions) (*Replicas, error) {
+	r := &Replicas{options: options}
+	if err := must.Try(func() { r.bringUp(ctx, options.Names) }); err != nil {
 		r.Stop()
 		return nil, err
 	}
@@ -54,8 +70,8 @@ func StartReplicas(ctx context.Context, names []string, way Way) (*Replicas, err
 func (r *Replicas) bringUp(ctx context.Context, names []string) {
 	r.programs = must.Get(findPrograms())
 	r.owner = must.Get(findOwner())
-	r.dir = must.Get(os.MkdirTemp(process.TempDir(), "pg-"))
-	must.Do(r.owner.give(r.dir))
+	r.Dir = must.Get(os.MkdirTemp(cmp.Or(r.options.TempDir, process.TempDir()), "pg-"))
+	must.Do(r.owner.give(r.Dir))
 	for i, port := range must.Get(process.FreePorts(len(names))) {
 		r.Servers = append(r.Servers, &Server{Name: names[i], Address: fmt.Sprintf("127.0.0.1:%d", port), port: port})
 	}
@@ -72,12 +88,12 @@ func (r *Replicas) bringUp(ctx context.Context, names []string) {
 	r.Primary.execute(ctx, "CREATE USER "+User, "GRANT pg_read_all_stats TO "+User, fmt.Sprintf("CREATE DATABASE %s OWNER %s", name, User))
 }
 
-func (r *Replicas) data(s *Server) string { return filepath.Join(r.dir, s.Name) }
+func (r *Replicas) data(s *Server) string { return filepath.Join(r.Dir, s.Name) }
 
 // run runs one of PostgreSQL's programs to its end.
 func (r *Replicas) run(ctx context.Context, program string, args ...string) {
 	command := process.Command(ctx, filepath.Join(r.programs, program), args...)
-	command.Dir, command.SysProcAttr = r.dir, &syscall.SysProcAttr{Credential: r.owner.credential}
+	command.Dir, command.SysProcAttr = r.Dir, &syscall.SysProcAttr{Credential: r.owner.credential}
 	if said, err := command.CombinedOutput(); err != nil {
 		must.Do(fmt.Errorf("%s: %w\n%s", command, err, said))
 	}
@@ -90,13 +106,19 @@ func (r *Replicas) launch(ctx context.Context, s *Server) {
 		standbys = append(standbys, other.Name)
 	}
 	args := []string{"-D", r.data(s), "-p", fmt.Sprint(s.port), "--listen_addresses=127.0.0.1", "--unix_socket_directories=",
-		fmt.Sprintf("--synchronous_standby_names=ANY 1 (%s)", strings.Join(standbys, ", ")),
 		// A standby otherwise waits five seconds before it turns to the new primary.
 		"--wal_retrieve_retry_interval=50ms", "--wal_keep_size=256MB",
 		// A server that is killed leaves nothing in /dev/shm.
 		"--dynamic_shared_memory_type=mmap"}
+	if len(standbys) > 0 {
+		args = append(args, fmt.Sprintf("--synchronous_standby_names=ANY 1 (%s)", strings.Join(standbys, ", ")))
+	}
+	for setting, value := range r.options.Settings {
+		args = append(args, "--"+setting+"="+value)
+	}
+
 	s.process = must.Get(process.Start(process.Spec{Name: "PostgreSQL " + s.Name, Binary: filepath.Join(r.programs, "postgres"), Args: args,
-		Dir: r.dir, Log: r.data(s) + ".log", User: r.owner.credential, Orphaned: syscall.SIGQUIT}))
+		Dir: r.Dir, Log: r.data(s) + ".log", User: r.owner.credential, Orphaned: syscall.SIGQUIT}))
 	s.await(ctx, "to answer", "SELECT true")
 }
 
@@ -106,7 +128,12 @@ func (r *Replicas) others(than ...*Server) []*Server {
 
 // follow points a standby to another server, and waits until it streams from there.
 func (r *Replicas) follow(ctx context.Context, standby, upstream *Server) {
-	host, port, _ := strings.Cut(must.Get(r.way(standby, upstream)), ":")
+	address := upstream.Address
+	if r.options.Way != nil {
+		address = must.Get(r.options.Way(standby, upstream))
+	}
+
+	host, port, _ := strings.Cut(address, ":")
 	standby.setUpstream(ctx, fmt.Sprintf("host=%s port=%s user=postgres sslmode=disable application_name=%s", host, port, standby.Name))
 	standby.await(ctx, "to follow "+upstream.Name,
 		"SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND sender_port = "+port+")")
@@ -162,6 +189,27 @@ func (r *Replicas) URL(addresses []string) string {
 	return fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable", User, strings.Join(addresses, ","), name)
 }
 
+// Create makes a further database, and returns the --journal of a member that reaches all servers directly.
+func (r *Replicas) Create(ctx context.Context, database string) (url string, err error) {
+	defer must.Return(&err)
+	r.Primary.execute(ctx, fmt.Sprintf("CREATE DATABASE %s OWNER %s", pgx.Identifier{database}.Sanitize(), User))
+
+	var addresses []string
+	for _, s := range r.Servers {
+		addresses = append(addresses, s.Address)
+	}
+	const form = "postgres://%s@%s/%s?target_session_attrs=read-write&sslmode=disable"
+	return fmt.Sprintf(form, User, strings.Join(addresses, ","), database), nil
+}
+
+// Logged is how many bytes the primary has put into its log since it was made.
+func (r *Replicas) Logged(ctx context.Context) (int64, error) {
+	return askServer[int64](ctx, r.Primary, "SELECT (pg_current_wal_lsn() - '0/0')::bigint")
+}
+
+// PIDs are those of all servers' postmasters and of their children.
+func (r *Replicas) PIDs() []int { return processesIn(r.Dir) }
+
 // Stop ends all servers at once and deletes their files.
 func (r *Replicas) Stop() {
 	for _, s := range r.Servers {
@@ -170,7 +218,7 @@ func (r *Replicas) Stop() {
 			<-s.process.Done()
 		}
 	}
-	process.Discard(r.dir)
+	process.Discard(r.Dir)
 }
 
 func (s *Server) superuser() string {

@@ -41,9 +41,10 @@ func (s *stage) startPostgres(servers ...server) {
 		names = append(names, each.name)
 		b.regionOf[each.name] = each.region
 	}
-	b.replicas = must.Get(postgres.StartReplicas(s.ctx, names, func(standby, upstream *postgres.Server) (string, error) {
+	way := func(standby, upstream *postgres.Server) (string, error) {
 		return b.reach(b.regionOf[standby.Name], upstream)
-	}))
+	}
+	b.replicas = must.Get(postgres.StartReplicas(s.ctx, postgres.ReplicaOptions{Names: names, Way: way}))
 	s.atEnd(b.replicas.Stop)
 	s.backend = b
 }
