@@ -59,6 +59,8 @@ type Benchmark[S interface{ Stop() }] struct {
 	Targets []string
 	Suites  []Suite[S]
 	Goals   []Goal
+	// GoalsOf are those of targets that are not the last, by their names.
+	GoalsOf map[string][]Goal
 	// Programs are those whose versions stand above the table, beside Meridian and etcd.
 	Programs []string
 }
@@ -92,7 +94,7 @@ type Scenario[S any] struct {
 
 // Run measures everything and prints the table.
 func (b Benchmark[S]) Run(ctx context.Context) (*Table, error) {
-	table := &Table{Targets: b.Targets, Goals: b.Goals}
+	table := &Table{Targets: b.Targets, Goals: b.Goals, GoalsOf: b.GoalsOf}
 	if b.targets != "" {
 		table.Targets = strings.Split(b.targets, ",")
 	}

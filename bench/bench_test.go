@@ -140,3 +140,13 @@ func TestADriveKeepsItsPaceAndItsLimits(t *testing.T) {
 		t.Errorf("the shortest latency is %v, %v", result.Latencies[0], err)
 	}
 }
+
+func TestATargetWithGoalsOfItsOwnHasNoOthers(t *testing.T) {
+	table := Table{Targets: []string{"etcd", "account"}, Goals: []Goal{{"largest", "nodes", "etcd", 5}},
+		GoalsOf: map[string][]Goal{"account": {{"largest", "nodes", "etcd", 4}}}}
+	table.Add("etcd", "largest", []Figure{{"nodes", "", 1000}})
+	table.Add("account", "largest", []Figure{{"nodes", "", 4500}})
+	if verdict := table.verdict(table.Rows[0]); verdict != "account ≥ 4 × etcd: reached" {
+		t.Errorf("the verdict is %q", verdict)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,7 +17,7 @@ import (
 // OnBucket is the area bench-bucket: three members on SeaweedFS behind a delay, and the requests that a cloud would bill.
 // A client that only creates objects shows what a round trip takes.
 func OnBucket(ctx context.Context) error {
-	delay := flag.Duration("delay", 20*time.Millisecond, "the time added to every request")
+	delay := flag.Duration("delay", bucketDelay, "the time added to every request")
 	o := Parse(3, 5*time.Second, nil)
 	store, err := objectstore.Start(objectstore.SeaweedFS, process.TempDir())
 	if err != nil {
@@ -27,9 +28,7 @@ func OnBucket(ctx context.Context) error {
 	start := func(ctx context.Context, target string) (*System, error) {
 		s, err := o.startCluster(ctx, cluster.Options{Binary: o.Binary(target), Journal: store.URL(fmt.Sprint(time.Now().UnixNano()))})
 		if err == nil {
-			s.storage = func(context.Context) ([]Figure, error) {
-				return []Figure{{"PUT", "requests", float64(store.Writes.Load())}, {"GET", "requests", float64(store.Reads.Load())}}, nil
-			}
+			s.storage = billedBy(store)
 		}
 		return s, err
 	}
@@ -50,4 +49,33 @@ func OnBucket(ctx context.Context) error {
 		{Targets: []string{"meridian"}, Start: start, Scenarios: scenarios},
 	}}.Run(ctx)
 	return err
+}
+
+// bucketDelay is about what a request to a cloud's bucket takes.
+const bucketDelay = 20 * time.Millisecond
+
+// billedBy returns the counters of a bucket.
+func billedBy(store *objectstore.Store) func(context.Context) ([]Figure, error) {
+	return func(context.Context) ([]Figure, error) {
+		return []Figure{{"PUT", "requests", float64(store.Writes.Load())}, {"GET", "requests", float64(store.Reads.Load())},
+			{sentToBackend, "B", float64(store.Uploaded(""))}}, nil
+	}
+}
+
+// startOnBucket starts three members on a SeaweedFS of their own, behind the usual delay.
+func (o Options) startOnBucket(ctx context.Context, target string) (*System, error) {
+	store, err := objectstore.Start(objectstore.SeaweedFS, os.TempDir())
+	if err != nil {
+		return nil, err
+	}
+	store.SetFaults(objectstore.Faults{Delay: bucketDelay})
+	s, err := o.startCluster(ctx, cluster.Options{Binary: o.Binary(target), Journal: store.URL("store")})
+	if err != nil {
+		store.Stop()
+		return nil, err
+	}
+
+	s.storage = billedBy(store)
+	s.alsoStop(store.Stop)
+	return s, nil
 }

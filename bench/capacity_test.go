@@ -21,6 +21,17 @@ func TestTheSearchEndsWithinAFifthOfTheLargestCountThatHolds(t *testing.T) {
 	}
 }
 
+func TestOneStallDoesNotEndTheSearch(t *testing.T) {
+	trials := 0
+	found := searchNodes(5000, 40_000, twice(func(int) bool {
+		trials++
+		return trials != 2
+	}))
+	if found != 40_000 {
+		t.Errorf("all counts hold but for one stall, and the search finds %d", found)
+	}
+}
+
 func TestEachLongTrialHasAStoreOfItsOwn(t *testing.T) {
 	started, stopped := 0, 0
 	target := &stores{start: func(context.Context, string) (*System, error) {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"bench/objects"
 	"conformance/backends/cosmos"
 	"conformance/harness/cluster"
 )
@@ -23,17 +24,12 @@ import (
 // (conformance/backends/cosmos/charge.go), not a bill, and the time that the service itself takes for a write is not in the
 // figures.
 func OnCosmos(ctx context.Context) error {
-	delay := flag.Duration("delay", 5*time.Millisecond, "the time to the service and back")
+	delay := flag.Duration("delay", cosmosDelay, "the time to the service and back")
 	o := Parse(3, 5*time.Second, nil)
-	dir, err := os.MkdirTemp("", "bench-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
 	start := func(ctx context.Context, target string) (*System, error) {
-		return o.startOnCosmos(ctx, target, *delay, dir)
+		return o.startOnCosmos(ctx, target, *delay, cluster.Options{})
 	}
-	_, err = Benchmark[*System]{Options: o, Targets: []string{"create", "meridian"}, Suites: []suite{
+	_, err := Benchmark[*System]{Options: o, Targets: []string{"create", "meridian"}, Suites: []suite{
 		{Targets: []string{"create"}, Start: start, Scenarios: puts},
 		{Targets: []string{"meridian"}, Start: start, Scenarios: slices.Concat(requests, []scenario{
 			{Name: "100 Kubernetes nodes", Run: heartbeats(100)},
@@ -43,34 +39,49 @@ func OnCosmos(ctx context.Context) error {
 	return err
 }
 
+// cosmosDelay is the time to an account in the same region and back.
+const cosmosDelay = 5 * time.Millisecond
+
 // startOnCosmos starts a new account, and members on it or clients without any.
-func (o Options) startOnCosmos(ctx context.Context, target string, delay time.Duration, dir string) (*System, error) {
+func (o Options) startOnCosmos(ctx context.Context, target string, delay time.Duration, members cluster.Options) (*System, error) {
+	dir, err := os.MkdirTemp("", "bench-")
+	if err != nil {
+		return nil, err
+	}
 	account, err := cosmos.Start(cosmos.Options{Delay: delay}, dir)
 	if err != nil {
+		os.RemoveAll(dir)
 		return nil, err
 	}
+	stop := func() {
+		account.Stop()
+		os.RemoveAll(dir)
+	}
+
 	s := &System{Options: o, stop: func() {}}
-	if err = account.Init(ctx, o.Meridian); err == nil && target == "create" {
+	members.Binary, members.Journal = o.Binary(target), account.Journal("")
+	if err = account.Init(ctx, members.Binary); err == nil && target == "create" {
 		s.bare, err = createItems(account)
 	} else if err == nil {
-		s, err = o.startCluster(ctx, cluster.Options{Binary: o.Binary(target), Journal: account.Journal("")})
+		s, err = o.startCluster(ctx, members)
 	}
 	if err != nil {
-		account.Stop()
+		stop()
 		return nil, err
 	}
-	stop := s.stop
-	s.stop = func() {
-		stop()
-		account.Stop()
-	}
+	s.alsoStop(stop)
+
 	s.storage = func(context.Context) ([]Figure, error) {
 		counts := account.Counts()
 		requests, charge := cosmos.Sum(counts, "")
 		// Metadata requests have a separate budget of request units: https://learn.microsoft.com/azure/cosmos-db/concepts-limits
 		others, free := cosmos.Sum(counts, "metadata")
 		asked := Figure{"account", "requests", float64(requests - others)}
-		return []Figure{asked, {"request units", "RU", charge - free}}, nil
+		sent := Figure{sentToBackend, "B", 0}
+		for _, count := range counts {
+			sent.Value += float64(count.Sent)
+		}
+		return []Figure{asked, sent, {requestUnits, "RU", charge - free}}, nil
 	}
 	return s, nil
 }
@@ -112,18 +123,18 @@ func createItems(account *cosmos.Service) (func(context.Context) error, error) {
 }
 
 // heartbeats are those of a Kubernetes cluster,
-// https://kubernetes.io/docs/concepts/architecture/nodes/#node-heartbeats: every ten seconds each node renews its lease
-// of 400 bytes, and every thirtieth time it also tells its status of 8 KiB.
+// https://kubernetes.io/docs/concepts/architecture/nodes/#node-heartbeats: every ten seconds each node renews its lease,
+// and every thirtieth time it also reports its status.
 func heartbeats(nodes int) run {
 	return func(ctx context.Context, s *System) []Figure {
 		return s.cost(ctx, "s", func() float64 {
 			beats := Drive{Clients: 64, Rate: float64(nodes) / 10, Lasts: unused * s.Each}
 			result := s.drive(ctx, beats, func(s *System, ctx context.Context, r Request) error {
-				lease := fmt.Appendf(nil, "/registry/leases/kube-node-lease/node-%05d", r.Number%nodes)
-				err := s.writeGuarded(ctx, r.Conn, lease, randomBytes(400))
+				lease := objects.Lease(r.Number % nodes)
+				err := s.writeGuarded(ctx, r.Conn, lease.Key, lease.Value(time.Now()))
 				if err == nil && r.Number%30 == 0 {
-					status := fmt.Appendf(nil, "/registry/minions/node-%05d", r.Number/30%nodes)
-					err = s.writeGuarded(ctx, r.Conn, status, randomBytes(8<<10))
+					node := objects.Node(r.Number / 30 % nodes)
+					err = s.writeGuarded(ctx, r.Conn, node.Key, node.Value(time.Now()))
 				}
 				return err
 			})

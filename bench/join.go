@@ -41,7 +41,7 @@ func Join(ctx context.Context) error {
 		return withDatabase(ctx, o, 1, func(p *onPostgres) (s *System, err error) {
 			defer must.Return(&err)
 			members := alone
-			members.Journal = p.database.URL()
+			members.Journal = p.database.URL([]string{p.database.Primary.Address})
 			s = must.Get(o.startCluster(ctx, members))
 			s.storage = followObjects(ctx, members.Journal)
 			return s, nil
@@ -187,10 +187,6 @@ func (o Options) startWithBucket(ctx context.Context, members cluster.Options, i
 		return []Figure{{"checkpoints", "B", float64(store.Uploaded("/store/journal/object/"))},
 			{"archive", "B", float64(store.Uploaded("/archive/"))}}, nil
 	}
-	stop := s.stop
-	s.stop = func() {
-		stop()
-		store.Stop()
-	}
+	s.alsoStop(store.Stop)
 	return s, nil
 }

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,8 @@ type System struct {
 	servers []Dialer
 	// endpoints are host:port of the same.
 	endpoints []string
+	// secure is what clients need for an account; otherwise nil.
+	secure *tls.Config
 	// members is nil unless the servers are a cluster.
 	members *cluster.Cluster
 	// server is the only one, which scenarios may restart; nil if there are several.
@@ -34,6 +37,8 @@ type System struct {
 	processes func() []*process.Process
 	// storage returns the counters of the servers' database; nil for local storage.
 	storage func(context.Context) ([]Figure, error)
+	// stored is a step that returns how much the storage holds, on disk or in memory; nil if that is not known.
+	stored func(context.Context) []Figure
 	// bare writes to the storage as a put would, if there are no servers.
 	bare func(context.Context) error
 	// keys is how many there are, with values of least to most bytes.
@@ -49,6 +54,15 @@ type System struct {
 
 // Stop ends the target and removes its data.
 func (s *System) Stop() { s.stop() }
+
+// alsoStop has Stop end something more, after the servers.
+func (s *System) alsoStop(more func()) {
+	servers := s.stop
+	s.stop = func() {
+		servers()
+		more()
+	}
+}
 
 type (
 	suite    = Suite[*System]

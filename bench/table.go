@@ -21,7 +21,7 @@ type Goal struct {
 	Scenario, Figure string
 	// Against is the other target.
 	Against string
-	// Limit is the least share of a throughput, and the most of everything else.
+	// Limit is the least share of a throughput or of a number of nodes, and the most of everything else.
 	Limit float64
 }
 
@@ -29,6 +29,8 @@ type Goal struct {
 type Table struct {
 	Targets []string
 	Goals   []Goal
+	// GoalsOf are those of single targets, wherever their columns are. Such a target has no other goals.
+	GoalsOf map[string][]Goal
 	Rows    []Row
 	// Notes stand below the table.
 	Notes  []string
@@ -91,19 +93,30 @@ func (t *Table) Markdown() string {
 // verdict names the goals of a row and tells which are reached.
 func (t *Table) verdict(row Row) string {
 	var verdicts []string
-	for _, g := range t.Goals {
-		share := t.share(row, g.Against)
-		if g.Scenario != row.Scenario || g.Figure != row.Figure || math.IsNaN(share) {
-			continue
+	for i, target := range t.Targets {
+		goals, hasOwn := t.GoalsOf[target]
+		label := target + " "
+		if !hasOwn && i == len(t.Targets)-1 {
+			goals, label = t.Goals, ""
 		}
-		sign, reached := "≤", share <= g.Limit
-		if row.Unit == "/s" {
-			sign, reached = "≥", share >= g.Limit
+
+		for _, g := range goals {
+			share := t.Median(row, target) / t.Median(row, g.Against)
+			if g.Scenario == row.Scenario && g.Figure == row.Figure && !math.IsNaN(share) {
+				verdicts = append(verdicts, label+g.verdict(row, share))
+			}
 		}
-		outcome := map[bool]string{true: "reached", false: "missed"}[reached]
-		verdicts = append(verdicts, fmt.Sprintf("%s %s × %s: %s", sign, number(g.Limit), g.Against, outcome))
 	}
 	return strings.Join(verdicts, "; ")
+}
+
+func (g Goal) verdict(row Row, share float64) string {
+	sign, reached := "≤", share <= g.Limit
+	if row.Unit == "/s" || row.Figure == "nodes" {
+		sign, reached = "≥", share >= g.Limit
+	}
+	outcome := map[bool]string{true: "reached", false: "missed"}[reached]
+	return fmt.Sprintf("%s %s × %s: %s", sign, number(g.Limit), g.Against, outcome)
 }
 
 // number has three significant digits or more, and no exponent.

@@ -1,9 +1,9 @@
 // Package nodes sends what three kube-apiservers send to their store for a large number of nodes.
 //
-// Each node renews its lease of 400 bytes every ten seconds, and reports its status of 8 KiB every five minutes. Both
-// are transactions that compare the object's revision. Each API server watches both resources with their previous
-// values, and sixty more resources in which nothing happens, and asks ten times a second for the store's revision. One
-// list of all nodes in pages of 500 is spread over each five minutes.
+// Each node renews its lease every ten seconds, and reports its status every five minutes. Both are transactions that
+// compare the object's revision, with the values of package objects. Each API server watches these resources with their
+// previous values, and sixty more in which nothing happens, and asks ten times a second for the store's revision. One
+// list of all nodes in pages of 500 is spread over each five minutes. If there are pods, each changes every half hour.
 //
 // Requests are due at fixed moments, and latencies count from then. An event's counts from the moment at which its
 // write was due.
@@ -11,11 +11,10 @@ package nodes
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"slices"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -23,51 +22,86 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"bench/light"
+	"bench/objects"
 )
 
 const apiServers = 3
 
-// resource is one kind of object, of which each node has one.
+// resource is one kind of object.
 type resource struct {
 	prefix string
-	every  time.Duration
-	// value has the size of an object, and does not compress.
-	value []byte
-	// revisions are those that the last writes have got, by node.
-	revisions []*atomic.Int64
+	// every is how often each object changes.
+	every    time.Duration
+	numbered func(int) objects.Object
+	// created are the objects by their numbers, and byKey the same by their keys. Only Grow changes them.
+	created []*object
+	byKey   map[string]*object
 }
 
-func newResource(prefix string, size int, every time.Duration) *resource {
-	value := make([]byte, size)
-	_, _ = rand.Read(value)
-	return &resource{prefix: prefix, every: every, value: value}
+// object is what the API servers remember of one.
+type object struct {
+	objects.Object
+	number int
+	// revision is the one that the last write has got.
+	revision atomic.Int64
+	// awaited is, for each API server, when the oldest write was due whose event it lacks. It counts from the cluster's
+	// epoch, and is zero if no event is missing.
+	awaited [apiServers]atomic.Int64
 }
 
-func (r *resource) key(node int) []byte { return fmt.Appendf(nil, "%snode-%07d", r.prefix, node) }
+// add makes the next object known.
+func (r *resource) add() *object {
+	o := &object{Object: r.numbered(len(r.created)), number: len(r.created)}
+	r.created = append(r.created, o)
+	r.byKey[string(o.Key)] = o
+	return o
+}
 
-// Cluster is the nodes that have been created in a store.
+// Size is the number of nodes and of pods.
+type Size struct{ Nodes, Pods int }
+
+// Cluster is the objects that have been created in a store.
 type Cluster struct {
-	endpoints        []string
-	leases, statuses *resource
+	endpoints              []string
+	secure                 *tls.Config
+	leases, statuses, pods *resource
 	// revision is the newest that a response has had, and compacted that of the last compaction.
 	revision  atomic.Int64
 	compacted int64
-	// epoch is what the times in values count from.
-	epoch time.Time
+	epoch     time.Time
 }
 
-// New has no nodes yet. The API servers connect to the endpoints by turns.
-func New(endpoints []string) *Cluster {
-	return &Cluster{endpoints: endpoints, epoch: time.Now(),
-		leases:   newResource("/registry/leases/kube-node-lease/", 400, 10*time.Second),
-		statuses: newResource("/registry/minions/", 8<<10, 5*time.Minute)}
+// New has no nodes yet. The API servers connect to the endpoints by turns, with TLS unless secure is nil.
+func New(endpoints []string, secure *tls.Config) *Cluster {
+	kind := func(prefix string, every time.Duration, numbered func(int) objects.Object) *resource {
+		return &resource{prefix: prefix, every: every, numbered: numbered, byKey: map[string]*object{}}
+	}
+	return &Cluster{endpoints: endpoints, secure: secure, epoch: time.Now(),
+		leases:   kind(objects.Leases, 10*time.Second, objects.Lease),
+		statuses: kind(objects.Nodes, 5*time.Minute, objects.Node),
+		pods:     kind(objects.Pods, 30*time.Minute, objects.Pod)}
+}
+
+// part is the first objects of a resource.
+type part struct {
+	*resource
+	count int
+}
+
+// parts are those that a cluster of some size has.
+func (c *Cluster) parts(size Size) []part {
+	all := []part{{c.leases, size.Nodes}, {c.statuses, size.Nodes}}
+	if size.Pods > 0 {
+		all = append(all, part{c.pods, size.Pods})
+	}
+	return all
 }
 
 // connect opens a connection for each API server.
 func (c *Cluster) connect() ([]*light.Conn, error) {
 	var conns []*light.Conn
 	for i := range apiServers {
-		conn, err := light.Dial(c.endpoints[i%len(c.endpoints)])
+		conn, err := light.DialTLS(c.endpoints[i%len(c.endpoints)], c.secure)
 		if err != nil {
 			closeAll(conns)
 			return nil, err
@@ -83,8 +117,8 @@ func closeAll(conns []*light.Conn) {
 	}
 }
 
-// Grow creates the objects of the first count nodes, as far as they are missing.
-func (c *Cluster) Grow(ctx context.Context, count int) error {
+// Grow creates the objects of a cluster of that size, as far as they are missing.
+func (c *Cluster) Grow(ctx context.Context, size Size) error {
 	conns, err := c.connect()
 	if err != nil {
 		return err
@@ -104,29 +138,26 @@ func (c *Cluster) Grow(ctx context.Context, count int) error {
 		}
 		return err
 	}
-	for _, r := range []*resource{c.leases, c.statuses} {
-		first := len(r.revisions)
-		for len(r.revisions) < count {
-			r.revisions = append(r.revisions, new(atomic.Int64))
-		}
-		for node := first; node < count; node++ {
+	for _, p := range c.parts(size) {
+		for len(p.created) < p.count {
 			if err := await(atOnce - 1); err != nil {
 				return err
 			}
 			running++
-			conn := conns[node%apiServers]
-			c.update(conn, r, node, time.Now(), func(err error) { results <- err })
+
+			// The objects of a running cluster were not all changed in the same second.
+			o, changed := p.add(), time.Now().Add(-rand.N(p.every))
+			conn := conns[o.number%apiServers]
+			c.update(conn, o, o.Value(changed), func(err error) { results <- err })
 			conn.Flush()
 		}
 	}
 	return await(0)
 }
 
-// update writes a node's object if it is unchanged, and otherwise tries again with the revision that it has.
-func (c *Cluster) update(conn *light.Conn, r *resource, node int, due time.Time, done func(error)) {
-	key, seen := r.key(node), r.revisions[node]
-	value := slices.Clone(r.value)
-	binary.LittleEndian.PutUint64(value, uint64(due.Sub(c.epoch)))
+// update writes an object if it is unchanged, and otherwise tries again with the revision that it has.
+func (c *Cluster) update(conn *light.Conn, o *object, value []byte, done func(error)) {
+	key, seen := o.Key, &o.revision
 	request := &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: seen.Load()}}},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}},
@@ -152,7 +183,7 @@ func (c *Cluster) update(conn *light.Conn, r *resource, node int, due time.Time,
 			return
 		}
 		seen.Store(response.Responses[0].GetResponseRange().Kvs[0].ModRevision)
-		c.update(conn, r, node, due, done)
+		c.update(conn, o, value, done)
 		conn.Flush()
 	})
 }

@@ -1,10 +1,12 @@
 package nodes
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"log"
+	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,22 +27,38 @@ const (
 	drainLimit = 3 * time.Minute
 )
 
-// Trial is the load of some nodes for some time, and what has come of it.
+// Plan says which load a trial has, and for how long.
+type Plan struct {
+	Size
+	// WarmUp is how long the load runs, with all its watches, before anything counts. Length follows it.
+	WarmUp, Length time.Duration
+	// Speed is how many times faster than in a real cluster the objects change; 1 if zero.
+	Speed int
+	// ToTheEnd keeps a trial going whose p99 is certain to be over the limit.
+	ToTheEnd bool
+}
+
+// Trial is the load of some nodes for some time, and what has come of it. Its results may be read when Wait has returned.
 type Trial struct {
-	Nodes int
-	// Lasted is less than was planned if the p99 was certain to be over the limit.
+	Plan
+	// Lasted is less than Length if the p99 was certain to be over the limit.
 	Lasted time.Duration
 	// Writes are the renewals and status reports, Events their events at all API servers, and Reads the pages of lists and
-	// the requests for the revision.
+	// the requests for the revision. None of them has what was due during the warm-up.
 	Writes, Events, Reads Latencies
 	// Failure is the last error of a request, if there was one.
 	Failure atomic.Pointer[error]
 
 	cluster *Cluster
 	conns   []*light.Conn
-	// running are the requests without a response, and written the writes that have succeeded.
-	running, written atomic.Int64
-	aborted          bool
+	// countsFrom is the end of the warm-up, from the cluster's epoch.
+	countsFrom atomic.Int64
+	// running are the requests without a response, written the writes that have succeeded, and received their events.
+	// These include the warm-up.
+	running, written, received atomic.Int64
+	aborted                    bool
+	// ended gets the result of the goroutine that sends the load.
+	ended chan error
 }
 
 // Holds is true if the p99 of writes, events and reads is below the limit.
@@ -65,55 +83,55 @@ type series struct {
 	sent  int
 }
 
-// Try runs the load of the first count nodes, which Grow has created. History is compacted after each third of the time,
-// up to the third before, so that a trial has a whole compaction however short it is.
-func (c *Cluster) Try(ctx context.Context, count int, length time.Duration) (*Trial, error) {
+// Start begins the load of objects that Grow has created, and returns at the end of the warm-up. The caller must call
+// Wait. History is compacted after each third of the length, up to the third before, so that a trial has a whole
+// compaction however short it is.
+func (c *Cluster) Start(ctx context.Context, plan Plan) (*Trial, error) {
 	conns, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
-	defer closeAll(conns)
-	t := &Trial{Nodes: count, cluster: c, conns: conns}
+	plan.Speed = max(plan.Speed, 1)
+	t := &Trial{Plan: plan, cluster: c, conns: conns, ended: make(chan error, 1)}
 	if err := t.watch(ctx); err != nil {
+		closeAll(conns)
 		return nil, err
 	}
 
-	pages := (count + pageKeys - 1) / pageKeys
-	all := []*series{
-		t.updates(c.leases),
-		t.updates(c.statuses),
-		{every: 5 * time.Minute / time.Duration(pages), send: func(number int, due time.Time) {
-			t.read(number, due, &pb.RangeRequest{Key: c.statuses.key(number % pages * pageKeys),
-				RangeEnd: []byte(clientv3.GetPrefixRangeEnd(c.statuses.prefix)), Limit: pageKeys})
-		}},
-		{every: time.Second / (10 * apiServers), send: func(number int, due time.Time) {
-			t.read(number, due, &pb.RangeRequest{Key: []byte(c.leases.prefix), Limit: 1})
-		}},
-		t.compactions(length / 3),
-		t.reports(),
+	var writes []*series
+	for _, p := range c.parts(plan.Size) {
+		writes = append(writes, t.updates(p))
 	}
-	t.run(ctx, all, length)
+	others := []*series{t.lists(), t.revisionRequests(), t.compactions(plan.Length / 3), t.reports()}
 
-	err = process.Await(ctx, drainLimit, "the last responses and events", func(context.Context) (bool, string) {
-		running, missing := t.running.Load(), apiServers*t.written.Load()-t.Events.Count()
-		// A watch that has ended has no more events, and has made the trial fail.
-		return running == 0 && (missing <= 0 || t.Failure.Load() != nil), fmt.Sprint(running, " requests, ", missing, " events")
-	})
-	if t.Events.Count() < apiServers*t.written.Load() {
-		t.aborted = true
-	}
-	return t, err
+	begin := time.Now()
+	t.countsFrom.Store(int64(begin.Add(plan.WarmUp).Sub(c.epoch)))
+	go func() {
+		t.run(ctx, begin, writes, others)
+		err := t.drain(ctx)
+		closeAll(conns)
+		t.ended <- err
+	}()
+	process.Pause(ctx, plan.WarmUp)
+	return t, nil
 }
 
+// Wait returns when the trial is over, and the last responses and events have come.
+func (t *Trial) Wait() error { return <-t.ended }
+
 // run sends what is due until the time is over, or the result is certain.
-func (t *Trial) run(ctx context.Context, all []*series, length time.Duration) {
-	planned := int64(length/all[0].every + length/all[1].every)
-	begin := time.Now()
-	for t.Lasted < length && !t.aborted && ctx.Err() == nil {
+func (t *Trial) run(ctx context.Context, begin time.Time, writes, others []*series) {
+	var planned int64
+	for _, s := range writes {
+		planned += int64(t.Length / s.every)
+	}
+
+	all := slices.Concat(writes, others)
+	for t.Lasted < t.Length && !t.aborted && ctx.Err() == nil {
 		time.Sleep(tick)
-		t.Lasted = min(time.Since(begin), length)
+		elapsed := min(time.Since(begin), t.WarmUp+t.Length)
 		for _, s := range all {
-			for ; time.Duration(s.sent)*s.every < t.Lasted; s.sent++ {
+			for ; time.Duration(s.sent)*s.every < elapsed; s.sent++ {
 				s.send(s.sent, begin.Add(time.Duration(s.sent)*s.every))
 			}
 		}
@@ -121,23 +139,74 @@ func (t *Trial) run(ctx context.Context, all []*series, length time.Duration) {
 			conn.Flush()
 		}
 
-		// Requests without a response count too, as far as they are late already.
-		late := t.running.Load() - int64(2*Limit/all[0].every)
-		t.aborted = t.Writes.slow.Load()+max(late, 0) > planned/100 || t.Events.tooSlowFor(apiServers*planned)
+		t.Lasted = max(elapsed-t.WarmUp, 0)
+		if t.Lasted > 0 && !t.ToTheEnd {
+			// Requests without a response count too, as far as they are late already and were due after the warm-up.
+			late := min(t.running.Load(), int64(t.Lasted/writes[0].every)) - int64(2*Limit/writes[0].every)
+			t.aborted = t.Writes.slow.Load()+max(late, 0) > planned/100 || t.Events.tooSlowFor(apiServers*planned)
+		}
 	}
 }
 
-func (t *Trial) updates(r *resource) *series {
-	return &series{every: r.every / time.Duration(t.Nodes), send: func(number int, due time.Time) {
-		// Nodes do not take their turns in the order of their names. The factor is a prime above any count.
-		node := number % t.Nodes * 15_485_863 % t.Nodes
+// drain waits for the last responses and events. The trial fails if events are missing.
+func (t *Trial) drain(ctx context.Context) error {
+	missing := func() int64 { return apiServers*t.written.Load() - t.received.Load() }
+	err := process.Await(ctx, drainLimit, "the last responses and events", func(context.Context) (bool, string) {
+		running := t.running.Load()
+		// A watch that has ended has no more events, and has made the trial fail.
+		return running == 0 && (missing() <= 0 || t.Failure.Load() != nil), fmt.Sprint(running, " requests, ", missing(), " events")
+	})
+	if missing() > 0 {
+		t.aborted = true
+	}
+	return err
+}
+
+// counts is false for what was due during the warm-up.
+func (t *Trial) counts(due time.Duration) bool { return int64(due) >= t.countsFrom.Load() }
+
+func (t *Trial) updates(p part) *series {
+	// A write of an earlier trial may have failed, and so never have had its events.
+	for _, o := range p.created {
+		for server := range o.awaited {
+			o.awaited[server].Store(0)
+		}
+	}
+
+	epoch := t.cluster.epoch
+	return &series{every: p.every / time.Duration(p.count*t.Speed), send: func(number int, due time.Time) {
+		// Objects do not take their turns in the order of their creation. The factor is a prime above any count.
+		o := p.created[number%p.count*15_485_863%p.count]
+		for server := range o.awaited {
+			o.awaited[server].CompareAndSwap(0, int64(due.Sub(epoch)))
+		}
+
+		// The clock in the objects runs at the plan's speed, and no two kubelets agree on its microseconds.
+		changed := epoch.Add(due.Sub(epoch)*time.Duration(t.Speed) + rand.N(time.Second))
 		done := t.timed(&t.Writes, due)
-		t.cluster.update(t.conns[node%apiServers], r, node, due, func(err error) {
+		t.cluster.update(t.conns[o.number%apiServers], o, o.Value(changed), func(err error) {
 			if err == nil {
 				t.written.Add(1)
 			}
 			done(err)
 		})
+	}}
+}
+
+// lists reads all nodes in five minutes, a page at a time.
+func (t *Trial) lists() *series {
+	nodes := t.cluster.statuses
+	sorted := slices.SortedFunc(slices.Values(nodes.created[:t.Nodes]), func(a, b *object) int { return bytes.Compare(a.Key, b.Key) })
+	pages := (t.Nodes + pageKeys - 1) / pageKeys
+	return &series{every: 5 * time.Minute / time.Duration(pages), send: func(number int, due time.Time) {
+		t.read(number, due, &pb.RangeRequest{Key: sorted[number%pages*pageKeys].Key,
+			RangeEnd: []byte(clientv3.GetPrefixRangeEnd(nodes.prefix)), Limit: pageKeys})
+	}}
+}
+
+func (t *Trial) revisionRequests() *series {
+	return &series{every: time.Second / (10 * apiServers), send: func(number int, due time.Time) {
+		t.read(number, due, &pb.RangeRequest{Key: []byte(t.cluster.leases.prefix), Limit: 1})
 	}}
 }
 
@@ -157,27 +226,28 @@ func (t *Trial) compactions(every time.Duration) *series {
 	}}
 }
 
-// reports logs each second in which requests were slow, so that a delay can be matched with the logs of the servers.
+// reports logs each second in which something was slow, so that a delay can be matched with the logs of the servers.
 func (t *Trial) reports() *series {
-	var writesBefore, readsBefore int64
-	return &series{every: time.Second, send: func(second int, _ time.Time) {
-		writes, reads := t.Writes.slow.Load(), t.Reads.slow.Load()
-		if writes > writesBefore || reads > readsBefore {
-			log.Printf("    second %d: %d writes and %d reads took %v or more", second, writes-writesBefore, reads-readsBefore, Limit)
+	var writesBefore, eventsBefore, readsBefore int64
+	return &series{every: time.Second, send: func(number int, _ time.Time) {
+		writes, events, reads := t.Writes.slow.Load(), t.Events.slow.Load(), t.Reads.slow.Load()
+		if writes > writesBefore || events > eventsBefore || reads > readsBefore {
+			log.Printf("    second %d: %d writes, %d events and %d reads took %v or more", number-int(t.WarmUp.Seconds()),
+				writes-writesBefore, events-eventsBefore, reads-readsBefore, Limit)
 		}
-		writesBefore, readsBefore = writes, reads
+		writesBefore, eventsBefore, readsBefore = writes, events, reads
 	}}
 }
 
-// timed counts a request as running, and returns what ends it.
+// timed counts a request as running, and returns what ends it. A failure counts even during the warm-up.
 func (t *Trial) timed(into *Latencies, due time.Time) func(error) {
 	t.running.Add(1)
 	return func(err error) {
-		if err == nil {
-			into.add(time.Since(due))
-		} else {
+		if err != nil {
 			t.Failure.Store(&err)
 			into.addFailure()
+		} else if t.counts(due.Sub(t.cluster.epoch)) {
+			into.add(time.Since(due))
 		}
 		t.running.Add(-1)
 	}
@@ -185,15 +255,18 @@ func (t *Trial) timed(into *Latencies, due time.Time) func(error) {
 
 // watch opens the watches of all API servers, and waits until they are created.
 func (t *Trial) watch(ctx context.Context) error {
-	prefixes := []string{t.cluster.leases.prefix, t.cluster.statuses.prefix}
+	var resources []*resource
+	for _, p := range t.cluster.parts(t.Size) {
+		resources = append(resources, p.resource)
+	}
 	for i := range idleWatches {
-		prefixes = append(prefixes, fmt.Sprintf("/registry/idle-%d/", i))
+		resources = append(resources, &resource{prefix: fmt.Sprintf("/registry/idle-%d/", i)})
 	}
 
 	var created atomic.Int64
-	for _, conn := range t.conns {
-		for _, prefix := range prefixes {
-			create := &pb.WatchCreateRequest{Key: []byte(prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix)),
+	for server, conn := range t.conns {
+		for _, r := range resources {
+			create := &pb.WatchCreateRequest{Key: []byte(r.prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(r.prefix)),
 				StartRevision: t.cluster.revision.Load() + 1, PrevKv: true, ProgressNotify: true}
 			isCreated := false
 			conn.Send(&light.Call{Method: pb.Watch_Watch_FullMethodName, Stream: true,
@@ -203,7 +276,7 @@ func (t *Trial) watch(ctx context.Context) error {
 						isCreated = true
 						created.Add(1)
 					}
-					t.countEvents(response)
+					t.countEvents(server, r, response)
 				},
 				// Missing events show a watch that has ended too early.
 				OnEnd: func(error) {}})
@@ -211,21 +284,34 @@ func (t *Trial) watch(ctx context.Context) error {
 		conn.Flush()
 	}
 	return process.Await(ctx, time.Minute, "the watches", func(context.Context) (bool, string) {
-		return created.Load() == int64(apiServers*len(prefixes)), fmt.Sprint(created.Load(), " are created")
+		return created.Load() == int64(apiServers*len(resources)), fmt.Sprint(created.Load(), " are created")
 	})
 }
 
-// countEvents times the events of a response without decoding it.
-func (t *Trial) countEvents(response []byte) {
-	const eventsOfResponse, kvOfEvent, valueOfKV = 11, 2, 5
+// countEvents times the events that an API server has got in a response, without decoding it.
+func (t *Trial) countEvents(server int, r *resource, response []byte) {
+	const eventsOfResponse, kvOfEvent, keyOfKV = 11, 2, 1
 	now := time.Since(t.cluster.epoch)
 	eachField(response, eventsOfResponse, func(event []byte) {
 		eachField(event, kvOfEvent, func(kv []byte) {
-			eachField(kv, valueOfKV, func(value []byte) {
-				t.Events.add(now - time.Duration(binary.LittleEndian.Uint64(value)))
+			eachField(kv, keyOfKV, func(key []byte) {
+				if o := r.byKey[string(key)]; o != nil {
+					t.countEvent(time.Duration(o.awaited[server].Swap(0)), now)
+				}
 			})
 		})
 	})
+}
+
+func (t *Trial) countEvent(due, now time.Duration) {
+	switch {
+	case due == 0:
+		// The write was sent while the event of the one before it was still missing, so the store is a whole period behind.
+		t.Events.addFailure()
+	case t.counts(due):
+		t.Events.add(now - due)
+	}
+	t.received.Add(1)
 }
 
 // eachField passes on the bytes of the fields with a number. It stops at anything malformed.

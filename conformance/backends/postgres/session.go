@@ -59,15 +59,6 @@ func (d *Database) Create(ctx context.Context, name string) error {
 	return err
 }
 
-// Logged is how many bytes the primary has put into its log since it was made.
-func (d *Database) Logged(ctx context.Context) (int64, error) {
-	bytes, err := ask[int64](ctx, d, "SELECT (pg_current_wal_lsn() - '0/0')::bigint")
-	if err != nil {
-		return 0, err
-	}
-	return bytes[0], nil
-}
-
 // Terminate ends every connection of the journal's user and tells how many there were.
 func (d *Database) Terminate(ctx context.Context) (ended int, err error) {
 	all, err := ask[bool](ctx, d, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", User)
