@@ -5,12 +5,15 @@ use std::io::{self, IoSliceMut, Write};
 use std::num::NonZero;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use rustix::fs::fadvise;
+use rustix::fs::{fadvise, fstatfs};
 use rustix::io::{ReadWriteFlags, preadv2};
 
 use super::disk::{Access, Advice, DiskFile};
+
+/// The type of a tmpfs, in `statfs(2)`.
+const TMPFS_MAGIC: u32 = 0x0102_1994;
 
 /// What becomes of the syncs of a [`CachedFile`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,6 +26,7 @@ pub(super) enum Syncs {
 pub(super) struct CachedFile {
     file: File,
     syncs: Syncs,
+    is_on_tmpfs: OnceLock<bool>,
 }
 
 pub(super) fn open(path: &Path, access: Access, syncs: Syncs) -> io::Result<Arc<dyn DiskFile>> {
@@ -36,7 +40,7 @@ pub(super) fn open(path: &Path, access: Access, syncs: Syncs) -> io::Result<Arc<
         Access::Replace => options.create(true).truncate(true),
         Access::ReplacePublic => options.create(true).truncate(true).mode(0o666),
     };
-    Ok(Arc::new(CachedFile { file: options.open(path)?, syncs }))
+    Ok(Arc::new(CachedFile { file: options.open(path)?, syncs, is_on_tmpfs: OnceLock::new() }))
 }
 
 /// Options that create a file accessible only to its owner.
@@ -75,6 +79,12 @@ impl DiskFile for CachedFile {
     }
 
     fn read_cached(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        // A tmpfs has no disk to wait for, but refuses the flag. Each value would then be read on
+        // another thread, which is too slow for the previous values of a busy watcher.
+        let is_on_tmpfs = || fstatfs(&self.file).is_ok_and(|it| it.f_type as u32 == TMPFS_MAGIC);
+        if *self.is_on_tmpfs.get_or_init(is_on_tmpfs) {
+            return self.read_at(offset, into);
+        }
         Ok(preadv2(&self.file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT)?)
     }
 
@@ -108,5 +118,19 @@ impl DiskFile for CachedFile {
 
     fn truncate(&self, size: u64) -> io::Result<()> {
         self.file.set_len(size)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_on_a_tmpfs_is_read_without_waiting() {
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let file = open(&dir.path().join("file"), Access::CreateNew, Syncs::Skipped).unwrap();
+        file.write_at(0, b"value").unwrap();
+        let mut read = [0; 5];
+        assert_eq!((file.read_cached(0, &mut read).unwrap(), &read), (5, b"value"));
     }
 }
