@@ -180,7 +180,8 @@ impl Route for OwnConnection {
         let witnesses = Arc::clone(&self.witnesses);
         async move {
             let result = async {
-                match witnesses.tail(&connection, &log, &batch).await {
+                let witnessed = witnesses.tails(&connection, &[(&log, &batch)]).await;
+                match witnessed.and_then(|mut results| results.pop()) {
                     Some(result) => Ok(result),
                     None => entries::read_batch(&connection, &log, batch).await,
                 }

@@ -64,7 +64,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(50);
 /// The most reads that go straight to the barrier after attempts in vain.
 const MAX_SKIPPED: u32 = 16;
 
-/// The witnesses of a journal's read connection.
+/// The witnesses of one read connection: a journal's, or that over which a pool reads tails.
 #[derive(Default)]
 pub(crate) struct Witnesses {
     survey: Mutex<Option<Arc<Survey>>>,
@@ -96,17 +96,17 @@ impl Witnesses {
         }
     }
 
-    /// Answers a batch that asks only for the tail. `None` if it needs the barrier.
-    pub(crate) async fn tail(
+    /// Answers batches, each of one log, that ask only for the tail. Returns `None` if any of them
+    /// needs the barrier, which then serves all.
+    pub(crate) async fn tails(
         &self,
         connection: &Connection,
-        log: &Log,
-        batch: &ReadBatch,
-    ) -> Option<BatchResult> {
-        let known = *batch.known.last()?;
-        let is_only_tail = batch.tail && batch.reads.is_empty() && batch.slots.is_empty();
+        batches: &[(&Log, &ReadBatch)],
+    ) -> Option<Vec<BatchResult>> {
+        let last_entries = batches.iter().map(|(_, batch)| last_known_if_only_tail(batch));
+        let last_entries: Vec<EntryId> = last_entries.collect::<Option<_>>()?;
         // Far from the server, an attempt in vain would cost more than a successful one saves.
-        if !is_only_tail || known.nonce.is_none() || connection.link.is_far() {
+        if connection.link.is_far() {
             return None;
         }
         let survey = self.survey_for(connection)?;
@@ -116,24 +116,33 @@ impl Witnesses {
 
         let began = Instant::now();
         let statement = connection.statement(sql::END).ok()?;
-        let end = query(connection.link.client(), statement, [log.text()]);
+        let ends =
+            batches.iter().map(|(log, _)| query(connection.link.client(), statement, [log.text()]));
+        let ends = join_all(ends.collect::<Vec<_>>());
         let receivers = survey.witnesses.iter().map(|witness| witness.is_receiving());
-        let (end, receivers) = join(end, all_in_time(receivers.collect())).await;
+        let (ends, receivers) = join(ends, all_in_time(receivers.collect())).await;
 
-        // If the query has failed, the full read finds out why.
-        let end = end.ok()?;
-        if !receivers || !survey.is_configuration_of(&end) {
+        // If a query has failed, or its log is gone, the full read finds out why.
+        let ends = ends.into_iter().map(|rows| rows.ok().filter(|rows| !rows.is_empty()));
+        let ends: Vec<Vec<Row>> = ends.collect::<Option<_>>()?;
+        if !receivers || !ends.iter().all(|end| survey.is_configuration_of(end)) {
             *self.survey.lock() = None;
             return None;
         }
 
-        let state = state_ending_with(known, end.first()?).ok()?;
-        self.note_attempt(state.is_some());
-        let state = connection.validate(connection.link.warnings(), Ok(state?)).ok()?;
-        log.stats.barrier.observe(began.elapsed());
-        log.stats.count_witnessed();
-        let known = vec![KnownSlot { known, stored: known.nonce }];
-        Some(BatchResult { state, reads: Vec::new(), slots: Vec::new(), known })
+        let results = last_entries.into_iter().zip(&ends).map(|(known, end)| {
+            let state = state_ending_with(known, &end[0]).ok()??;
+            let known = vec![KnownSlot { known, stored: known.nonce }];
+            Some(BatchResult { state, reads: Vec::new(), slots: Vec::new(), known })
+        });
+        let results: Option<Vec<_>> = results.collect();
+        self.note_attempt(results.is_some());
+        let results = connection.validate(connection.link.warnings(), Ok(results?)).ok()?;
+        for (log, _) in batches {
+            log.stats.barrier.observe(began.elapsed());
+            log.stats.count_witnessed();
+        }
+        Some(results)
     }
 
     /// The survey, if it was made over `connection`. Another one may lead to another primary.
@@ -158,6 +167,12 @@ impl Witnesses {
         let before = self.in_vain.fetch_add(1, Ordering::Relaxed);
         self.to_skip.store(before.min(MAX_SKIPPED), Ordering::Relaxed);
     }
+}
+
+/// The last entry that the member has, if it wants to know nothing but whether the log ends there.
+fn last_known_if_only_tail(batch: &ReadBatch) -> Option<EntryId> {
+    let is_only_tail = batch.tail && batch.reads.is_empty() && batch.slots.is_empty();
+    batch.known.last().copied().filter(|known| is_only_tail && known.nonce.is_some())
 }
 
 async fn all_in_time(answers: Vec<BoxFuture<'static, bool>>) -> bool {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use journal::{Append, Journal, Nonce, Slot};
-use postgres_journal::{Address, Options, PostgresJournal};
+use postgres_journal::{Address, Options, Pool, PostgresJournal};
 
 use crate::standby::Pair;
 
@@ -86,6 +86,31 @@ async fn a_former_primary_answers_no_read_once_its_standby_is_promoted() {
     let witnessed = reader.stats().witnessed();
     pair.promote();
 
+    let answer = reader.tail().await;
+    assert_eq!(reader.stats().witnessed(), witnessed, "the former primary has answered {answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn the_logs_of_a_pool_read_without_a_write_until_the_standby_is_promoted() {
+    let pair = synchronous_pair("second");
+    let options = || Options { deadline: Duration::from_secs(3), ..Options::default() };
+    let pool = Pool::open(Address::parse(&pair.url()).unwrap(), options()).await.unwrap();
+    let reader = pool.journal(options()).await.unwrap();
+    let other = pool.journal(Options { log: "other".into(), ..options() }).await.unwrap();
+    append(&other, 1).await;
+
+    let writer = open(&pair.url()).await;
+    for slot in 1..=10 {
+        append(&writer, slot).await;
+        let tails = tokio::join!(other.tail(), reader.tail());
+        assert_eq!(tails, (Ok(Slot(2)), Ok(Slot(slot + 1))));
+        reader.remember(Slot(slot), Some(Nonce(slot.into())));
+        tokio::join!(until_witnessed(&other, 2), until_witnessed(&reader, slot + 1));
+    }
+
+    let witnessed = reader.stats().witnessed();
+    pair.promote();
     let answer = reader.tail().await;
     assert_eq!(reader.stats().witnessed(), witnessed, "the former primary has answered {answer:?}");
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join3;
+use futures::future::join4;
 use journal::remote::{Role, SharedPing};
 use tokio::task::JoinSet;
 
@@ -17,6 +17,7 @@ use crate::backend::monitor_settings;
 use crate::connection::Connection;
 use crate::database::Database;
 use crate::query::SqlResult;
+use crate::witnesses::Witnesses;
 use crate::{heartbeats, scouts};
 
 /// Entries in one commit. The answer to so many fits into the server's send buffer of 8 KiB, so the
@@ -94,11 +95,14 @@ impl Lanes {
             let lane = Lane::new(database, &counters, queue, Role::Append);
             lanes.spawn(appends::serve(lane, max_entries));
         }
-        for (queue, max_batches) in
-            [(&queues.tails, MAX_TAILS), (&queues.ranges, MAX_RANGES), (&queues.ranges, MAX_RANGES)]
-        {
+        let witnesses = Arc::new(Witnesses::default());
+        for (queue, max_batches, witnesses) in [
+            (&queues.tails, MAX_TAILS, Some(Arc::clone(&witnesses))),
+            (&queues.ranges, MAX_RANGES, None),
+            (&queues.ranges, MAX_RANGES, None),
+        ] {
             let lane = Lane::new(database, &counters, queue, Role::Read);
-            lanes.spawn(reads::serve(lane, max_batches));
+            lanes.spawn(reads::serve(lane, max_batches, witnesses));
         }
         for _ in 0..4 {
             lanes.spawn(jobs::serve(Lane::new(
@@ -113,7 +117,9 @@ impl Lanes {
         lanes.spawn(async move {
             let open = || queues.open_connections().into_iter().next();
             let scouts = scouts::run(&database, SPARES);
-            join3(monitor_settings(&database, open), scouts, heartbeats::run(&database)).await;
+            let surveys = witnesses.maintain(&database, || queues.tails.open_connections().pop());
+            let heartbeats = heartbeats::run(&database);
+            join4(monitor_settings(&database, open), scouts, surveys, heartbeats).await;
         });
         lanes
     }

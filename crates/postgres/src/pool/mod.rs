@@ -57,7 +57,8 @@ use crate::schema::{self, ERASED, LogRow, VERSION};
 /// The pauses between the attempts to open a journal.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// The connections of a host to its database: twelve at most, whatever the number of logs.
+/// The connections of a host to its database: twelve at most, whatever the number of logs, and one
+/// to each standby that is a witness.
 ///
 /// Its tasks run on the runtime on which it was opened, until all its clones and journals are
 /// dropped. Its methods may be called on any other.

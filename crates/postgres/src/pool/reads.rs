@@ -3,6 +3,8 @@
 //! Each log's queries are those of a single journal, in the same order (`entries.rs`). The argument
 //! in `barrier.rs` needs only that they precede the barrier in its session, so it holds for each.
 //! A request never joins a round that has been sent, which keeps its tail linearizable.
+//!
+//! A round in which no log has a new entry can do without the barrier (`witnesses.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,6 +21,7 @@ use crate::entries::{self, BatchRows};
 use crate::failure::Failure;
 use crate::log::Log;
 use crate::query::SqlResult;
+use crate::witnesses::Witnesses;
 
 /// One journal's batch that waits for a round.
 pub(super) struct Read {
@@ -50,15 +53,23 @@ impl Request for Read {
     }
 }
 
-/// Serves a queue of reads, in rounds of at most `max_batches`.
-pub(super) async fn serve(mut lane: Lane<Read>, max_batches: usize) {
+/// Serves a queue of reads, in rounds of at most `max_batches`. `witnesses` are those of the lane
+/// for tails.
+pub(super) async fn serve(
+    mut lane: Lane<Read>,
+    max_batches: usize,
+    witnesses: Option<Arc<Witnesses>>,
+) {
     let interval = lane.database.address.barrier_interval;
     loop {
         let fits = |taken: &[Read], _: &Read| taken.len() < max_batches;
         let Round { connection, requests } = lane.next_round(fits).await;
         let began = Instant::now();
 
-        let reads = answer_polls(&mut lane, &connection, requests).await;
+        let mut reads = answer_polls(&mut lane, &connection, requests).await;
+        if let (Some(witnesses), false) = (&witnesses, reads.is_empty()) {
+            reads = answer_by_witnesses(&mut lane, &connection, witnesses, reads).await;
+        }
         if !reads.is_empty() {
             answer_behind_barrier(&mut lane, &connection, reads).await;
         }
@@ -98,6 +109,24 @@ async fn answer_polls(
         }
     }
     remaining
+}
+
+/// Answers all reads or none, and returns those that need a barrier.
+async fn answer_by_witnesses(
+    lane: &mut Lane<Read>,
+    connection: &Connection,
+    witnesses: &Witnesses,
+    reads: Vec<Read>,
+) -> Vec<Read> {
+    let batches: Vec<_> = reads.iter().map(|read| (&*read.log, &read.batch)).collect();
+    match lane.in_time(connection, witnesses.tails(connection, &batches)).await {
+        Ok(None) => return reads,
+        Ok(Some(results)) => {
+            reads.into_iter().zip(results).for_each(|(read, result)| read.answer(Ok(result)));
+        }
+        Err(failure) => reads.into_iter().for_each(|read| read.reject(failure.clone())),
+    }
+    Vec::new()
 }
 
 async fn answer_behind_barrier(lane: &mut Lane<Read>, connection: &Connection, reads: Vec<Read>) {
