@@ -13,12 +13,12 @@ use crate::note::{Note, Origin, PartialRollback, Proof, Sighting};
 use crate::succession::Succession;
 use crate::timestamp;
 
-/// An archived checkpoint of which all parts exist.
+/// An archived checkpoint of which all its own parts exist.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpoint {
     /// The point of its state.
     pub end: Point,
-    /// The stored size of its parts.
+    /// The stored size of its own parts, without the packs that it shares with earlier ones.
     pub bytes: u64,
     pub(crate) parts: u32,
     pub(crate) key: KeyId,
@@ -27,6 +27,10 @@ pub struct Checkpoint {
 impl Checkpoint {
     pub(crate) fn name(&self) -> Name {
         Name { end: self.end, content: Content::Checkpoint { parts: self.parts }, key: self.key }
+    }
+
+    pub(crate) const fn first_part(&self) -> Name {
+        Name { end: self.end, content: Content::Part(0), key: self.key }
     }
 
     pub(crate) fn part_names(&self) -> impl Iterator<Item = Name> + use<> {
@@ -370,6 +374,10 @@ impl Catalog {
         self.sizes.get(name).copied().unwrap_or_default()
     }
 
+    pub(crate) fn has(&self, name: &Name) -> bool {
+        self.sizes.contains_key(name)
+    }
+
     /// All names, ordered by timeline and slot.
     pub(crate) fn names(&self) -> impl DoubleEndedIterator<Item = Name> + '_ {
         self.sizes.keys().copied()
@@ -396,13 +404,20 @@ impl Catalog {
         TimelineId(noted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
     }
 
-    /// The parts of checkpoints whose upload is in progress or was interrupted.
+    /// The parts of checkpoints whose upload is in progress or was interrupted. Those from before
+    /// the newest checkpoint of a timeline are left out, because it may name them as its packs.
     pub(crate) fn loose_parts(&self) -> Vec<Name> {
         let finished =
             self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
         let finished: BTreeSet<Point> = finished.map(|name| name.end).collect();
-        let is_loose =
-            |name: &Name| matches!(name.content, Content::Part(_)) && !finished.contains(&name.end);
+        let is_pack = |end: Point| {
+            self.timeline(end.timeline).is_some_and(|it| end < it.newest_checkpoint().end)
+        };
+        let is_loose = |name: &Name| {
+            matches!(name.content, Content::Part(_))
+                && !finished.contains(&name.end)
+                && !is_pack(name.end)
+        };
         self.names().filter(is_loose).collect()
     }
 

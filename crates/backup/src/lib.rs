@@ -3,7 +3,8 @@
 //! An archive holds *timelines*. A timeline is one history of a cluster: checkpoints, and
 //! *segments* with the journal's entries between and after them. A restore, repair or rollback
 //! starts the next timeline. Objects are immutable and their names describe them, so a listing is
-//! the whole [`Catalog`] and there is no index to keep consistent.
+//! the whole [`Catalog`] and there is no index to keep consistent. Only the packs that a checkpoint
+//! shares with earlier ones have to be looked up in it (`contents`).
 //!
 //! `write` runs on the leader; `read` is behind `meridian restore` and `meridian backup`.
 //!
@@ -19,6 +20,7 @@
 
 mod catalog;
 mod challenge;
+mod contents;
 mod envelope;
 mod error;
 mod heritage;

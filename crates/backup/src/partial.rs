@@ -43,7 +43,12 @@ impl PartialRollback {
 
         let name = Note::Partial(self).to_string();
         let payload = format!("{}{SEPARATOR}{}", flags.keys, flags.finish);
-        let stored = envelope::wrap(&*store.write_key()?, &name, payload.as_bytes());
+        let stored = envelope::wrap(
+            envelope::Version::First,
+            &*store.write_key()?,
+            &name,
+            payload.as_bytes(),
+        );
         put(store.objects(), &name, stored).await?;
 
         // An archive may refuse deletes.
@@ -58,6 +63,7 @@ impl PartialRollback {
         let name = Note::Partial(self).to_string();
         let stored = get(store.objects(), &name).await.ok()??;
         let payload = envelope::unwrap(store.encryption(), &name, &stored).ok()?;
+        let payload = payload.expand(&name).ok()?;
         let (keys, finish) = str::from_utf8(&payload).ok()?.split_once(SEPARATOR)?;
         Some(PartialFlags { keys: keys.to_owned(), finish: finish.to_owned() })
     }

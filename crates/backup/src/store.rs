@@ -16,7 +16,7 @@ use journal::{JournalError, Object, Objects};
 use tokio::time::Instant;
 
 use crate::catalog::Catalog;
-use crate::envelope;
+use crate::envelope::{self, Opened, Version};
 use crate::error::Error;
 use crate::name::{Content, KeyId, Name};
 use crate::note::Note;
@@ -37,7 +37,7 @@ const CONCURRENT_DELETES: usize = 8;
 /// A backend repeats a failed request itself, but not a response that breaks off.
 const READ_ATTEMPTS: u32 = 3;
 
-/// An object to download.
+/// An object and its size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub(crate) name: Name,
@@ -224,17 +224,35 @@ impl Store {
     pub(crate) async fn write(
         &self,
         name: Name,
+        version: Version,
         key: &WriteKey,
         payload: &[u8],
     ) -> Result<u64, Error> {
         let name = name.to_string();
-        let stored = envelope::wrap(key, &name, payload);
+        let stored = envelope::wrap(version, key, &name, payload);
         let bytes = stored.len() as u64;
         put(&*self.objects, &name, stored).await.map(|()| bytes)
     }
 
     /// Reads and checks an object and returns its payload.
     pub(crate) async fn read(&self, name: Name) -> Result<Bytes, Error> {
+        self.open(name).await?.expand(name)
+    }
+
+    /// True if an object has [`Version::First`]. Reads only its first bytes.
+    pub(crate) async fn has_first_version(&self, name: Name) -> Result<bool, Error> {
+        let name = name.to_string();
+        let start = async {
+            let range = 0..envelope::FIRST_MAGIC.len() as u64;
+            let Some(pieces) = self.objects.get_range(&name, range).await? else { return Ok(None) };
+            pieces.try_collect::<Vec<Bytes>>().await.map(Some)
+        };
+        let start = limited(TIMEOUT, start).await?.ok_or(Error::Missing(name))?;
+        Ok(start.concat() == envelope::FIRST_MAGIC)
+    }
+
+    /// Reads and checks an object.
+    async fn open(&self, name: Name) -> Result<Opened, Error> {
         let name = name.to_string();
         if let Some(cache) = &self.cache
             && let Some(cached) = get(&**cache, &name).await.transpose()
@@ -246,12 +264,12 @@ impl Store {
         }
 
         let stored = self.download(&name).await?.ok_or_else(|| Error::Missing(name.clone()))?;
-        let payload = envelope::unwrap(&self.encryption, &name, &stored)?;
+        let opened = envelope::unwrap(&self.encryption, &name, &stored)?;
         // Only an object that has passed its check goes into the cache.
         if let Some(cache) = &self.cache {
             put(&**cache, &name, stored).await?;
         }
-        Ok(payload)
+        Ok(opened)
     }
 
     /// Reads an object as it is stored, in up to [`READ_ATTEMPTS`] attempts.
@@ -287,14 +305,15 @@ impl Store {
             {
                 waiting.pop_front();
                 running_bytes += next.bytes;
-                running.push_back(Box::pin(async move { (next, self.read(next.name).await) }));
+                running.push_back(Box::pin(async move { (next, self.open(next.name).await) }));
             }
 
             running.poll_next_unpin(task).map(|finished| {
-                let (object, payload) = finished?;
+                let (object, opened) = finished?;
                 running_bytes -= object.bytes;
                 done_bytes += object.bytes;
-                Some(payload)
+                // Only now is it expanded, because the room above counts stored bytes.
+                Some(opened.and_then(|opened| opened.expand(object.name)))
             })
         })
     }

@@ -165,6 +165,8 @@ pub struct Config {
     pub moved_from: Option<JournalPlace>,
     /// The least growth of the journal between two checkpoints; `None` is the default.
     pub checkpoint_bytes: Option<u64>,
+    /// How data goes to a shared journal and to the archive.
+    pub compression: compression::Compression,
     /// Maximum size of a request.
     pub max_request_bytes: ByteSize,
     /// Maximum number of learners.

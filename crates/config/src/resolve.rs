@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use compression::Compression;
 use state::Level;
 
 use super::archive::ArchiveSettings;
@@ -110,6 +111,7 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         journal_query: super::url::query_of(&flags.text("journal")),
         moved_from: None,
         checkpoint_bytes: checkpoint_bytes(flags)?,
+        compression: compression(flags)?,
         max_request_bytes: ByteSize(flags.uint("max-request-bytes")),
         max_learners: u64::try_from(flags.int("max-learners")).unwrap_or(0),
         max_concurrent_streams: streams(flags),
@@ -211,6 +213,14 @@ fn check_advertised(flags: &Flags, from_file: bool) -> Result<(), String> {
             .to_owned());
     }
     Ok(())
+}
+
+fn compression(flags: &Flags) -> Result<Compression, String> {
+    match flags.text("compression").as_str() {
+        "" | "zstd" => Ok(Compression::Zstd),
+        "none" => Ok(Compression::None),
+        other => Err(format!("--compression {other:?} is not known: give zstd or none")),
+    }
 }
 
 fn checkpoint_bytes(flags: &Flags) -> Result<Option<u64>, String> {

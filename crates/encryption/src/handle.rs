@@ -200,6 +200,12 @@ impl CheckpointSealer {
         self.key.name()
     }
 
+    /// The key itself, for objects that belong to the checkpoint.
+    #[must_use]
+    pub fn key(&self) -> &WriteKey {
+        &self.key
+    }
+
     /// The bytes to store before the first block; `None` for clear text.
     #[must_use]
     pub fn header(&self) -> Option<&[u8]> {

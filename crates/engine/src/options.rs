@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use budget::MemoryBudget;
+use compression::Compression;
 use encryption::Encryption;
 use futures::future::BoxFuture;
 use journal::FailureSignal;
@@ -71,6 +72,8 @@ pub struct Options {
     pub look_for_reports_every: Duration,
     /// The limits of watches.
     pub watch: crate::watch::Options,
+    /// How entries and checkpoints go to a shared journal, once the cluster's level allows it.
+    pub compression: Compression,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
     pub encryption: Encryption,
     /// Stops the engine when any part of the store fails. The caller opens the journal with the
@@ -107,6 +110,7 @@ impl Default for Options {
             record_applied_every: Duration::from_secs(5),
             look_for_reports_every: Duration::from_secs(60),
             watch: crate::watch::Options::default(),
+            compression: Compression::default(),
             encryption: Encryption::default(),
             failure: FailureSignal::default(),
             may_rest: None,
@@ -124,6 +128,7 @@ impl Options {
             reserve: self.reserve.clone(),
             memory_limit: self.values.memory_limit,
             archive: self.archive.clone(),
+            compression: self.compression,
             encryption: self.encryption.clone(),
             may_rest: self.may_rest.is_some(),
         }

@@ -24,7 +24,6 @@ use std::time::Instant;
 use boxed::boxed;
 use encryption::Encryption;
 use futures::future::{OptionFuture, join};
-use journal::file::Reserve;
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
@@ -337,7 +336,7 @@ pub async fn recover(
         if let (Some(objects), Some(folder)) = (objects, folder)
             && !values.fetches_later()
         {
-            fetch_awaited(objects, folder).await?;
+            fetch_awaited(objects, folder, encryption).await?;
         }
         let (state, checkpoint) = from_checkpoint(folder, encryption, &mut values, &mut |_, _| {})?;
         let begun = state.slot();
@@ -379,7 +378,7 @@ pub async fn recover(
             Err(OpenError::Journal(JournalError::Trimmed { first }))
                 if let (Some(objects), Some(folder)) = (objects, folder)
                     && let listed = shared.filter(|slot| slot.next() >= first)
-                    && fetch(journal, objects, folder, begun, listed, no_values.reserve())
+                    && fetch(journal, objects, folder, begun, listed, encryption, no_values)
                         .await? => {}
             Err(OpenError::Journal(JournalError::Trimmed { first }))
                 if let Some(objects) = objects =>
@@ -411,10 +410,11 @@ async fn fetch(
     folder: &DiskPath,
     after: Slot,
     listed: Option<Slot>,
-    reserve: &Reserve,
+    encryption: &Encryption,
+    values: &ValueFolder,
 ) -> Result<bool, OpenError> {
     if let Some(slot) = listed
-        && checkpoint::fetch_at(objects, folder, slot, reserve).await?
+        && checkpoint::fetch_at(objects, folder, slot, encryption, values).await?
     {
         return Ok(true);
     }
@@ -422,7 +422,7 @@ async fn fetch(
     // A checkpoint beyond the end is of lost entries. A busy leader may also replace all those
     // before the end while they are listed, so the end is read again for as long as it moves.
     let mut end = tail(journal).await?;
-    while !checkpoint::fetch(objects, folder, after.next()..end, reserve).await? {
+    while !checkpoint::fetch(objects, folder, after.next()..end, encryption, values).await? {
         if std::mem::replace(&mut end, tail(journal).await?) == end {
             return Ok(false);
         }
@@ -491,7 +491,7 @@ async fn replay_timeline(
         for record in std::mem::take(&mut records) {
             let entry = decode(record.slot, &record.body, own_level)?;
             check_origin(&state, &entry)?;
-            tail_bytes += record.body.len() as u64;
+            tail_bytes += Entry::expanded_len(&record.body) as u64;
             provenance.apply(&mut state, record.slot, &entry);
             last = EntryId { slot: record.slot, nonce: Some(record.nonce) };
             if state.undecided().is_some() || state.superseded().is_some() {

@@ -12,6 +12,7 @@
 //! 3. the parts of the state: `mvcc` (keys), `lease`, `alarms`, `auth`, `cluster`; `keyspace` (keys
 //!    and leases), `txn`, `intake` (a live import)
 //! 4. `checkpoint`, a pinned state and its encoding; `state`, which applies entries; `incremental`
+//!    and `packed`, two further forms of a checkpoint
 //! 5. `load` and `import`, which build a state from a checkpoint or from the contents of another
 //!    store
 
@@ -34,6 +35,7 @@ mod lease;
 mod load;
 mod mvcc;
 mod outcome;
+mod packed;
 mod range;
 mod selection;
 mod state;
@@ -66,9 +68,13 @@ pub use load::{CheckpointError, CheckpointLoader, RecentHash, RecentRecords};
 pub use mvcc::{
     DamagedValue, Events, KeyHash, KeyTable, KeyValueHash, KvRef, Layout, LoadError, Loader, Move,
     Mvcc, Pause, RangePage, Records, Retained, SegmentUsage, Sizes, StoredValues, Totals, Turn,
-    Value, ValueFile, ValueReadError, Values, View,
+    Value, ValueFile, ValuePlace, ValueReadError, Values, View,
 };
 pub use outcome::{Alarm, KeyValue, Misfit, OpReply, Outcome, Refusal, Reply, TxnReply};
+pub use packed::{
+    NewPack, Pack, PackPlace, PackReader, PackedCheckpoint, Packer, for_each_record,
+    packs_worth_keeping,
+};
 pub use range::{KeyRange, RangeQuery, Sort, SortOrder, SortTarget};
 pub use selection::Selection;
 pub use state::{RevisionOverflow, State, Superseded};

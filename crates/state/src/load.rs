@@ -15,9 +15,13 @@ use crate::checkpoint::{IMPORT_FORMAT, MAGIC, auth, cluster, intake, record};
 use crate::codec::{DecodeError, Reader, fields};
 use crate::digest::Digest;
 use crate::ids::{Epoch, LeaseId, MemberId, ModRevision, Revision, Slot, Timestamp};
-use crate::incremental::Manifest;
-use crate::mvcc::{ImageLoader, KeyHash, KeyTable, Layout, Loader, RecordHasher, Sizes, View};
+use crate::incremental::{IncrementalCheckpoint, Manifest};
+use crate::mvcc::{
+    AwaitedFile, ImageLoader, KeyHash, KeyTable, Layout, Loader, MAX_INLINE, RecordHasher, Sizes,
+    Value, ValueFile, View,
+};
 use crate::outcome::Alarm;
+use crate::packed::{Pack, PackReader};
 use crate::state::State;
 
 /// The reason for which a checkpoint could not be loaded.
@@ -95,6 +99,56 @@ impl CheckpointLoader {
             self.block(kind, &block)?;
         }
         self.push(&portion)
+    }
+
+    /// Adds the live records of `pack` from its `keys`, in place of its blocks. Their values are
+    /// left to the value file `file`, which has yet to be written. `allocate` gets the length of
+    /// each, in the order of the keys, and returns its offset. The result is the file's key table.
+    ///
+    /// # Errors
+    /// As [`CheckpointLoader::push`].
+    pub fn push_keys(
+        &mut self,
+        pack: &Pack,
+        keys: &Bytes,
+        file: u64,
+        mut allocate: impl FnMut(u32) -> u32,
+    ) -> Result<Bytes, DecodeError> {
+        let file: Arc<dyn ValueFile> = Arc::new(AwaitedFile(file));
+        let live = PackReader::new(pack).live_keys(keys)?;
+        let mut records: Vec<_> = live.iter().map(|(record, _)| record.as_kv()).collect();
+
+        let has_block = |index: &usize| live[*index].1 as usize > MAX_INLINE;
+        let mut in_file: Vec<_> = (0..live.len()).filter(has_block).collect();
+        in_file.sort_by_key(|index| records[*index].key);
+        for index in in_file {
+            let (_, len) = live[index];
+            records[index].value = Value::OnDisk { file: &file, offset: allocate(len), len };
+        }
+
+        let damaged = |what| DecodeError::Damaged { what, offset: 0 };
+        let loader = self.keys.as_mut().ok_or_else(|| damaged("records before the header"))?;
+        let table = loader.push_file(&records, &file).map_err(|_| damaged("an invalid record"))?;
+        let leased = records.iter().filter(|kv| kv.lease != LeaseId::NONE);
+        self.leased.extend(leased.map(|kv| kv.at()));
+        self.records += records.len() as u64;
+        Ok(table)
+    }
+
+    /// The size of the store so far.
+    #[must_use]
+    pub fn sizes(&self) -> Sizes {
+        self.keys.as_ref().map(Loader::sizes).unwrap_or_default()
+    }
+
+    /// Ends a load by [`CheckpointLoader::push_keys`]. No value of a file can be read from the
+    /// state, so it is given as the checkpoint that names those files.
+    ///
+    /// # Errors
+    /// As [`CheckpointLoader::finish`].
+    pub fn finish_keys_only(self) -> Result<IncrementalCheckpoint, CheckpointError> {
+        let state = self.finish_incremental(Vec::new())?;
+        Ok(IncrementalCheckpoint::pin(&state, state.sizes().in_use))
     }
 
     /// Lets the caller move the values so far to disk if they are `too_large`. That makes the rest

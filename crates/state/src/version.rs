@@ -28,13 +28,14 @@ impl Level {
     pub const FIRST: Self = Self(1);
     /// From this level on, a timeline can begin.
     pub const TIMELINES: Self = Self(3);
-    /// From this level on, a shared checkpoint may name value files instead of holding all values.
-    pub const PACKS: Self = Self(5);
     /// A member of this level shows its peers that it uses their journal, and asks the same of
     /// them. A cluster of this level therefore admits no process that does not.
     pub const INTRODUCTIONS: Self = Self(6);
+    /// From this level on, entries and archive objects may be compressed, and checkpoints in the
+    /// backend and the archive are packed.
+    pub const COMPRESSION: Self = Self(7);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self(6);
+    pub const NEWEST: Self = Self(7);
 }
 
 impl Default for Level {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use compression::Compression;
 use encryption::Encryption;
 use journal::file::Reserve;
 use state::Level;
@@ -24,6 +25,8 @@ pub struct Options {
     pub memory_limit: Option<u64>,
     /// The archive, from which damaged values are healed.
     pub archive: Option<Arc<dyn Archive>>,
+    /// How shared checkpoints are written, once the cluster's level allows it.
+    pub compression: Compression,
     /// Encrypts checkpoints and value files.
     pub encryption: Encryption,
     /// True for a member that stops its timers while it is idle. Its files are verified less often.

@@ -7,7 +7,7 @@ use crate::{is_test, production, root, sources};
 /// The floors of ARCHITECTURE.md, from the bottom. A crate may use only those of lower floors, so
 /// the crates of one floor are compiled side by side.
 const FLOORS: [&[&str]; 13] = [
-    &["basics", "boxed", "text", "bolt", "http2", "tls", "dns"],
+    &["basics", "boxed", "compression", "text", "bolt", "http2", "tls", "dns"],
     &["state", "journal", "address", "account", "budget"],
     &["postgres", "cosmos", "object", "encryption", "etcd-db", "wire", "config", "fairness"],
     &["storage"],
@@ -28,16 +28,22 @@ const BACKENDS: [&str; 3] = ["postgres", "cosmos", "object"];
 /// example, the engine knows no backend and no network, and a backend does not know what an entry
 /// holds.
 const NARROW: [(&str, &[&str]); 11] = [
-    ("state", &["basics"]),
+    ("state", &["basics", "compression"]),
     ("journal", &["basics"]),
     ("etcd-db", &["basics", "bolt", "state"]),
     ("postgres", &["basics", "boxed", "address", "journal", "text", "tls", "dns"]),
     ("cosmos", &["basics", "boxed", "address", "journal", "text"]),
     ("object", &["basics", "boxed", "address", "journal", "text"]),
     ("encryption", &["basics", "boxed", "journal"]),
-    ("storage", &["basics", "boxed", "budget", "state", "journal", "encryption"]),
-    ("engine", &["basics", "boxed", "budget", "state", "journal", "encryption", "storage"]),
-    ("backup", &["basics", "boxed", "state", "journal", "encryption", "storage", "engine"]),
+    ("storage", &["basics", "boxed", "budget", "compression", "state", "journal", "encryption"]),
+    (
+        "engine",
+        &["basics", "boxed", "budget", "compression", "state", "journal", "encryption", "storage"],
+    ),
+    (
+        "backup",
+        &["basics", "boxed", "compression", "state", "journal", "encryption", "storage", "engine"],
+    ),
     (
         "offline",
         &[

@@ -6,12 +6,15 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use journal::Slot;
-use state::{CheckpointLoader, Command, DecodeError, Entry, Level, Revision, State, Timestamp};
+use state::{
+    CheckpointLoader, Command, DecodeError, Entry, Level, PackReader, Revision, State, Timestamp,
+};
 use storage::OpenError;
 use storage::values::ValueFolder;
 
 use super::moment::ClockStep;
 use crate::catalog::{Checkpoint, Step, Timeline, last_good};
+use crate::contents::{Contents, Manifest};
 use crate::error::Error;
 use crate::name::{Link, Name};
 use crate::store::{Store, Wanted};
@@ -23,8 +26,8 @@ const MAX_LISTINGS: u32 = 3;
 /// Receives the number of bytes that are done, and the total.
 pub type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
-/// Hears of each object that was read and checked, with the size of its payload.
-pub(crate) type OnRead<'a> = &'a mut dyn FnMut(Name, u64);
+/// Hears of each object that was read and checked.
+pub(crate) type OnRead<'a> = &'a mut dyn FnMut(Name);
 
 /// Where a replay stops before its last entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,21 +71,45 @@ impl Replay {
     pub(crate) async fn load(
         store: &Store,
         checkpoint: &Checkpoint,
+        contents: Contents,
         goal: Goal,
         mut values: ValueFolder,
         on_read: OnRead<'_>,
     ) -> Result<Self, Error> {
         let hasher = RandomState::new();
         let mut loader = CheckpointLoader::with_hash(Box::new(move |key| hasher.hash_one(key)));
-        let bytes = checkpoint.bytes / u64::from(checkpoint.parts.max(1));
-        let wanted = checkpoint.part_names().map(|name| Wanted { name, bytes }).collect();
+        let mut push = |name: Name, blocks: &[u8]| {
+            loader.push(blocks).map_err(|error| Error::damaged(name, error))?;
+            values.make_room_in(&mut loader).map_err(no_room)
+        };
 
-        let mut parts = stream::iter(checkpoint.part_names()).zip(store.read_all(wanted));
-        while let Some((name, payload)) = parts.next().await {
-            let payload = payload?;
-            loader.push(&payload).map_err(|error| Error::damaged(name, error))?;
-            values.make_room_in(&mut loader).map_err(no_room)?;
-            on_read(name, payload.len() as u64);
+        on_read(checkpoint.first_part());
+        match contents {
+            Contents::Full { first_part } => {
+                push(checkpoint.first_part(), &first_part)?;
+                drop(first_part);
+                let bytes = checkpoint.bytes / u64::from(checkpoint.parts.max(1));
+                let rest = || checkpoint.part_names().skip(1);
+                let wanted = rest().map(|name| Wanted { name, bytes }).collect();
+                let mut parts = stream::iter(rest()).zip(store.read_all(wanted));
+                while let Some((name, payload)) = parts.next().await {
+                    push(name, &payload?)?;
+                    on_read(name);
+                }
+            }
+            Contents::Packed(Manifest { packed, objects }) => {
+                push(checkpoint.first_part(), &packed.head)?;
+                let payloads = store.read_all(objects.clone());
+                let mut packs = stream::iter(packed.packs.iter().zip(objects)).zip(payloads);
+                while let Some(((pack, Wanted { name, .. }), payload)) = packs.next().await {
+                    let mut reader = PackReader::new(pack);
+                    let live = reader.live_records(&payload?);
+                    let live = live.and_then(|live| reader.finish().map(|()| live));
+                    push(name, &live.map_err(|error| Error::damaged(name, error))?)?;
+                    on_read(name);
+                }
+                push(checkpoint.first_part(), &packed.trailer)?;
+            }
         }
 
         let state = loader.finish().map_err(|error| Error::damaged(checkpoint.name(), error))?;
@@ -141,7 +168,7 @@ impl Replay {
         while let Some((step, payload)) = segments.next().await {
             let segment = step.segment.name();
             let entries = payload.and_then(|payload| {
-                on_read(segment, payload.len() as u64);
+                on_read(segment);
                 self.entries_of(step, payload)
             });
             let entries = entries.map_err(|error| match error {

@@ -8,6 +8,7 @@ use super::doubt::Doubt;
 use super::replay::{Goal, Progress, Replay, has_reached};
 use super::target::{Route, Selection, Target};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
+use crate::contents::Contents;
 use crate::error::Error;
 use crate::heritage::Ends;
 use crate::name::{Link, TimelineId};
@@ -196,17 +197,22 @@ async fn follow(
     let mut skipped = Vec::new();
 
     // An older checkpoint and more entries lead to the same state, so a damaged checkpoint only
-    // costs time. Nothing can stand in for a damaged segment.
+    // costs time, unless the damage is in a pack that all of them share. Nothing can stand in for a
+    // damaged segment.
     let checkpoints = timeline.checkpoints().iter().rev();
     for checkpoint in checkpoints.filter(|checkpoint| route.may_start_at(checkpoint.end)) {
-        let total = bytes_to_read(route, checkpoint);
+        let contents = Contents::read(store, checkpoint).await;
+        let bytes = contents.as_ref().map_or(0, |contents| contents.bytes(checkpoint));
+        let total = bytes + bytes_after(route, checkpoint);
         let mut done = 0;
-        let mut on_read = |_, bytes| {
-            done += bytes;
+        let mut on_read = |name| {
+            done += catalog.size(&name);
             progress(done, total.max(done));
         };
 
-        let loading = Replay::load(store, checkpoint, goal, values.clone(), &mut on_read);
+        let loading = async {
+            Replay::load(store, checkpoint, contents?, goal, values.clone(), &mut on_read).await
+        };
         let mut replay = match loading.await {
             Err(error @ (Error::Damaged(_) | Error::Missing(_))) => {
                 skipped.push(error);
@@ -268,7 +274,8 @@ fn before_gap(timeline: &Timeline, start: Link, skipped: &mut Vec<Error>) -> Lin
     ends.rfind(|end| timeline.chain(start.slot, *end).is_ok()).unwrap_or(start).max(start)
 }
 
-fn bytes_to_read(route: &Route<'_>, checkpoint: &Checkpoint) -> u64 {
+/// The stored size of the segments that `route` needs after `checkpoint`.
+fn bytes_after(route: &Route<'_>, checkpoint: &Checkpoint) -> u64 {
     let steps = route.timeline.chain(checkpoint.end.link.slot, route.last_needed(checkpoint.end));
-    checkpoint.bytes + steps.iter().flatten().map(|step| step.segment.bytes).sum::<u64>()
+    steps.iter().flatten().map(|step| step.segment.bytes).sum()
 }

@@ -9,6 +9,7 @@ use storage::values::ValueFolder;
 
 use super::replay::{Goal, OnRead, Progress, Replay};
 use crate::catalog::{Catalog, Timeline};
+use crate::contents::Contents;
 use crate::error::Error;
 use crate::name::{Content, Name};
 use crate::owner::Owner;
@@ -67,8 +68,8 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let mut damage = Damage::default();
     let total = catalog.bytes();
     let mut done = 0;
-    let mut on_read = |name, bytes| {
-        done += if unread.remove(&name) { bytes } else { 0 };
+    let mut on_read = |name| {
+        done += if unread.remove(&name) { catalog.size(&name) } else { 0 };
         progress(done, total);
     };
     for timeline in catalog.timelines() {
@@ -87,7 +88,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
     let mut rest = stream::iter(unread).zip(store.read_all(wanted));
     while let Some((name, payload)) = rest.next().await {
-        done += damage.check(name, payload)?.map_or(0, |payload| payload.len() as u64);
+        done += damage.check(name, payload)?.map_or(0, |_| catalog.size(&name));
         progress(done, total);
     }
 
@@ -96,11 +97,23 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let remaining: BTreeSet<Name> = later.names().collect();
     damage.0.retain(|object| remaining.contains(&object.name));
 
-    let damaged = damage.0.iter().map(|object| object.error.to_string()).collect();
+    // A pack that a checkpoint shares with earlier ones is missing like any other part.
+    let lacks_pack = |object: &Unusable| {
+        matches!(
+            (object.name.content, &object.error),
+            (Content::Checkpoint { .. }, Error::Missing(_))
+        )
+    };
+    let (incomplete, damaged): (Vec<_>, Vec<_>) = damage.0.into_iter().partition(lacks_pack);
+    let damaged = damaged.iter().map(|object| object.error.to_string()).collect();
+    let newest = later.timeline(later.last_id()).map(|it| it.newest_checkpoint().name());
+    let newest = incomplete.iter().find(|object| Some(object.name) == newest);
 
     // A listing is not atomic, so only what both of them lack is really missing.
     let lacking = lacking(&catalog).and(lacking(&later));
+    let lacking = lacking.or_else(|| newest.map(|object| lacks_a_part(object.name)));
     let mut holes = &holes(&catalog) & &holes(&later);
+    holes.extend(incomplete.iter().map(|object| lacks_a_part(object.name)));
     holes.retain(|hole| Some(hole) != lacking.as_ref());
     Ok(Report { catalog, damaged, lacking, holes })
 }
@@ -120,9 +133,12 @@ async fn replay_timeline(
     for (index, checkpoint) in checkpoints.iter().enumerate() {
         let name = checkpoint.name();
         let expected = replayed.take();
-        let loaded =
-            Replay::load(store, checkpoint, Goal::Last, ValueFolder::temporary(), on_read).await;
-        let Some(mut replay) = damage.check(name, loaded)? else { continue };
+        let loading = async {
+            let contents = Contents::read(store, checkpoint).await?;
+            let values = ValueFolder::temporary();
+            Replay::load(store, checkpoint, contents, Goal::Last, values, on_read).await
+        };
+        let Some(mut replay) = damage.check(name, loading.await)? else { continue };
         if expected.is_some_and(|digest| digest != replay.state.digest()) {
             let error = Error::damaged(name, "the entries before it lead to another state");
             damage.0.push(Unusable { name, error });
@@ -153,6 +169,10 @@ fn lacking(catalog: &Catalog) -> Option<String> {
     chain.err().map(|gap| gap.to_string())
 }
 
+fn lacks_a_part(checkpoint: Name) -> String {
+    format!("checkpoint {checkpoint} lacks a part")
+}
+
 /// All that the listing shows to be missing.
 fn holes(catalog: &Catalog) -> BTreeSet<String> {
     let mut gaps = Vec::new();
@@ -164,8 +184,7 @@ fn holes(catalog: &Catalog) -> BTreeSet<String> {
         gaps.extend(chains.filter_map(Result::err).map(|gap| gap.to_string()));
     }
 
-    let incomplete =
-        catalog.incomplete_checkpoints().map(|name| format!("checkpoint {name} lacks a part"));
+    let incomplete = catalog.incomplete_checkpoints().map(lacks_a_part);
     let segments = catalog.names().filter(|name| matches!(name.content, Content::Segment { .. }));
     let orphans =
         segments.map(|name| name.end.timeline).filter(|id| catalog.timeline(*id).is_none());

@@ -165,6 +165,7 @@ fn the_cost_follows_the_changes() {
 fn a_store_that_does_not_grow_uploads_less_than_twice_its_changes() {
     simulate(async |mut world| {
         world.options.checkpoint_after = 1000;
+        world.options.compression = compression::Compression::None;
         let member = world.start().await;
         for round in 0..200 {
             member.put(&format!("key {}", round % 20), 10_000).await;

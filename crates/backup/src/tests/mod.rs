@@ -8,6 +8,7 @@ mod drills;
 mod format;
 mod keys;
 mod mounts;
+mod packs;
 mod proofs;
 mod rest;
 mod retention;

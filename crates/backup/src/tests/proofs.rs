@@ -66,7 +66,16 @@ fn an_intact_archive_of_other_contents_is_no_proof() {
         let mut forged = payload.to_vec();
         forged[payload.windows(4).position(|bytes| bytes == b"vvvv").unwrap()] = b'w';
         world.archive.delete(&name.to_string()).await.unwrap();
-        world.store.write(name, &world.store.write_key().unwrap(), &forged).await.unwrap();
+        world
+            .store
+            .write(
+                name,
+                crate::envelope::Version::First,
+                &world.store.write_key().unwrap(),
+                &forged,
+            )
+            .await
+            .unwrap();
         assert_eq!(world.problems().await, "");
 
         pass(20).await;

@@ -39,7 +39,7 @@ fn the_newest_checkpoints_stay() {
         let timeline = catalog.timelines().next().unwrap();
         assert_eq!(timeline.checkpoints().len(), 2);
         assert!(timeline.start().revision.0 > 1);
-        assert!(catalog.names().all(|name| name.end >= timeline.start()));
+        assert!(timeline.segments().iter().all(|segment| segment.end >= timeline.start()));
         assert_eq!(world.restore(Target::Latest).await, Ok(expected));
         assert_eq!(world.problems().await, "");
     });

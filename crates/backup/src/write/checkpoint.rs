@@ -1,17 +1,26 @@
 //! Uploads a checkpoint of the running engine in parts.
 //!
 //! The parts come first, and then an empty object that names their number. A checkpoint exists only
-//! with that object, so an interrupted upload is never taken for a backup.
+//! with that object, so an interrupted upload is never taken for a backup. From level 7 on it is
+//! packed, and the parts have only what has changed (`crate::contents`).
 
+use std::cell::Cell;
+
+use bytes::Bytes;
 use encryption::WriteKey;
-use state::{Checkpoint, DamagedValue, Entry, State, Timestamp};
+use futures::{Stream, stream};
+use state::{Checkpoint, DamagedValue, Entry, NewPack, Pack, PackPlace, State, Timestamp};
+use storage::checkpoint::{PackStore, Publication};
 
 use super::context::Context;
 use super::lineage;
 use crate::catalog::Catalog;
+use crate::contents::{Manifest, may_name};
+use crate::envelope::Version;
 use crate::error::Error;
-use crate::name::{Content, Link, Point, TimelineId};
+use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Ending, Note};
+use crate::store::Wanted;
 
 /// Attempts for each part, so that a short outage does not restart a long upload.
 const ATTEMPTS: u32 = 5;
@@ -94,26 +103,22 @@ pub(super) async fn upload(
     let key = context.binding.store.write_key()?;
     context.binding.store.register_key(&key).await?;
 
-    let mut parts = 0;
-    let mut payload = Vec::new();
-    let mut chunks = checkpoint.try_chunks().peekable();
-    while let Some(chunk) = chunks.next() {
-        payload.extend_from_slice(&chunk.map_err(|damaged| unreadable(&damaged))?);
-        if payload.len() >= context.options.object_bytes || chunks.peek().is_none() {
-            upload_object(context, end, Content::Part(parts), &key, &payload).await?;
-            payload.clear();
-            parts += 1;
-        }
+    let version = context.version();
+    let upload = Upload { context, end, version, key: &key, parts: Cell::new(0) };
+    match version {
+        Version::First => upload.full(&checkpoint).await?,
+        Version::Second(_) => upload.packed(&checkpoint, catalog).await?,
     }
+    let parts = upload.parts.get();
 
     // The endings count only once their timeline exists, so the last object makes all of them take
     // effect together. A timeline that had only some of them would look like a fork.
     for ending in endings {
         context.binding.store.write_note(Note::Ending(*ending)).await?;
     }
-    upload_object(context, end, Content::Checkpoint { parts }, &key, &[]).await?;
+    upload.object(Content::Checkpoint { parts }, &[]).await?;
 
-    context.set_mended();
+    context.note_checkpoint();
     tracing::info!(
         %timeline,
         slot = %link.slot,
@@ -128,21 +133,98 @@ fn unreadable(damaged: &DamagedValue) -> Error {
     Error::Unavailable(format!("no checkpoint is archived while {damaged}"))
 }
 
-/// Uploads one object, in up to [`ATTEMPTS`] attempts. Gives up at once if the timeline was closed.
-async fn upload_object(
-    context: &Context,
+/// The upload of the checkpoint at `end`.
+struct Upload<'a> {
+    context: &'a Context,
     end: Point,
-    content: Content,
-    key: &WriteKey,
-    payload: &[u8],
-) -> Result<(), Error> {
-    for attempt in 1..ATTEMPTS {
-        match context.upload(end, content, key, payload).await {
-            Ok(_) => return Ok(()),
-            Err(error) if !context.is_open() => return Err(error),
-            Err(error) => context.report("upload a checkpoint", &error),
+    version: Version,
+    key: &'a WriteKey,
+    /// The number of the next part.
+    parts: Cell<u32>,
+}
+
+impl Upload<'_> {
+    async fn full(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+        let mut payload = Vec::new();
+        let mut chunks = checkpoint.try_chunks().peekable();
+        while let Some(chunk) = chunks.next() {
+            payload.extend_from_slice(&chunk.map_err(|damaged| unreadable(&damaged))?);
+            if payload.len() >= self.context.options.object_bytes || chunks.peek().is_none() {
+                self.next_part(&payload).await?;
+                payload.clear();
+            }
         }
-        tokio::time::sleep(context.options.interval * attempt).await;
+        Ok(())
     }
-    context.upload(end, content, key, payload).await.map(drop)
+
+    async fn packed(&self, checkpoint: &Checkpoint, catalog: &Catalog) -> Result<(), Error> {
+        // A restore compares the state that it has put together with this digest.
+        let digest = Some(checkpoint.try_digest().map_err(|damaged| unreadable(&damaged))?);
+        let earlier = &self.earlier_packs(catalog).await;
+        let pack_bytes = self.context.options.object_bytes as u64;
+
+        // The manifest is the first part, although it is written last.
+        self.parts.set(1);
+        let publication = Publication { checkpoint, digest, earlier, pack_bytes };
+        let packed = self.context.publisher.publish(self, publication).await?;
+        self.object(Content::Part(0), &packed.encode()).await.map(drop)
+    }
+
+    /// The packs of the timeline's newest checkpoint that this one may name. That checkpoint never
+    /// expires, so neither do they. An archive that is broken may be so because of any of them.
+    async fn earlier_packs(&self, catalog: &Catalog) -> Vec<Pack> {
+        let newest = catalog.timeline(self.end.timeline).map(|it| it.newest_checkpoint());
+        let is_usable = |newest: &&crate::Checkpoint| {
+            newest.end < self.end && newest.key == KeyId::of(self.key) && !self.context.is_broken()
+        };
+        let Some(newest) = newest.filter(is_usable) else { return Vec::new() };
+        let Ok(Some(manifest)) = Manifest::read(&self.context.binding.store, newest).await else {
+            return Vec::new();
+        };
+
+        let may_keep = |name: Name| catalog.has(&name) && may_name(self.end, name.end);
+        let packs = manifest.packed.packs.into_iter().zip(manifest.objects);
+        packs.filter(|(_, object)| may_keep(object.name)).map(|(pack, _)| pack).collect()
+    }
+
+    async fn next_part(&self, payload: &[u8]) -> Result<Wanted, Error> {
+        let number = self.parts.replace(self.parts.get() + 1);
+        self.object(Content::Part(number), payload).await
+    }
+
+    /// Uploads one object, in up to [`ATTEMPTS`] attempts. Gives up at once if the timeline was
+    /// closed.
+    async fn object(&self, content: Content, payload: &[u8]) -> Result<Wanted, Error> {
+        let Self { context, end, version, key, .. } = *self;
+        for attempt in 1..ATTEMPTS {
+            match context.upload(end, content, version, key, payload).await {
+                Err(error) if context.is_open() => context.report("upload a checkpoint", &error),
+                result => return result,
+            }
+            tokio::time::sleep(context.options.interval * attempt).await;
+        }
+        context.upload(end, content, version, key, payload).await
+    }
+}
+
+/// A pack is one part. Nobody serves from an archive, so its keys are left out.
+impl PackStore for Upload<'_> {
+    type Error = Error;
+
+    async fn write(&self, pack: &mut NewPack<'_, '_>) -> Result<PackPlace, Error> {
+        let mut payload = Vec::new();
+        for block in pack {
+            payload.extend_from_slice(&block.map_err(|damaged| unreadable(&damaged))?);
+        }
+        let Wanted { name, bytes } = self.next_part(&payload).await?;
+        Ok(PackPlace { name: name.to_string(), bytes, keys_at: bytes })
+    }
+
+    fn read(&self, place: &PackPlace) -> impl Stream<Item = Result<Bytes, Error>> {
+        stream::once(async {
+            let name =
+                Name::parse(&place.name).ok_or_else(|| Error::Missing(place.name.clone()))?;
+            self.context.binding.store.read(name).await
+        })
+    }
 }

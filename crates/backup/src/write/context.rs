@@ -9,13 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::Retention;
+use compression::Compression;
 use encryption::WriteKey;
 use engine::{Clock, Engine, SystemClock};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::Slot;
 use parking_lot::Mutex;
-use state::{Epoch, Revision, Timestamp};
+use state::{Epoch, Level, Revision, Timestamp};
+use storage::checkpoint::Publisher;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -24,9 +26,11 @@ use super::hold::HeldJournal;
 use super::stats::Stats;
 use super::turns::Turns;
 use crate::catalog::Catalog;
+use crate::envelope::Version;
 use crate::error::Error;
 use crate::name::{Content, KeyId, Link, Name, Point, TimelineId};
 use crate::note::{Note, Origin};
+use crate::store::Wanted;
 
 /// The shortest time between two warnings about failures.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
@@ -38,11 +42,15 @@ pub struct Options {
     pub retention: Retention,
     /// The cluster id in responses, which a restore keeps.
     pub cluster_id: u64,
+    /// The highest level of the member. A single server writes what that level can read.
+    pub level: Level,
+    /// How objects are written, once the level allows it.
+    pub compression: Compression,
     /// The pause between two proofs that the archive can be restored; `None` if there are none.
     pub proof_interval: Option<Duration>,
     /// The pause between two segments.
     pub interval: Duration,
-    /// The size at which a segment or a part of a checkpoint is closed.
+    /// The size at which a segment or a part of a checkpoint is closed, before compression.
     pub object_bytes: usize,
     /// So many small segments are merged into one, which keeps listings and restores short.
     pub merge_segments: usize,
@@ -62,6 +70,8 @@ impl Default for Options {
         Self {
             retention: Retention::default(),
             cluster_id: 0,
+            level: Level::NEWEST,
+            compression: Compression::default(),
             proof_interval: None,
             interval: Duration::from_secs(1),
             object_bytes: 6 << 20,
@@ -91,6 +101,9 @@ struct Standing {
     next_challenge: u64,
     /// The store has lost a history that reached this revision.
     floor: Revision,
+    /// The bytes of entries that this member has copied since its last checkpoint, before
+    /// compression.
+    copied: u64,
 }
 
 /// The archiver's handles. Owned by the archiver and borrowed by its tasks.
@@ -100,6 +113,7 @@ pub(super) struct Context {
     pub(super) binding: Binding,
     pub(super) options: Options,
     pub(super) stats: Mutex<Stats>,
+    pub(super) publisher: Publisher,
     /// The segments that a merged one has replaced, until maintenance deletes them.
     pub(super) replaced: Mutex<Vec<Name>>,
     /// Locked before `stats`.
@@ -124,6 +138,7 @@ impl Context {
             binding,
             options,
             stats: Mutex::default(),
+            publisher: Publisher::default(),
             replaced: Mutex::default(),
             standing: Mutex::new(standing),
             changed: watch::Sender::new(()),
@@ -133,6 +148,17 @@ impl Context {
 
     pub(super) fn now(&self) -> Timestamp {
         self.options.clock.wall()
+    }
+
+    /// The newest version of objects that all members can read, and so continue.
+    pub(super) fn version(&self) -> Version {
+        let cluster = self.engine.status().cluster;
+        let level = if cluster.members().is_empty() { self.options.level } else { cluster.level() };
+        if level < Level::COMPRESSION {
+            Version::First
+        } else {
+            Version::Second(self.options.compression)
+        }
     }
 
     /// The current epoch, if this member leads in it.
@@ -249,9 +275,21 @@ impl Context {
         self.changed.send_replace(());
     }
 
-    /// Records a new checkpoint, after which the head depends on no earlier object.
-    pub(super) fn set_mended(&self) {
-        self.standing.lock().is_broken = false;
+    /// Records a new checkpoint, after which the head depends on no object that is known to be lost.
+    pub(super) fn note_checkpoint(&self) {
+        let mut standing = self.standing.lock();
+        standing.is_broken = false;
+        standing.copied = 0;
+    }
+
+    /// Counts the bytes of a segment, before compression.
+    pub(super) fn note_copied(&self, bytes: u64) {
+        self.standing.lock().copied += bytes;
+    }
+
+    /// The part of a restore's replay that this member knows the real size of.
+    pub(super) fn copied_since_checkpoint(&self) -> u64 {
+        self.standing.lock().copied
     }
 
     /// Begins to write to `timeline`, whose history has the entry `known`. Notes its writer and its
@@ -335,12 +373,13 @@ impl Context {
         &self,
         end: Point,
         content: Content,
+        version: Version,
         key: &WriteKey,
         payload: &[u8],
-    ) -> Result<Name, Error> {
+    ) -> Result<Wanted, Error> {
         let name = Name { end, content, key: KeyId::of(key) };
         self.confirm().await?;
-        let bytes = self.binding.store.write(name, key, payload).await?;
+        let bytes = self.binding.store.write(name, version, key, payload).await?;
 
         // If the check merely got no answer, the object stays, and the caller's next attempt finds
         // it there.
@@ -353,7 +392,7 @@ impl Context {
         }
         self.stats.lock().uploaded_bytes += bytes;
         self.journal.set_last_error(None);
-        Ok(name)
+        Ok(Wanted { name, bytes })
     }
 
     /// Counts and logs a failure to store something.

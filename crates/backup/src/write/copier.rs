@@ -22,6 +22,10 @@ const MAX_REPLACED: usize = 10_000;
 /// Fewer segments than this are not worth a second upload.
 const MIN_MERGED: usize = 4;
 
+/// The journal counts compressed bytes, and what does not fit into a segment is read again for the
+/// next. So a read asks only for this part of a segment.
+const EXPANSION: usize = 4;
+
 /// While there is nothing to copy, the archive is confirmed once in so many intervals.
 const IDLE_INTERVALS: u32 = 10;
 
@@ -187,15 +191,19 @@ impl<'a> Copier<'a> {
         let mut room = self.context.options.object_bytes;
 
         while next <= applied && room > 0 {
-            let records = self.context.journal.read(next, room).await?;
+            let limit = room.min(self.context.options.object_bytes.div_ceil(EXPANSION));
+            let records = self.context.journal.read(next, limit).await?;
             if records.is_empty() {
                 return Err(lineage::not_readable_yet(next).into());
             }
             for record in records.into_iter().take_while(|record| record.slot <= applied) {
                 assert_eq!(record.slot, next, "the archive skips no entry");
-                let entry = Entry::decode(&record.body).map_err(|error| {
-                    Error::Damaged(format!("slot {} of the journal: {error}", record.slot))
-                })?;
+                // A segment is compressed as a whole, which saves more than its entries have.
+                let damaged =
+                    |error| Error::Damaged(format!("slot {next} of the journal: {error}"));
+                let record =
+                    Record { body: Entry::expand(&record.body).map_err(damaged)?, ..record };
+                let entry = Entry::decode(&record.body).map_err(damaged)?;
 
                 // An entry that replaces the state cannot be replayed from this timeline, so the
                 // batch ends before it. But if the store has gone on without reaching the
@@ -219,6 +227,9 @@ impl<'a> Copier<'a> {
                 room = room.saturating_sub(record.body.len());
                 batch.time = entry.clock;
                 batch.records.push(record);
+                if room == 0 {
+                    break;
+                }
             }
         }
         Ok(batch)
@@ -240,8 +251,10 @@ impl<'a> Copier<'a> {
             self.merge(head, &key).await?;
         }
 
-        let name =
-            self.context.upload(end, Content::Segment { after: head.link }, &key, &payload).await?;
+        let content = Content::Segment { after: head.link };
+        let version = self.context.version();
+        let name = self.context.upload(end, content, version, &key, &payload).await?.name;
+        self.context.note_copied(payload.len() as u64);
         self.context.set_head(end);
 
         if batch.is_clock_step {
@@ -271,7 +284,8 @@ impl<'a> Copier<'a> {
             // The small segments are handed over for deletion only once the merged one is stored.
             // Until then, and for a while after, the archive has the entries twice.
             let content = Content::Segment { after: self.unmerged_after };
-            self.context.upload(end, content, key, &self.unmerged_payload).await?;
+            let version = self.context.version();
+            self.context.upload(end, content, version, key, &self.unmerged_payload).await?;
             let mut replaced = self.context.replaced.lock();
             replaced.append(&mut self.unmerged_names);
             replaced.truncate(MAX_REPLACED);

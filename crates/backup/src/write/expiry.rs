@@ -9,6 +9,8 @@
 //! therefore keeps the newest of its old checkpoints and all that follows it. Only a timeline that
 //! has ended, and whose end is old, goes as a whole; the leader's own never does.
 //!
+//! The parts of an expired checkpoint may still be packs of later ones, which `packs` finds out.
+//!
 //! A leader may be that of a drill, with a retention of its own. So it deletes nothing of the other
 //! side of a fork, and of a store that it has replaced only what that one would have deleted too.
 

@@ -10,9 +10,11 @@ use super::checkpoint::{self, Pinned};
 use super::context::Context;
 use super::expiry::Ages;
 use super::lineage;
-use crate::catalog::{Catalog, Timeline};
+use super::packs::PackUses;
+use crate::catalog::{Catalog, Checkpoint, Timeline};
+use crate::contents::Manifest;
 use crate::error::Error;
-use crate::name::{Point, TimelineId};
+use crate::name::{Name, Point, TimelineId};
 use crate::note::Note;
 
 /// The longest time between two listings.
@@ -24,18 +26,42 @@ const KEPT_CHALLENGES: usize = 16;
 
 /// The outcome of a round.
 enum Next {
-    /// A checkpoint may be due after this many more bytes.
-    After(u64),
+    /// A checkpoint may be due after so much more.
+    After(Remaining),
     /// The timeline was deleted, or a copy of the cluster has continued it.
     LeaveTimeline,
+}
+
+/// The bytes of entries that may still be copied before a checkpoint is due.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Remaining {
+    /// As they are stored.
+    stored: u64,
+    /// Before compression.
+    copied: u64,
+}
+
+impl Remaining {
+    const fn is_used_up(self) -> bool {
+        self.stored == 0 || self.copied == 0
+    }
+}
+
+/// What the newest checkpoint of the timeline consists of.
+struct Newest {
+    end: Point,
+    packs: Vec<Name>,
+    /// The stored size of all that it needs.
+    stored: u64,
+    /// The size of its state.
+    size: u64,
 }
 
 /// The kind of wait between two rounds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pause {
-    /// It ends early when so many more bytes are uploaded, and lasts for as long as the engine
-    /// rests.
-    Regular { bytes: u64 },
+    /// It ends early when so much more is copied, and lasts for as long as the engine rests.
+    Regular(Remaining),
     /// The round is repeated even if the engine rests.
     AfterFailure,
 }
@@ -49,6 +75,9 @@ pub(super) struct Maintenance<'a> {
     running: Option<RunningTime>,
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
+    pack_uses: PackUses,
+    /// `None` until its manifest has been read.
+    newest: Option<Newest>,
 }
 
 /// Continues the archive's running time, from where the last leader has noted it.
@@ -69,7 +98,8 @@ impl RunningTime {
 impl<'a> Maintenance<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
         let opened_at = Slot(context.engine.status().applied.0);
-        Self { context, opened_at, running: None, keeps_replaced: false }
+        let pack_uses = PackUses::default();
+        Self { context, opened_at, running: None, keeps_replaced: false, pack_uses, newest: None }
     }
 
     /// Maintains the archive. Returns when the current timeline cannot be continued.
@@ -78,9 +108,9 @@ impl<'a> Maintenance<'a> {
         while context.is_open() {
             match self.round().await {
                 Ok(Next::LeaveTimeline) => return,
-                Ok(Next::After(bytes)) => {
+                Ok(Next::After(remaining)) => {
                     let limit = period(context.options.retention);
-                    wait(context, Pause::Regular { bytes }, limit).await;
+                    wait(context, Pause::Regular(remaining), limit).await;
                 }
                 Err(error) => {
                     context.report("maintain the archive", &error);
@@ -119,6 +149,7 @@ impl<'a> Maintenance<'a> {
             return Ok(Next::LeaveTimeline);
         }
         check_chain(context, timeline, head);
+        self.check_packs(&catalog, timeline.newest_checkpoint()).await;
         check_fork(context, &catalog, head.timeline);
         tidy_challenges(context, &catalog).await;
 
@@ -132,22 +163,77 @@ impl<'a> Maintenance<'a> {
         }
         self.delete_replaced().await;
 
-        let remaining = bytes_until_checkpoint(context, timeline, head);
-        if remaining > 0 {
+        let remaining = self.until_checkpoint(timeline, head);
+        if !remaining.is_used_up() {
             return Ok(Next::After(remaining));
         }
 
         // The backlog may have an entry that ends this timeline. The current state would then be of
         // the next one.
         if context.head().link.slot < self.opened_at {
-            return Ok(Next::After(1));
+            return Ok(Next::After(Remaining { stored: 1, copied: 1 }));
         }
 
         let pinned = Pinned::now(context).await?;
         checkpoint::upload(context, &catalog, head.timeline, pinned, &[]).await?;
         // The head has not moved, but if the timeline was broken, it counts as archived again.
         context.set_head(context.head());
-        Ok(Next::After(0))
+        Ok(Next::After(Remaining::default()))
+    }
+
+    /// Withdraws the figures if the newest checkpoint has lost its manifest or one of its packs.
+    async fn check_packs(&mut self, catalog: &Catalog, checkpoint: &Checkpoint) {
+        self.newest.take_if(|known| known.end != checkpoint.end);
+        if self.newest.is_none() {
+            let Checkpoint { end, bytes, .. } = *checkpoint;
+            self.newest = match Manifest::read(&self.context.binding.store, checkpoint).await {
+                Ok(Some(manifest)) => Some(Newest {
+                    end,
+                    packs: manifest.objects.iter().map(|object| object.name).collect(),
+                    stored: manifest.bytes(checkpoint),
+                    size: manifest.packed.size(),
+                }),
+                Ok(None) => Some(Newest { end, packs: Vec::new(), stored: bytes, size: bytes }),
+                Err(error @ Error::Damaged(_)) => return set_lost(self.context, &error),
+                // The next round tries again, and the restore test reports what does not pass.
+                Err(_) => None,
+            };
+        }
+
+        let mut packs = self.newest.iter().flat_map(|newest| &newest.packs);
+        if let Some(pack) = packs.find(|pack| !catalog.has(pack)) {
+            set_lost(self.context, &Error::Missing(pack.to_string()));
+        }
+    }
+
+    /// Checkpoints are spaced by one and a half times the size of the state. In a store that does
+    /// not grow, they then cost at most two thirds as much as the entries do.
+    ///
+    /// The names have only compressed sizes. Entries that compress far better than the state would
+    /// make the replay long, so those that this member has copied also count at their real size.
+    fn until_checkpoint(&self, timeline: &Timeline, head: Point) -> Remaining {
+        let context = self.context;
+        let newest = timeline.newest_checkpoint();
+        // Without a new checkpoint, clear text or a retired key would never expire.
+        if newest.key != context.binding.store.key() || context.is_broken() {
+            return Remaining::default();
+        }
+
+        // A merged segment can begin before the checkpoint.
+        let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
+        let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
+        let since = after.map(|step| step.segment.bytes).sum();
+
+        let spacing = |size: Option<u64>| {
+            let size = size.unwrap_or(newest.bytes);
+            (size + size / 2).max(context.options.checkpoint_after)
+        };
+        let known = self.newest.as_ref();
+        Remaining {
+            stored: spacing(known.map(|it| it.stored)).saturating_sub(since),
+            copied: spacing(known.map(|it| it.size))
+                .saturating_sub(context.copied_since_checkpoint()),
+        }
     }
 
     /// Deletes what has expired, and notes what the archive has now.
@@ -162,7 +248,9 @@ impl<'a> Maintenance<'a> {
         let noted = catalog.sightings().last().map(|last| last.running).unwrap_or_default();
         let running = self.running.get_or_insert(RunningTime { noted, since: now });
         let ages = Ages::new(catalog, own, running.at(now));
-        let deleted = store.delete_history(ages.expired(options.retention)).await;
+        let mut expired = ages.expired(options.retention);
+        self.pack_uses.spare(store, catalog, &mut expired).await;
+        let deleted = store.delete_history(expired).await;
 
         // A note that is not written now delays the expiry by a round, and one that is not deleted
         // takes a few bytes.
@@ -198,6 +286,11 @@ pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
         tracing::warn!(%error, "objects were removed from the archive; writing a new checkpoint");
         context.set_broken(timeline.reach(newest));
     }
+}
+
+fn set_lost(context: &Context, error: &Error) {
+    tracing::warn!(%error, "the newest checkpoint in the archive is unusable; writing a new one");
+    context.set_broken(Point::default());
 }
 
 /// Notes a current timeline other than `own`. An account leaves those of another service to its
@@ -244,10 +337,13 @@ async fn wait(context: &Context, pause: Pause, limit: Duration) {
     let circumstances =
         || (context.binding.store.key(), context.is_broken(), context.next_challenge());
     let began = Instant::now();
-    let before = uploaded();
+    let uploaded_before = uploaded();
+    let copied_before = context.copied_since_checkpoint();
     let at_first = circumstances();
     let is_over = || {
-        let is_enough = matches!(pause, Pause::Regular { bytes } if uploaded() - before >= bytes);
+        let is_enough = matches!(pause, Pause::Regular(Remaining { stored, copied })
+            if uploaded() - uploaded_before >= stored
+                || context.copied_since_checkpoint().saturating_sub(copied_before) >= copied);
         is_enough || began.elapsed() >= limit || circumstances() != at_first
     };
 
@@ -265,21 +361,4 @@ async fn wait(context: &Context, pause: Pause, limit: Duration) {
             rest.await;
         }
     }
-}
-
-/// Checkpoints are spaced by one and a half times their own size, whatever that is. In a store that
-/// does not grow, they then cost two thirds as much as the entries do.
-fn bytes_until_checkpoint(context: &Context, timeline: &Timeline, head: Point) -> u64 {
-    let newest = timeline.newest_checkpoint();
-    // Without a new checkpoint, clear text or a retired key would never expire.
-    if newest.key != context.binding.store.key() || context.is_broken() {
-        return 0;
-    }
-
-    // A merged segment can begin before the checkpoint.
-    let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
-    let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
-    let since = after.map(|step| step.segment.bytes).sum();
-    let spacing = newest.bytes + newest.bytes / 2;
-    spacing.max(context.options.checkpoint_after).saturating_sub(since)
 }

@@ -39,6 +39,7 @@ mod expiry;
 mod hold;
 mod lineage;
 mod maintenance;
+mod packs;
 mod prover;
 mod stats;
 mod turns;

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use super::checkpoint::Pinned;
 use super::context::{Context, Options};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
+use crate::contents::Contents;
 use crate::error::Error;
 use crate::name::{Link, Point, TimelineId};
 use crate::note::{Note, Proof};
@@ -273,7 +274,14 @@ impl Prover {
         let timeline = catalog.timeline(expected.timeline).ok_or(Failure::Interrupted)?;
         let checkpoint = start(catalog, expected).ok_or(Failure::Interrupted)?;
 
-        let bytes = bytes_from(timeline, checkpoint, expected.link);
+        // The names have only the compressed sizes.
+        let contents = Contents::read(&self.store, checkpoint).await?;
+        let segments = bytes_after(timeline, checkpoint, expected.link);
+        let segments = segments.max(self.context(expected.timeline)?.copied_since_checkpoint());
+        let bytes = match &contents {
+            Contents::Full { .. } => checkpoint.bytes + segments,
+            Contents::Packed(manifest) => manifest.packed.size() + segments,
+        };
         self.check_disk(bytes)?;
         let max_key_bytes = self.room_for_keys()?;
         // This limit leaves the values 8 MiB, and those of a large store enough to keep the number
@@ -282,9 +290,10 @@ impl Prover {
         let memory = ValueOptions::MIN_MEMORY_LIMIT - 16 * MIB + keys + bytes / 128;
         let values = ValueFolder::scratch(DiskPath::real(&self.scratch), Some(memory));
 
-        let mut ignore = |_, _| {};
+        let mut ignore = |_| {};
         let mut replay =
-            Replay::load(&self.store, checkpoint, Goal::Last, values, &mut ignore).await?;
+            Replay::load(&self.store, checkpoint, contents, Goal::Last, values, &mut ignore)
+                .await?;
         replay.max_key_bytes = max_key_bytes;
         replay.advance(&self.store, timeline, expected.link, &mut ignore).await?;
 
@@ -353,8 +362,8 @@ fn has_expired(before: &Catalog, after: &Catalog, expected: &Expected) -> bool {
     start(before, expected).is_some_and(|used| oldest > Some(used.end))
 }
 
-/// The size of the objects that lead to the entry `last`.
-fn bytes_from(timeline: &Timeline, checkpoint: &Checkpoint, last: Link) -> u64 {
+/// The stored size of the segments that lead from `checkpoint` to the entry `last`.
+fn bytes_after(timeline: &Timeline, checkpoint: &Checkpoint, last: Link) -> u64 {
     let steps = timeline.chain(checkpoint.end.link.slot, last).unwrap_or_default();
-    checkpoint.bytes + steps.iter().map(|step| step.segment.bytes).sum::<u64>()
+    steps.iter().map(|step| step.segment.bytes).sum()
 }

@@ -91,7 +91,7 @@ impl Applier {
         activity: Activity,
     ) -> Vec<Outcome> {
         let slot = stored.slot;
-        let bytes = stored.body.len() as u64;
+        let bytes = Entry::expanded_len(stored.body) as u64;
         self.checkpointer.appended(bytes);
 
         // Watchers get their events from published views, a little later. The hub keeps the view

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::EngineError;
+use compression::Compression;
 use journal::file::Reserve;
 use journal::{Journal, Nonce};
-use state::{Command, Entry, Epoch, Outcome, State};
+use state::{Command, Entry, Epoch, Level, Outcome, State};
 use storage::Duty;
 use tokio::time::Instant;
 
@@ -151,7 +152,15 @@ impl Node {
             self.shared.options.level,
         );
         assert!(supported, "every member can apply an entry that is appended");
-        self.pipeline.send(append);
+        self.pipeline.send(append, self.compression());
+    }
+
+    /// How the next entry is stored. A server on a file has no list of members, and its disk takes
+    /// bytes faster than they are compressed.
+    fn compression(&self) -> Compression {
+        let cluster = self.state().cluster();
+        let is_allowed = cluster.level() >= Level::COMPRESSION && !cluster.members().is_empty();
+        if is_allowed { self.shared.options.compression } else { Compression::None }
     }
 
     /// Revokes expired leases. Returns false if that has to wait for the pipeline to drain; nothing

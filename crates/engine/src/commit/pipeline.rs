@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use basics::EngineError;
+use compression::Compression;
 use futures::future::{self, BoxFuture};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
@@ -32,7 +33,7 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(200);
 /// An entry that was sent to the journal, and the clients that wait for it.
 pub(crate) struct InFlight {
     pub(crate) entry: Entry,
-    /// The entry as the journal stores it.
+    /// The entry as followers get it: encoded, but not compressed.
     pub(crate) record: Record,
     /// One for each command.
     pub(super) waiters: Vec<Option<Waiter>>,
@@ -117,7 +118,7 @@ impl Pipeline {
     }
 
     /// Starts the append to the next slot.
-    pub(super) fn send(&mut self, append: InFlight) {
+    pub(super) fn send(&mut self, append: InFlight, compression: Compression) {
         // Only whole segments are trimmed. In a new one, the compaction also frees the segment with
         // the deleted data.
         let reserve = &self.shared.options.reserve;
@@ -132,7 +133,7 @@ impl Pipeline {
         // it must move before this one is sent.
         self.next_slot = append.record.slot.next();
         self.shared.next_append.store(self.next_slot.0, Ordering::Release);
-        let mut outcome = self.outcome_of(&append.record);
+        let mut outcome = self.outcome_of(&append.record, compression);
 
         // The first poll sends the request; it must not wait for the loop's next turn.
         if let Some(known) = (&mut outcome).now_or_never() {
@@ -142,10 +143,15 @@ impl Pipeline {
         self.appends.push_back(append);
     }
 
-    fn outcome_of(&self, record: &Record) -> BoxFuture<'static, AppendOutcome> {
+    fn outcome_of(
+        &self,
+        record: &Record,
+        compression: Compression,
+    ) -> BoxFuture<'static, AppendOutcome> {
         let journal = Arc::clone(&self.journal);
         let level = self.shared.options.level;
-        append_until_known(journal, record.slot, record.nonce, record.body.clone(), level)
+        let body = Entry::compress(&record.body, compression);
+        append_until_known(journal, record.slot, record.nonce, body, level)
     }
 
     /// Waits for the outcome of the oldest append; `None` if there is none. Cancel safe.
@@ -179,7 +185,7 @@ impl Pipeline {
         // without a limit. Empty entries fill the gap, so that they get an outcome.
         for append in refused.iter().rev() {
             let filler = self.prepare(append.record.slot, epoch, Batch::default());
-            let outcome = self.outcome_of(&filler.record);
+            let outcome = self.outcome_of(&filler.record, Compression::None);
             self.outcomes.push_front(tokio::time::sleep(REFUSED_PAUSE).then(|()| outcome).boxed());
             self.appends.push_front(filler);
         }

@@ -34,7 +34,10 @@ use crate::status::{Role, StopReason};
 /// The messages buffered for slow followers. One that lags further reads the journal.
 const FOLLOWER_BUFFER: usize = 256;
 /// The bytes of entries in one read of the journal.
-const READ_BYTES: usize = 4 << 20;
+const READ_BYTES: usize = 2 << 20;
+/// Compressed entries can stand for a thousand times their size. No more than this is applied in
+/// one turn of the commit loop, because values move to disk only between turns.
+const APPLIED_PER_READ: usize = 16 << 20;
 
 /// The coordinator of a cluster's member. It owns the protocol, the connections to the leader and
 /// a relay, and the reply channels of requests that the protocol knows by number.
@@ -403,10 +406,17 @@ impl Driver {
     /// Shows the protocol each entry of a read, and then the end of the read.
     fn journal_read(&mut self, node: &mut Node, result: Result<Vec<Record>, JournalError>) {
         let before = node.state().slot();
+        let mut bytes = 0;
         for record in result.iter().flatten() {
             self.step(node, Event::Entry(record.into()));
             if node.stopped {
                 return;
+            }
+
+            // The protocol reads again after any progress, so the rest is not lost.
+            bytes += Entry::expanded_len(&record.body);
+            if bytes >= APPLIED_PER_READ && node.state().slot() > before {
+                break;
             }
         }
 

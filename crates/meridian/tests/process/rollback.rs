@@ -191,3 +191,18 @@ async fn a_small_threshold_brings_checkpoints_and_trims() {
     }
     panic!("the journal was not trimmed");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_archive_is_compressed_unless_that_is_turned_off() {
+    for (flags, is_compressed) in [(&[][..], true), (&["--compression=none"][..], false)] {
+        let site = Site::start(flags);
+        site.put("key", &"v".repeat(1_000_000)).await;
+        site.server.signal("TERM");
+        site.server.ended();
+
+        let folders = std::fs::read_dir(site.dir.path().join("archive")).unwrap();
+        let objects = folders.flat_map(|it| std::fs::read_dir(it.unwrap().path())).flatten();
+        let bytes: u64 = objects.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+        assert_eq!(bytes < 1_000_000, is_compressed, "{bytes} bytes");
+    }
+}

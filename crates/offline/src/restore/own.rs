@@ -101,7 +101,7 @@ impl Directory {
         let mut bytes = 0;
         let mut applied = |record: &Record, _: &Entry, _: &State| {
             count += 1;
-            bytes += record.body.len() as u64;
+            bytes += state::Entry::expanded_len(&record.body) as u64;
             progress(bytes, bytes + bytes / count * end.0.saturating_sub(record.slot.next().0));
         };
 

@@ -272,6 +272,8 @@ fn options(config: &Config, settings: &ArchiveSettings) -> Options {
     let share = share.and_then(|share| usize::try_from(share).ok()).unwrap_or(usize::MAX);
     Options {
         retention: settings.retention,
+        level: config.level,
+        compression: config.compression,
         proof_interval: settings.proof_interval,
         object_bytes: usual.object_bytes.min(share),
         checkpoint_after: usual.checkpoint_after.min(config.checkpoint_bytes.unwrap_or(u64::MAX)),

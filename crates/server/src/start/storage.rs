@@ -307,6 +307,7 @@ fn engine_options(config: &Config) -> Options {
         quota: config.quota_backend_bytes.map(|bytes| bytes.0),
         auto_compaction,
         level: config.level,
+        compression: config.compression,
         record_applied_every: RECORD_APPLIED_EVERY,
         values: values::options(config),
         watch,

@@ -91,6 +91,7 @@
 
 mod auth;
 mod compare;
+mod compressed;
 mod decode;
 mod encode;
 mod import;
@@ -242,12 +243,13 @@ impl Entry {
         writer.finish()
     }
 
-    /// Decodes an entry. Keys and values are slices of `bytes`.
+    /// Decodes an entry, which may be compressed. Keys and values share its bytes.
     ///
     /// # Errors
     /// [`DecodeError::Newer`] if a newer version wrote it, otherwise [`DecodeError::Damaged`].
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
+        let bytes = Self::expand(bytes)?;
+        let mut reader = Reader::new(&bytes);
         if reader.byte()? != MAGIC {
             return Err(DecodeError::Damaged { what: "not an entry", offset: 0 });
         }

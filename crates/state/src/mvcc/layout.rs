@@ -20,7 +20,7 @@ use super::value::Value;
 use super::view::Sizes;
 
 /// A value up to this length stays with its key, since its offset would save next to nothing.
-const MAX_INLINE: usize = 8;
+pub(crate) const MAX_INLINE: usize = 8;
 
 /// The bytes of one segment, in memory and on disk together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

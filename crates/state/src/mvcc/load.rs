@@ -1,6 +1,9 @@
 //! Builds a store from the records of another.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::compaction::Compaction;
 use super::index::{Index, IndexEntry};
@@ -8,6 +11,8 @@ use super::layout::Layout;
 use super::newest::{AHEAD, KeyHash, Newest};
 use super::record::KvRef;
 use super::store::{MAX_CHANGES, Mvcc, live_size};
+use super::table::{KeyTable, TableWriter};
+use super::value::{Value, ValueFile};
 use super::versions::Versions;
 use super::view::{Sizes, View};
 use crate::ids::{ModRevision, Revision};
@@ -104,6 +109,63 @@ impl Loader {
             *newest = location;
         }
         Ok(())
+    }
+
+    /// Adds records, of which there is at least one, as the segment of `file`, and returns its key
+    /// table. No value is read from the file. All records before must have come the same way.
+    pub(crate) fn push_file(
+        &mut self,
+        records: &[KvRef<'_>],
+        file: &Arc<dyn ValueFile>,
+    ) -> Result<Bytes, LoadError> {
+        let offset_of = |kv: &KvRef<'_>| match kv.value {
+            Value::OnDisk { offset, .. } => Some(offset),
+            Value::InMemory(_) => None,
+        };
+        let bytes_in_file = |kv: &KvRef<'_>| offset_of(kv).map_or(0, |_| kv.value.len() as u64);
+
+        // The links between versions come from the index, which needs the records in memory. So
+        // they first go there, without the values of the file.
+        self.build_index();
+        let first = self.mvcc.history.segments().as_slice().len();
+        for kv in records {
+            let value = if offset_of(kv).is_some() { Value::EMPTY } else { kv.value };
+            self.push_one(&KvRef { value, ..*kv }, 0)?;
+        }
+
+        let Mvcc { history, live_bytes, .. } = &mut self.mvcc;
+        let run = first..history.segments().as_slice().len();
+        if !history.are_close(run.start, run.end - 1) {
+            return Err(LoadError::OutOfBounds(self.last));
+        }
+
+        let mut table = TableWriter::default();
+        for kv in records {
+            let previous = history.segments().indexed(kv.at()).previous;
+            table.push(&KvRef { previous, ..*kv }, offset_of(kv));
+
+            // The live bytes lack this value, and that of a version in the same file which it has
+            // replaced was not taken off.
+            let replaced =
+                previous.and_then(|at| records.binary_search_by_key(&at, KvRef::at).ok());
+            *live_bytes += bytes_in_file(kv);
+            *live_bytes -= replaced.map_or(0, |index| bytes_in_file(&records[index]));
+        }
+
+        let mut encoded = Vec::new();
+        table.finish(&mut encoded);
+        let encoded = Bytes::from(encoded);
+        let table = KeyTable::decode(&encoded, Arc::clone(file));
+        let table = table.map_err(|_| LoadError::OutOfBounds(self.last))?;
+        history.reserve(&run);
+        history.replace(run, Some(table.segment));
+        history.release();
+        Ok(encoded)
+    }
+
+    /// The size of the store so far.
+    pub(crate) fn sizes(&self) -> Sizes {
+        self.mvcc.sizes()
     }
 
     /// Gives access to the segments if they are `too_large`. Later records then go straight into

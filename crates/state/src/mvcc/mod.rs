@@ -17,6 +17,7 @@
 //! `docs/internals/value-files.md` the values on disk.
 
 mod append_only;
+mod awaited;
 mod candidates;
 mod compaction;
 mod count;
@@ -49,10 +50,13 @@ mod versions;
 mod view;
 mod window;
 
+pub(crate) use awaited::AwaitedFile;
+pub use awaited::ValuePlace;
 pub use events::Events;
 pub use hash::KeyValueHash;
 pub(crate) use hash::RecordHasher;
 pub(crate) use image::{Image, ImageLoader};
+pub(crate) use layout::MAX_INLINE;
 pub use layout::{Layout, Move, SegmentUsage};
 pub use load::{LoadError, Loader};
 pub(crate) use newest::IdentityHasher;

@@ -113,7 +113,7 @@ pub async fn install(
         // A leader deletes the base once it has shared a checkpoint of the timeline, which may
         // happen at any moment. So this looks for such a checkpoint before the download, and again
         // if the download fails. Only if there is still none is the base really missing.
-        let fetch_later = || shared::fetch(objects, checkpoints, slot.., reserve);
+        let fetch_later = || shared::fetch(objects, checkpoints, slot.., encryption, values);
         if fetch_later().await? {
             return Ok(());
         }

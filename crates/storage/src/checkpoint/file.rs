@@ -17,6 +17,8 @@ use state::{DamagedValue, Slot};
 use super::applied;
 use super::parity::Parity;
 use crate::disk_path::DiskPath;
+use crate::error::OpenError;
+use crate::object_blocks::write_block;
 use crate::space::{self, ReservedFile, companion};
 use crate::values;
 
@@ -24,8 +26,6 @@ use crate::values;
 pub(super) const MAGIC: [u8; 8] = *b"MRDNCKP1";
 /// The first block is the encryption header, and the others are encrypted.
 pub(super) const ENCRYPTED_MAGIC: [u8; 8] = *b"MRDNCKP2";
-/// The length and checksum before each block.
-pub(super) const BLOCK_PREFIX: usize = 8;
 pub(super) const SUFFIX: &str = ".checkpoint";
 /// The extension of the files with spare copies of values.
 pub const SPARE: &str = "spare";
@@ -210,12 +210,9 @@ pub(super) fn write_start(file: &mut impl Write, header: Option<&[u8]>) -> io::R
     header.map_or(Ok(()), |header| write_block(file, header))
 }
 
-/// Length, checksum, bytes. An empty block is the end.
-pub(super) fn write_block(file: &mut impl Write, block: &[u8]) -> io::Result<()> {
-    let length = u32::try_from(block.len()).map_err(io::Error::other)?;
-    file.write_all(&length.to_le_bytes())?;
-    file.write_all(&crc32c::crc32c(block).to_le_bytes())?;
-    file.write_all(block)
+/// The error for a download that cannot be written to `folder`.
+pub(super) fn cannot_save(folder: &DiskPath, error: &io::Error) -> OpenError {
+    OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
 }
 
 /// The files of a folder of checkpoints, by name.

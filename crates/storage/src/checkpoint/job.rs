@@ -1,13 +1,12 @@
 //! The work of one checkpoint, outside the commit loop: write it, then remove what it makes
 //! unnecessary. The [parent module](super) explains the order.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use encryption::{CheckpointSealer, Encryption};
+use encryption::CheckpointSealer;
 use journal::file::is_full;
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
@@ -56,28 +55,20 @@ pub(super) enum Scope {
     Alone,
     /// All members: the leader also uploads the state as a full checkpoint and trims the journal.
     Shared(Arc<dyn Objects>, Box<CheckpointSealer>),
-    /// The same, but it uploads this very checkpoint and the value files that are not shared yet.
-    Packed(Arc<dyn Objects>, Packable),
+    /// The same, as a packed checkpoint.
+    Packed(Box<Packing>),
     /// Only this member's own restart. The journal stays as it is, because the other members cannot
     /// read this file.
     Local(Arc<dyn Objects>),
 }
 
-/// The value files of a checkpoint that can be shared as it is.
-pub(super) struct Packable {
-    /// The size of each, by id.
-    pub(super) files: BTreeMap<u64, u64>,
-    /// If the upload would be larger, the checkpoint stays local.
-    pub(super) budget: Option<u64>,
-    pub(super) encryption: Encryption,
-}
-
 impl Scope {
     /// True if a member without local files could recover. False if that cannot be found out.
     fn has_copy(&self, journal: &dyn Journal) -> bool {
-        let (Self::Shared(objects, _) | Self::Packed(objects, _) | Self::Local(objects)) = self
-        else {
-            return false;
+        let objects = match self {
+            Self::Alone => return false,
+            Self::Shared(objects, _) | Self::Local(objects) => objects,
+            Self::Packed(packing) => &packing.objects,
         };
         futures::executor::block_on(shared::can_rebuild(journal, &**objects)).unwrap_or(false)
     }
@@ -156,28 +147,20 @@ impl Job {
         let is_shared = match scope {
             Scope::Alone => trim_behind(&folder, slot, &*journal).map(|()| false)?,
             Scope::Local(_) => false,
-            // A member of an earlier level cannot fetch the value files that an incremental
-            // checkpoint names, so it gets the same state encoded once more, in full.
+            // An incremental checkpoint is of no use to others, so the same state is encoded once
+            // more, in full.
             Scope::Shared(objects, mut sealer) => {
                 let shared = if full_due_in.is_some() {
                     shared::share_state(full, &mut sealer, &stopping, &*journal, &*objects)
                 } else {
                     shared::share_file(&folder, slot, &*journal, &*objects)
                 };
-                after_sharing(shared.map(|()| true), &*objects, full)
+                after_sharing(shared, &*objects, full)
             }
-            Scope::Packed(objects, Packable { files, budget, encryption }) => {
-                let packing = Packing {
-                    folder: &folder,
-                    slot,
-                    view: full.view(),
-                    files: &files,
-                    header: sealer.header(),
-                    encryption: &encryption,
-                    objects: &*objects,
-                    stopping: &stopping,
-                };
-                after_sharing(packing.share_within(budget, &*journal), &*objects, full)
+            Scope::Packed(mut packing) => {
+                // The digest reads all values, which is cheap only while they are in memory.
+                let digest = full_due_in.is_none().then(|| full.try_digest().ok()).flatten();
+                after_sharing(packing.share(full, digest, &*journal), &*packing.objects, full)
             }
         };
         Ok(Written { slot, bytes, full_due_in, is_shared, took, sync, at: None })
@@ -186,21 +169,17 @@ impl Job {
 
 /// Returns true if `result` says that `checkpoint` has been shared.
 fn after_sharing(
-    result: Result<bool, SaveError>,
+    result: Result<(), SaveError>,
     objects: &dyn Objects,
     checkpoint: &Checkpoint,
 ) -> bool {
-    let is_shared = result.unwrap_or_else(|error| {
-        tracing::warn!(error = error.to_string(), "cannot share the checkpoint");
-        false
-    });
-
-    // A member that is behind needs a timeline's base until there is a shared checkpoint from after
-    // it.
-    if is_shared {
-        remove_bases(objects, checkpoint);
+    match &result {
+        // A member that is behind needs a timeline's base until there is a shared checkpoint from
+        // after it.
+        Ok(()) => remove_bases(objects, checkpoint),
+        Err(error) => tracing::warn!(error = error.to_string(), "cannot share the checkpoint"),
     }
-    is_shared
+    result.is_ok()
 }
 
 /// Deletes the bases of the timelines that `shared` has reached. A failure is made up for after the

@@ -17,9 +17,11 @@ use journal::{JournalError, Objects};
 use parking_lot::Mutex;
 use state::Slot;
 
-use super::file::{self, BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
-use super::{PRESERVED, bundle, shared};
+use super::file::{self, ENCRYPTED_MAGIC, MAGIC};
+use super::incoming::{BUNDLE_MAGIC, PACKED_MAGIC};
+use super::{PRESERVED, shared};
 use crate::disk_path::DiskPath;
+use crate::object_blocks::BLOCK_PREFIX;
 use crate::space::companion;
 use crate::values::{self, Place};
 
@@ -146,13 +148,14 @@ fn damaged(path: &Path, error: &encryption::Error) -> StorageError {
 
 /// The key of the checkpoint whose first bytes are `start`.
 fn key_of(path: &Path, start: &[u8]) -> Result<String, StorageError> {
-    let bundled = start.strip_prefix(&bundle::MAGIC);
-    let has_empty_header = bundled.is_some_and(|rest| rest.starts_with(&[0; BLOCK_PREFIX]));
+    let naming_packs =
+        start.strip_prefix(&PACKED_MAGIC).or_else(|| start.strip_prefix(&BUNDLE_MAGIC));
+    let has_empty_header = naming_packs.is_some_and(|rest| rest.starts_with(&[0; BLOCK_PREFIX]));
     if start.starts_with(&MAGIC) || has_empty_header {
         return Ok(encryption::IDENTITY.to_owned());
     }
 
-    let blocks = bundled.or_else(|| start.strip_prefix(&ENCRYPTED_MAGIC));
+    let blocks = naming_packs.or_else(|| start.strip_prefix(&ENCRYPTED_MAGIC));
     let header = blocks.and_then(|rest| rest.get(BLOCK_PREFIX..));
     let key = encryption::key_of_header(header.unwrap_or_default());
     key.map(str::to_owned).map_err(|error| damaged(path, &error))

@@ -23,7 +23,8 @@
 //! A *full* checkpoint holds every value. An *incremental* one names value files in place of the
 //! values that are in them, and so is of use only together with those files. A store without value
 //! files gets full checkpoints, others incremental ones. `schedule` decides which of those are
-//! shared, and `packing` shares one with its files.
+//! shared. They then go to the backend in a third form, as *packed* checkpoints: `publishing`
+//! makes those for the backend and the archive, and `packing` and `unpacking` move the backend's.
 //!
 //! This file decides when a checkpoint is due, and `job` carries it out. `file` and `parallel`
 //! write the format, `reader` loads it and `parity` mends it. `base`, `repaired` and `salvaged`
@@ -31,27 +32,29 @@
 
 mod applied;
 pub mod base;
-mod bundle;
 mod error;
 mod file;
+mod incoming;
 mod job;
 mod keys;
 mod packing;
 mod packs;
 mod parallel;
 mod parity;
+mod publishing;
 mod reader;
 pub mod repaired;
 pub mod salvaged;
 mod schedule;
 mod shared;
+mod unpacking;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub use applied::read as read_applied;
+use compression::Compression;
 use encryption::Encryption;
 pub use error::SaveError;
 pub use file::{
@@ -64,6 +67,7 @@ pub use keys::CheckpointKeys;
 pub use parallel::Saved;
 pub use parallel::{ParallelWriter, write_at_once};
 pub use parity::protect;
+pub use publishing::{PackStore, Publication, Publisher};
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
 pub use shared::{
     can_rebuild, check_none_beyond_end, discard_local, fetch, fetch_at, has_used_base,
@@ -74,7 +78,8 @@ use tokio::sync::oneshot;
 
 use self::applied::AppliedFile;
 use self::file::Room;
-use self::job::{Job, Packable, Pinned, Scope};
+use self::job::{Job, Pinned, Scope};
+use self::packing::Packing;
 use self::schedule::{Schedule, Sharing};
 use crate::disk_path::DiskPath;
 use crate::duty::Duty;
@@ -98,6 +103,9 @@ pub struct Checkpointer {
     objects: Option<Arc<dyn Objects>>,
     spawner: Arc<dyn Spawner>,
     encryption: Encryption,
+    compression: Compression,
+    publisher: Publisher,
+    memory_limit: Option<u64>,
     /// The minimum of journal bytes between two checkpoints.
     after: u64,
     /// Journal bytes since the newest checkpoint, or the one under way.
@@ -157,6 +165,9 @@ impl Checkpointer {
             keeper: Keeper::new(options.reserve.clone(), Arc::clone(&spawner)),
             spawner,
             encryption: options.encryption.clone(),
+            compression: options.compression,
+            publisher: Publisher::default(),
+            memory_limit: options.memory_limit,
             after: options.checkpoint_after,
             since_last,
             before_job: 0,
@@ -390,10 +401,7 @@ impl Checkpointer {
         let sealer = self.encryption.seal_checkpoint(state.slot());
         let scope = match self.shared_objects() {
             None => Scope::Alone,
-            Some(objects) if is_leader => {
-                let files = mover.sizes_if_under(sealer.key_name());
-                self.leader_scope(objects, sharing, files, state)
-            }
+            Some(objects) if is_leader => self.leader_scope(objects, sharing, state),
             Some(objects) => {
                 self.schedule.leave_to_leader();
                 Scope::Local(objects)
@@ -431,31 +439,23 @@ impl Checkpointer {
         }
     }
 
-    /// How the leader shares a checkpoint. `files` has the sizes of its value files, unless some
-    /// still have another key than the checkpoint.
-    fn leader_scope(
-        &self,
-        objects: Arc<dyn Objects>,
-        sharing: Sharing,
-        files: Option<BTreeMap<u64, u64>>,
-        state: &State,
-    ) -> Scope {
-        let budget = match sharing {
-            Sharing::NotYet => return Scope::Local(objects),
-            Sharing::Within(bytes) => Some(bytes),
-            Sharing::Due => None,
-        };
-
-        let may_pack = state.cluster().level() >= Level::PACKS;
-        match files {
-            Some(files) if may_pack && !files.is_empty() => {
-                let encryption = self.encryption.clone();
-                Scope::Packed(objects, Packable { files, budget, encryption })
-            }
-            _ if sharing == Sharing::Due => {
-                Scope::Shared(objects, Box::new(self.encryption.seal_checkpoint(state.slot())))
-            }
-            _ => Scope::Local(objects),
+    /// How the leader shares a checkpoint. A full one is worth its upload only when it is due.
+    fn leader_scope(&self, objects: Arc<dyn Objects>, sharing: Sharing, state: &State) -> Scope {
+        let slot = state.slot();
+        let may_pack = state.cluster().level() >= Level::COMPRESSION;
+        match sharing {
+            Sharing::Worthwhile | Sharing::Due if may_pack => Scope::Packed(Box::new(Packing {
+                slot,
+                objects,
+                publisher: self.publisher.clone(),
+                pack_bytes: packing::pack_bytes(self.pinned_bytes, self.memory_limit),
+                compression: self.compression,
+                sealer: self.encryption.seal_checkpoint(slot),
+                encryption: self.encryption.for_other_store(),
+                stopping: Arc::clone(&self.stopping),
+            })),
+            Sharing::Due => Scope::Shared(objects, Box::new(self.encryption.seal_checkpoint(slot))),
+            Sharing::NotYet | Sharing::Worthwhile => Scope::Local(objects),
         }
     }
 

@@ -1,151 +1,143 @@
-//! Shares an incremental checkpoint: a [pack](super::packs) with the value files that are not
-//! shared yet, and then a [bundle] that names all of them.
+//! Shares a state as a packed checkpoint: first the [packs](super::packs) that are not beside the
+//! journal yet, and then the object with the manifest.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use bytes::Bytes;
-use encryption::Encryption;
+use compression::Compression;
+use encryption::{CheckpointSealer, Encryption};
 use futures::executor::block_on;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use journal::{Journal, JournalError, Objects, Slot};
-use state::{StoredValues, View};
+use state::{Checkpoint, Digest, NewPack, Pack, PackPlace};
 
 use super::error::SaveError;
-use super::file::{self, name_of};
-use super::{bundle, packs, shared};
-use crate::disk_path::DiskPath;
-use crate::space::companion;
-use crate::values::{self, Place};
+use super::incoming::{self, Incoming};
+use super::publishing::{PackStore, Publication, Publisher};
+use super::{packs, shared};
+use crate::object_blocks::damaged;
+use crate::pack_object::{PackDownload, PackEncoder};
 
-/// A checkpoint that is durable in `folder`, with what it takes to share it. All methods block.
-pub(super) struct Packing<'a> {
-    pub(super) folder: &'a DiskPath,
-    pub(super) slot: Slot,
-    pub(super) view: &'a View,
-    /// The size of each value file, by id.
-    pub(super) files: &'a BTreeMap<u64, u64>,
-    /// The encryption header of the checkpoint's file.
-    pub(super) header: Option<&'a [u8]>,
-    pub(super) encryption: &'a Encryption,
-    pub(super) objects: &'a dyn Objects,
-    pub(super) stopping: &'a AtomicBool,
+/// A pack has this part of the store, so that the number of objects grows slowly with its size.
+const PACK_PART: u64 = 128;
+const MIN_PACK: u64 = 4 << 20;
+/// A new member has a whole pack in memory when it makes a value file of it.
+const MAX_PACK: u64 = 32 << 20;
+/// With a memory limit, a pack has at most this part of it.
+const LIMIT_PART: u64 = 64;
+
+/// The size of a full pack in a store of `size` bytes.
+pub(super) fn pack_bytes(size: u64, memory_limit: Option<u64>) -> u64 {
+    let most = memory_limit.map_or(MAX_PACK, |limit| limit / LIMIT_PART);
+    (size / PACK_PART).clamp(MIN_PACK, MAX_PACK).min(most)
 }
 
-impl Packing<'_> {
-    /// Shares the checkpoint, unless that would upload more than `budget`. Returns true if it has.
-    pub(super) fn share_within(
-        &self,
-        budget: Option<u64>,
+/// What it takes to share the checkpoint at `slot`.
+pub(super) struct Packing {
+    pub(super) slot: Slot,
+    pub(super) objects: Arc<dyn Objects>,
+    pub(super) publisher: Publisher,
+    pub(super) pack_bytes: u64,
+    pub(super) compression: Compression,
+    pub(super) sealer: CheckpointSealer,
+    /// For reading earlier checkpoints, which must not change the key that the member writes with.
+    pub(super) encryption: Encryption,
+    pub(super) stopping: Arc<AtomicBool>,
+}
+
+impl Packing {
+    /// Uploads the checkpoint, and trims the journal as for a full one. Blocks.
+    pub(super) fn share(
+        &mut self,
+        checkpoint: &Checkpoint,
+        digest: Option<Digest>,
         journal: &dyn Journal,
-    ) -> Result<bool, SaveError> {
-        if let Some(budget) = budget
-            && self.cost()? > budget
-        {
-            return Ok(false);
-        }
-        self.share(journal).map(|()| true)
-    }
-
-    /// About the bytes that [`Packing::share`] would upload.
-    fn cost(&self) -> Result<u64, SaveError> {
-        let checkpoint = self.folder.join(name_of(self.slot)).metadata()?.bytes;
-        let keys = self.files.keys().map(|id| companion::size(&values::path_of(self.folder, *id)));
-        let shared = block_on(self.shared_before())?;
-        let missing = self.files.iter().filter(|(id, _)| !shared.contains_key(id));
-        Ok(checkpoint + keys.sum::<u64>() + missing.map(|(_, bytes)| bytes).sum::<u64>())
-    }
-
-    /// Uploads the checkpoint, and trims the journal as for a full one.
-    fn share(&self, journal: &dyn Journal) -> Result<(), SaveError> {
-        block_on(packs::announce(self.objects, self.slot))?;
-        let mut by_id = block_on(self.shared_before())?;
-
-        let ids: Vec<_> = StoredValues::of(self.view).files().collect();
-        let missing: Vec<_> = ids.iter().copied().filter(|id| !by_id.contains_key(id)).collect();
+    ) -> Result<(), SaveError> {
         let began = Instant::now();
-        by_id.extend(self.upload_pack(&missing)?.into_iter().map(|place| (place.id, place)));
-        let places: Vec<_> = ids.iter().map(|id| by_id[id].clone()).collect();
+        block_on(packs::announce(&*self.objects, self.slot))?;
+        let earlier = &block_on(self.earlier_packs())?;
 
-        let start = Ok(bundle::start(self.header, &places)?);
-        let keys = ids.iter().map(|id| self.keys_of(*id));
-        let checkpoint = shared::pieces(&self.folder.join(name_of(self.slot)));
-        let pieces = [start].into_iter().chain(keys).chain(checkpoint);
-        let upload = |pieces| shared::share(pieces, self.slot, journal, self.objects);
-        shared::upload_from(upload, pieces, self.stopping)?;
+        let publication = Publication { checkpoint, digest, earlier, pack_bytes: self.pack_bytes };
+        let packed = block_on(self.publisher.publish(self, publication))?;
+        let manifest = incoming::encode(&packed, &mut self.sealer, self.compression)?;
+        let pieces = stream::iter([Ok(manifest)]).boxed();
+        block_on(shared::share(pieces, self.slot, journal, &*self.objects))?;
 
+        let is_new = |pack: &&Pack| packs::owner(&pack.place.name) == Some(self.slot);
         tracing::info!(
             position = %self.slot,
-            files = ids.len(),
-            uploaded = missing.len(),
+            packs = packed.packs.len(),
+            uploaded = packed.packs.iter().filter(is_new).count(),
             took = ?began.elapsed(),
             "shared a checkpoint"
         );
         Ok(())
     }
 
-    /// The files that need no upload, because the newest shared checkpoint has them.
-    async fn shared_before(&self) -> Result<BTreeMap<u64, Place>, JournalError> {
+    /// The packs of the newest shared checkpoint that this one may name.
+    async fn earlier_packs(&self) -> Result<Vec<Pack>, JournalError> {
         let names = self.objects.names().await?;
         let newest = shared::slots_among(&names).into_iter().rfind(|slot| *slot < self.slot);
-        let Some(newest) = newest else { return Ok(BTreeMap::new()) };
+        let Some(newest) = newest else { return Ok(Vec::new()) };
 
         // What cannot be read may be lost for good, and is then replaced by this checkpoint.
-        let places = packs::held_places(self.objects, newest).await.ok().flatten();
-        let mut places = packs::worth_keeping(places.unwrap_or_default(), self.files);
-        places.retain(|place| !packs::is_reported(place, &names));
-        if !packs::exist(self.objects, &places).await.unwrap_or(false) {
-            places.clear();
-        }
-        Ok(places.into_iter().map(|place| (place.id, place)).collect())
-    }
-
-    /// Stores the files `ids` as this checkpoint's pack, and returns their places.
-    fn upload_pack(&self, ids: &[u64]) -> Result<Vec<Place>, SaveError> {
-        if ids.is_empty() {
-            return Ok(Vec::new());
-        }
-        let pack = packs::name(self.slot, ids.iter().map(|id| self.files[id]).sum());
-        let empty =
-            |id: &u64| Place { id: *id, pack: pack.clone(), offset: 0, bytes: 0, checksum: 0 };
-        let mut places: Vec<_> = ids.iter().map(empty).collect();
-
-        let pieces = places.iter_mut().flat_map(|place| {
-            // Members heal their own files from the pack, so damage must not get into it.
-            let damage = self.verify(place.id).err();
-            let bytes = shared::pieces(&values::path_of(self.folder, place.id));
-            damage.map(Err).into_iter().chain(bytes).inspect(|piece| {
-                if let Ok(piece) = piece {
-                    place.bytes += piece.len() as u64;
-                    place.checksum = crc32c::crc32c_append(place.checksum, piece);
-                }
-            })
-        });
-        let upload = |pieces| async { Ok(self.objects.put(&pack, pieces).await?) };
-        shared::upload_from(upload, pieces, self.stopping)?;
-
-        let mut offset = 0;
-        for place in &mut places {
-            place.offset = offset;
-            offset += place.bytes;
-        }
-        Ok(places)
-    }
-
-    /// Reads all values of a file, which also fetches it if this member still awaits it.
-    fn verify(&self, id: u64) -> Result<(), JournalError> {
-        let stored = StoredValues::of(self.view);
-        let damaged = stored.in_file(id).find_map(|kv| stored.verify(&kv));
-        damaged.map_or(Ok(()), |damaged| Err(JournalError::Damaged(damaged.to_string())))
-    }
-
-    /// The block with the companion of a file.
-    fn keys_of(&self, id: u64) -> Result<Bytes, JournalError> {
-        let failed = |error: &dyn std::fmt::Display| JournalError::Unavailable(error.to_string());
-        let keys = values::companion_of(self.folder, id, self.encryption);
-        let mut block = Vec::new();
-        file::write_block(&mut block, &keys.map_err(|error| failed(&error))?)
-            .map_err(|error| failed(&error))?;
-        Ok(block.into())
+        let mut packs = match Incoming::begin(&*self.objects, newest).await {
+            Ok(Some(Incoming::Packed(manifest))) if manifest.is_under(self.sealer.key_name()) => {
+                manifest.read(&self.encryption).await.map(|it| it.packs).unwrap_or_default()
+            }
+            _ => Vec::new(),
+        };
+        packs.retain(|pack| !packs::is_reported(&pack.place.name, &names));
+        let wanted = packs.iter().map(|pack| pack.place.name.clone()).collect();
+        let all_exist = packs::exist(&*self.objects, wanted).await.unwrap_or(false);
+        Ok(if all_exist { packs } else { Vec::new() })
     }
 }
+
+impl PackStore for Packing {
+    type Error = SaveError;
+
+    async fn write(&self, pack: &mut NewPack<'_, '_>) -> Result<PackPlace, SaveError> {
+        let name = packs::new_name(self.slot);
+        let key = self.sealer.key();
+        let mut encoder =
+            PackEncoder { name: &name, key, compression: self.compression, offset: 0 };
+
+        // A value that cannot be read fails the upload. Members heal their own files from the
+        // pack, so damage must not get into it.
+        let mut keys_at = None;
+        let pieces = std::iter::from_fn(|| match (pack.next(), keys_at) {
+            (Some(Ok(block)), _) => Some(Ok(encoder.encode(&block))),
+            (Some(Err(value)), _) => Some(Err(JournalError::Damaged(value.to_string()))),
+            (None, None) => {
+                keys_at = Some(encoder.offset);
+                Some(Ok(encoder.encode(pack.keys())))
+            }
+            (None, Some(_)) => None,
+        });
+        let upload = |pieces| async { Ok(self.objects.put(&name, pieces).await?) };
+        shared::upload_from(upload, pieces, &self.stopping).await?;
+
+        let bytes = encoder.offset;
+        Ok(PackPlace { name, bytes, keys_at: keys_at.expect("the upload has taken all pieces") })
+    }
+
+    fn read(&self, place: &PackPlace) -> impl Stream<Item = Result<Bytes, SaveError>> {
+        let blocks = async move {
+            shared::check_running(&self.stopping)?;
+            let PackPlace { name, keys_at, .. } = place;
+            let begun = PackDownload::begin(&*self.objects, name, 0..*keys_at, &self.encryption);
+            let download = begun.await?.ok_or_else(|| damaged(name, "it is missing"))?;
+            Ok::<_, JournalError>(stream::try_unfold(download, async |mut download| {
+                Ok::<_, JournalError>(download.next().await?.map(|block| (block, download)))
+            }))
+        };
+        stream::once(blocks).try_flatten().err_into()
+    }
+}
+
+#[cfg(test)]
+#[path = "packing_tests.rs"]
+mod tests;

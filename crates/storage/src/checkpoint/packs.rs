@@ -1,8 +1,4 @@
-//! Packs: the objects that hold the value files of shared checkpoints.
-//!
-//! A value file never changes, so it is uploaded once. Each shared checkpoint brings one pack with
-//! the files that its predecessor lacked, and names the older packs for the rest. One object for
-//! each file would be simpler, but every listing of the objects would then pay for hundreds.
+//! The names of the packs beside a shared journal, and their deletion.
 //!
 //! # Why no pack is deleted too early
 //!
@@ -13,28 +9,31 @@
 //! a later slot is among them. Either the former leader sees the notice, or its successor builds on
 //! the former leader's checkpoint, all of whose packs stay.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future, stream};
 use journal::{JournalError, Objects, Slot};
 
-use super::bundle::Incoming;
-use super::file::{name_of, slot_of};
-use crate::values::{Place, REPORTED};
+use super::file::slot_of;
+use super::incoming::Incoming;
+use crate::pack_object::REPORTED;
+
+/// The newest checkpoint and its predecessor, which a member may still be downloading.
+pub(super) const KEPT: usize = 2;
+/// The packs that are looked for side by side.
+const CONCURRENT_LOOKS: usize = 8;
 
 const PACK: &str = ".pack";
 const NOTICE: &str = ".sharing";
 
-/// The name of the pack that comes with the checkpoint at `slot`, and has `bytes`.
-pub(super) fn name(slot: Slot, bytes: u64) -> String {
-    format!("{:020}.{bytes}{PACK}", slot.0)
+/// A name for a pack that comes with the checkpoint at `slot`.
+pub(super) fn new_name(slot: Slot) -> String {
+    format!("{:020}.{}{PACK}", slot.0, rand::random::<u64>())
 }
 
-/// The slot and the size in the name of a pack.
-fn parse(name: &str) -> Option<(Slot, u64)> {
-    let (slot, bytes) = name.strip_suffix(PACK)?.split_once('.')?;
-    Some((Slot(slot.parse().ok()?), bytes.parse().ok()?))
+fn slot_of_pack(name: &str) -> Option<Slot> {
+    name.strip_suffix(PACK)?.split_once('.')?.0.parse().ok().map(Slot)
 }
 
 fn slot_of_notice(name: &str) -> Option<Slot> {
@@ -44,7 +43,7 @@ fn slot_of_notice(name: &str) -> Option<Slot> {
 /// The slot of the checkpoint to which a pack, a report of its damage or a notice belongs; `None`
 /// for other objects.
 pub(super) fn owner(name: &str) -> Option<Slot> {
-    parse(name.trim_end_matches(REPORTED)).map(|(slot, _)| slot).or_else(|| slot_of_notice(name))
+    slot_of_pack(name.trim_end_matches(REPORTED)).or_else(|| slot_of_notice(name))
 }
 
 /// Announces the checkpoint at `slot`. Call it before choosing the packs that it names.
@@ -55,54 +54,27 @@ pub(super) async fn announce(objects: &dyn Objects, slot: Slot) -> Result<(), Jo
     }
 }
 
-/// The value files that the shared checkpoint at `slot` names; `None` if it is gone.
-pub(super) async fn places_of(
+/// The packs that the shared checkpoint at `slot` names; `None` if it is gone.
+pub(super) async fn named_by(
     objects: &dyn Objects,
     slot: Slot,
-) -> Result<Option<Vec<Place>>, JournalError> {
-    let name = name_of(slot);
-    let Some(pieces) = objects.get(&name).await? else { return Ok(None) };
-    Ok(Some(Incoming::begin(&name, pieces).await?.places))
+) -> Result<Option<BTreeSet<String>>, JournalError> {
+    Ok(Incoming::begin(objects, slot).await?.map(Incoming::into_packs))
 }
 
-/// As [`places_of`], but also `None` if the backend itself does not hold that checkpoint.
-pub(super) async fn held_places(
+/// True if the backend holds all `packs`.
+pub(super) async fn exist(
     objects: &dyn Objects,
-    slot: Slot,
-) -> Result<Option<Vec<Place>>, JournalError> {
-    if objects.holds(&name_of(slot)).await? { places_of(objects, slot).await } else { Ok(None) }
+    packs: BTreeSet<String>,
+) -> Result<bool, JournalError> {
+    let looks: Vec<_> =
+        packs.into_iter().map(|pack| async move { objects.holds(&pack).await }).collect();
+    stream::iter(looks).buffered(CONCURRENT_LOOKS).try_all(future::ready).await
 }
 
-/// True if the backend holds the packs of all `places`.
-pub(super) async fn exist(objects: &dyn Objects, places: &[Place]) -> Result<bool, JournalError> {
-    let packs: BTreeSet<_> = places.iter().map(|place| place.pack.as_str()).collect();
-    for pack in packs {
-        if !objects.holds(pack).await? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// True if a member has found the pack of `place` damaged. `names` are those of all objects.
-pub(super) fn is_reported(place: &Place, names: &[String]) -> bool {
-    names.iter().any(|name| name.strip_suffix(REPORTED) == Some(&place.pack))
-}
-
-/// Those of the `places` of an earlier checkpoint that the next one names again, if it has `files`.
-///
-/// A pack of which less than half is still needed is given up, and its files are uploaded again. So
-/// the packs take at most twice the space of the files.
-pub(super) fn worth_keeping(mut places: Vec<Place>, files: &BTreeMap<u64, u64>) -> Vec<Place> {
-    places.retain(|place| files.contains_key(&place.id));
-
-    let mut needed = BTreeMap::<String, u64>::new();
-    for place in &places {
-        *needed.entry(place.pack.clone()).or_default() += place.bytes;
-    }
-    let is_dense = |pack: &str| parse(pack).is_some_and(|(_, bytes)| 2 * needed[pack] >= bytes);
-    places.retain(|place| is_dense(&place.pack));
-    places
+/// True if a member has found `pack` damaged. `names` are those of all objects.
+pub(super) fn is_reported(pack: &str, names: &[String]) -> bool {
+    names.iter().any(|name| name.strip_suffix(REPORTED) == Some(pack))
 }
 
 /// Deletes the packs that no checkpoint from `oldest` on names, and the notices up to `own`. The
@@ -124,8 +96,7 @@ pub(super) async fn remove_unused(
     let kept: BTreeSet<_> = checkpoints.filter(|slot| *slot >= oldest).chain([own]).collect();
     let mut named = BTreeSet::new();
     for slot in kept {
-        let places = places_of(objects, slot).await?.unwrap_or_default();
-        named.extend(places.into_iter().map(|place| place.pack));
+        named.extend(named_by(objects, slot).await?.unwrap_or_default());
     }
 
     let is_named = |name: &str| named.contains(name.trim_end_matches(REPORTED));
@@ -140,24 +111,17 @@ mod tests {
     use futures::executor::block_on;
     use journal::MemoryObjects;
 
-    use super::super::bundle;
+    use super::super::file::name_of;
+    use super::super::incoming::PACKED_MAGIC;
     use super::*;
+    use crate::object_blocks::write_block;
 
-    fn place(id: u64, pack: &str, bytes: u64) -> Place {
-        Place { id, pack: pack.to_owned(), offset: 0, bytes, checksum: 7 }
-    }
-
-    #[test]
-    fn a_pack_is_given_up_when_less_than_half_of_it_is_needed() {
-        let [dense, sparse] = [name(Slot(1), 100), name(Slot(2), 100)];
-        let places = vec![
-            place(1, &dense, 50),
-            place(2, &dense, 50),
-            place(3, &sparse, 49),
-            place(4, &sparse, 51),
-        ];
-        let files = BTreeMap::from([(1, 50), (3, 49), (9, 10)]);
-        assert_eq!(worth_keeping(places, &files), [place(1, &dense, 50)]);
+    /// The beginning of a checkpoint that names `pack`.
+    fn naming(pack: &str) -> bytes::Bytes {
+        let mut bytes = PACKED_MAGIC.to_vec();
+        write_block(&mut bytes, &[]).unwrap();
+        write_block(&mut bytes, pack.as_bytes()).unwrap();
+        bytes.into()
     }
 
     #[test]
@@ -171,16 +135,16 @@ mod tests {
             block_on(remove_unused(&objects, &names, Slot(oldest), Slot(own))).unwrap();
             block_on(objects.names()).unwrap().into_iter().filter_map(|name| owner(&name))
         };
-        for slot in [1, 2, 3] {
-            let pack = name(Slot(slot), 5);
-            put(&name_of(Slot(slot)), bundle::start(None, &[place(slot, &pack, 5)]).unwrap());
-            put(&pack, "bytes".into());
+        let packs = [1, 2, 3].map(|slot| new_name(Slot(slot)));
+        for pack in &packs {
+            put(&name_of(owner(pack).unwrap()), naming(pack));
+            put(pack, "bytes".into());
         }
 
         block_on(announce(&objects, Slot(9))).unwrap();
         assert!(remove(2, 3).eq([1, 2, 3, 9].map(Slot)));
 
-        put(&name_of(Slot(9)), bundle::start(None, &[place(1, &name(Slot(1), 5), 5)]).unwrap());
+        put(&name_of(Slot(9)), naming(&packs[0]));
         assert!(remove(3, 9).eq([1, 3].map(Slot)));
     }
 }

@@ -20,10 +20,11 @@ use state::{
     CheckpointError, CheckpointLoader, DecodeError, KeyHash, Manifest, State, StoredValues,
 };
 
-use super::file::{BLOCK_PREFIX, ENCRYPTED_MAGIC, MAGIC};
+use super::file::{ENCRYPTED_MAGIC, MAGIC};
 use super::parity::Mended;
 use crate::disk_path::DiskPath;
 use crate::error::{NEWER, OpenError, REPLACE};
+use crate::object_blocks::BLOCK_PREFIX;
 use crate::values::ValueFolder;
 
 /// A longer block is damage.

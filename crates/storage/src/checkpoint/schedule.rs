@@ -1,25 +1,23 @@
 //! Decides which checkpoints of a store with value files the leader shares. No I/O.
 //!
 //! Sharing often keeps the journal short, which a new member has to replay. Sharing seldom saves
-//! uploads, because each shared checkpoint repeats all keys, and a rewritten value file repeats its
-//! live values. So there are two rules:
+//! work, because each shared checkpoint goes through all keys and adds a pack. So there are two
+//! rules:
 //!
-//! * Once a sixteenth of the store has changed, a checkpoint is shared if that uploads at most
-//!   twice the bytes that have changed. The sixteenth keeps the number of packs low.
+//! * Once a sixteenth of the store has changed, a checkpoint is shared if it can be packed, and so
+//!   costs about what has changed.
 //! * Once as much has changed as the store holds, it is shared whatever it costs. This count is
 //!   kept in the checkpoint, so that restarts cannot put the trim of the journal off for ever.
 
 /// The part of the store that has to change before a checkpoint is worth sharing.
 const CHANGED_PART: u64 = 16;
-/// The bytes that may be uploaded for each one that has changed.
-const UPLOADED_PER_CHANGED: u64 = 2;
 
 /// Whether the checkpoint that begins now is to be shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sharing {
     NotYet,
-    /// If that uploads no more than these bytes.
-    Within(u64),
+    /// If it can be packed.
+    Worthwhile,
     Due,
 }
 
@@ -64,7 +62,7 @@ impl Schedule {
         if self.unshared < self.after.max(size / CHANGED_PART) {
             return Sharing::NotYet;
         }
-        Sharing::Within(self.unshared.saturating_mul(UPLOADED_PER_CHANGED))
+        Sharing::Worthwhile
     }
 
     /// Notes that the last checkpoint, of a store of `size` bytes, has been shared.
@@ -92,15 +90,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_allowed_upload_grows_with_the_changes_until_sharing_is_due() {
+    fn sharing_becomes_worthwhile_and_then_due() {
         let mut schedule = Schedule::new(10, 1600);
         let mut after = |bytes| {
             schedule.appended(bytes);
             schedule.begin(1600, false)
         };
         assert_eq!(after(99), Sharing::NotYet);
-        assert_eq!(after(1), Sharing::Within(200));
-        assert_eq!(after(700), Sharing::Within(1600));
+        assert_eq!(after(1), Sharing::Worthwhile);
+        assert_eq!(after(700), Sharing::Worthwhile);
         assert_eq!(after(800), Sharing::Due);
     }
 
@@ -111,6 +109,6 @@ mod tests {
         schedule.begin(1600, false);
         schedule.appended(150);
         schedule.shared(1600);
-        assert_eq!((schedule.begin(1600, false), schedule.due_in()), (Sharing::Within(300), 1450));
+        assert_eq!((schedule.begin(1600, false), schedule.due_in()), (Sharing::Worthwhile, 1450));
     }
 }

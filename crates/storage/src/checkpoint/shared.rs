@@ -8,8 +8,7 @@
 //! whole. [`replace`] deletes before it trims, which is as safe: the journal reaches back to its
 //! upload either way.
 //!
-//! A store with value files shares a [bundle](super::bundle), which names [packs] of
-//! those files. Any other shared checkpoint is a full one.
+//! From level 7 on, the leader shares packed checkpoints (`packing`). Any other is a full one.
 //!
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
 //! its next slot trimmed, and comes here.
@@ -30,17 +29,17 @@ use journal::file::{Access, Reserve};
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
-use super::bundle::Incoming;
 use super::error::SaveError;
-use super::file::{self, Room, Unfinished, name_of, remove_before, slot_of};
-use super::packs;
+use super::file::{self, Room, Unfinished, cannot_save, name_of, remove_before, slot_of};
+use super::incoming::Incoming;
+use super::packs::{self, KEPT};
+use super::unpacking::Unpacking;
 use crate::disk_path::DiskPath;
 use crate::error::OpenError;
-use crate::values::Place;
+use crate::object_blocks::write_block;
+use crate::values::{Place, ValueFolder};
 use crate::{entries, space};
 
-/// The newest checkpoint and its predecessor, which a member may still be downloading.
-const KEPT: usize = 2;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
 /// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
@@ -106,30 +105,33 @@ pub(super) fn encode_during<F: Future<Output = Result<(), SaveError>>>(
     let encoded = checkpoint.try_chunks().map(Some).chain([None]).map(|chunk| {
         let chunk = chunk.transpose().map_err(|error| JournalError::Damaged(error.to_string()))?;
         let block = chunk.as_ref().map_or(&[][..], |chunk| sealer.seal(chunk));
-        file::write_block(&mut piece, block)
+        write_block(&mut piece, block)
             .map_err(|error| JournalError::Unavailable(error.to_string()))?;
         Ok(Bytes::from(std::mem::take(&mut piece)))
     });
-    upload_from(upload, encoded, stopping)
+    block_on(upload_from(upload, encoded, stopping))
 }
 
-/// Runs `upload` with `pieces`, each of which is made as it takes it. Blocks.
-pub(super) fn upload_from<F: Future<Output = Result<(), SaveError>>>(
+/// Runs `upload` with `pieces`, each of which is made as it takes it.
+pub(super) async fn upload_from<F: Future<Output = Result<(), SaveError>>>(
     upload: impl FnOnce(Pieces) -> F,
     pieces: impl Iterator<Item = Result<Bytes, JournalError>>,
     stopping: &AtomicBool,
 ) -> Result<(), SaveError> {
-    let pieces = pieces.map(|piece| {
-        if stopping.load(Ordering::Relaxed) {
-            return Err(JournalError::Unavailable("the member is stopping".to_owned()));
-        }
-        piece
-    });
+    let pieces = pieces.map(|piece| check_running(stopping).and(piece));
 
     // An upload owns its stream, and `pieces` borrows. The channel closes when the upload fails.
     let (sender, received) = mpsc::channel(0);
     let upload = upload(received.boxed());
-    block_on(future::join(upload, stream::iter(pieces).map(Ok).forward(sender))).0
+    future::join(upload, stream::iter(pieces).map(Ok).forward(sender)).await.0
+}
+
+/// Ends a long upload at shutdown.
+pub(super) fn check_running(stopping: &AtomicBool) -> Result<(), JournalError> {
+    if stopping.load(Ordering::Relaxed) {
+        return Err(JournalError::Unavailable("the member is stopping".to_owned()));
+    }
+    Ok(())
 }
 
 /// Uploads a checkpoint. Trims the journal only up to the previous checkpoint, so that a member can
@@ -173,7 +175,7 @@ pub(super) async fn share(
     // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
     // go now, they go with the next.
     if let Err(error) = packs::remove_unused(objects, &names, oldest, slot).await {
-        tracing::warn!(%error, "cannot delete the value files of older shared checkpoints");
+        tracing::warn!(%error, "cannot delete the packs of older shared checkpoints");
     }
     for old in kept.into_iter().filter(|slot| *slot < oldest) {
         objects.delete(&name_of(old)).await?;
@@ -187,9 +189,9 @@ pub(super) async fn remove_bases(
     objects: &dyn Objects,
     revision: Revision,
 ) -> Result<(), JournalError> {
-    for object in objects.list().await? {
-        if is_used_base(&object.name, revision) {
-            objects.delete(&object.name).await?;
+    for name in objects.names().await? {
+        if is_used_base(&name, revision) {
+            objects.delete(&name).await?;
         }
     }
     Ok(())
@@ -299,16 +301,18 @@ pub async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> Ope
 }
 
 /// Downloads the newest checkpoint of the slots `within` into `folder`. Returns false if there is
-/// none. The value files that it names are then awaited (`values/place.rs`).
+/// none. The value files that it names are then awaited (`values/place.rs`). `values` has the
+/// limits of the state that it is for.
 pub async fn fetch(
     objects: &dyn Objects,
     folder: &DiskPath,
     within: impl RangeBounds<Slot>,
-    reserve: &Reserve,
+    encryption: &Encryption,
+    values: &ValueFolder,
 ) -> Result<bool, OpenError> {
     let newest = slots(objects).await?.into_iter().rfind(|slot| within.contains(slot));
     let Some(newest) = newest else { return Ok(false) };
-    fetch_at(objects, folder, newest, reserve).await
+    fetch_at(objects, folder, newest, encryption, values).await
 }
 
 /// Downloads the checkpoint at `slot` into `folder`. Returns false if it is gone.
@@ -317,12 +321,14 @@ pub async fn fetch_at(
     objects: &dyn Objects,
     folder: &DiskPath,
     slot: Slot,
-    reserve: &Reserve,
+    encryption: &Encryption,
+    values: &ValueFolder,
 ) -> Result<bool, OpenError> {
-    let Some(pieces) = objects.get(&name_of(slot)).await? else { return Ok(false) };
+    let Some(incoming) = Incoming::begin(objects, slot).await? else { return Ok(false) };
     tracing::info!(position = %slot, "fetching a shared checkpoint");
 
     let failed = |error| cannot_save(folder, &error);
+    let reserve = values.reserve();
     if reserve.is_disk_full() || reserve.looks_full() {
         // The journal no longer reaches back to these files, and the download needs their space.
         clear(folder, reserve).map_err(failed)?;
@@ -330,11 +336,23 @@ pub async fn fetch_at(
 
     // The size is not known, so this asks for the largest piece if the disk is full.
     let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
-    let room = Room { reserve: reserve.clone(), bytes };
+    let room = &Room { reserve: reserve.clone(), bytes };
+    let file = || Unfinished::create(folder, slot, room).map_err(failed);
+    match incoming {
+        Incoming::Full(pieces) => save(pieces, file()?, folder).await?,
+        Incoming::Bundle(bundle) => {
+            let file = file()?;
+            save(bundle.unpack(folder).await?, file, folder).await?;
+        }
+        Incoming::Packed(manifest) => {
+            let unpacking = Unpacking { objects, slot, folder, room, encryption, values };
+            if !unpacking.save(&manifest.read(encryption).await?).await? {
+                return Ok(false);
+            }
+        }
+    }
+
     // Unless the disk is full, the member's own checkpoints stay until the download is durable.
-    let file = Unfinished::create(folder, slot, &room).map_err(failed)?;
-    let incoming = Incoming::begin(&name_of(slot), pieces).await?;
-    save(incoming.unpack(folder).await?, file, folder).await?;
     remove_before(folder, slot, reserve).map_err(failed)?;
     Ok(true)
 }
@@ -366,10 +384,6 @@ async fn save(
         file.copy(&piece?).map_err(failed)?;
     }
     file.install().map(drop).map_err(failed)
-}
-
-fn cannot_save(folder: &DiskPath, error: &io::Error) -> OpenError {
-    OpenError::Io(format!("cannot save a checkpoint in {}: {error}", folder.display()))
 }
 
 /// Removes a member's checkpoints and value files, so that it recovers from the shared ones.
@@ -429,13 +443,16 @@ pub async fn can_rebuild(
 
 /// True if the checkpoint at `slot` and its packs can be opened, and none is known to be damaged.
 async fn is_whole(objects: &dyn Objects, slot: Slot) -> Result<bool, JournalError> {
-    let Some(places) = packs::held_places(objects, slot).await? else { return Ok(false) };
-    if places.is_empty() {
+    if !objects.holds(&name_of(slot)).await? {
+        return Ok(false);
+    }
+    let Some(named) = packs::named_by(objects, slot).await? else { return Ok(false) };
+    if named.is_empty() {
         return Ok(true);
     }
     let names = objects.names().await?;
-    let is_reported = places.iter().any(|place| packs::is_reported(place, &names));
-    Ok(!is_reported && packs::exist(objects, &places).await?)
+    let is_reported = named.iter().any(|pack| packs::is_reported(pack, &names));
+    Ok(!is_reported && packs::exist(objects, named).await?)
 }
 
 /// The slots of the shared checkpoints, oldest first.
@@ -450,7 +467,7 @@ pub(super) fn slots_among(names: &[String]) -> Vec<Slot> {
 }
 
 /// Reads a file piece by piece, as an upload asks for it. An error is the last item.
-pub(super) fn pieces(path: &DiskPath) -> impl Iterator<Item = Result<Bytes, JournalError>> + use<> {
+fn pieces(path: &DiskPath) -> impl Iterator<Item = Result<Bytes, JournalError>> + use<> {
     let name = path.display().to_string();
     let mut file = Some(path.cursor(Access::Read));
     std::iter::from_fn(move || {

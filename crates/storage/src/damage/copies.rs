@@ -165,8 +165,9 @@ impl Copies {
             return self.empty_state();
         };
         let scratch = self.scratch();
-        block_on(checkpoint::fetch(&**objects, &scratch, .., &Reserve::default()))?;
-        block_on(fetch_awaited(&**objects, &scratch))?;
+        let encryption = &self.options.encryption.for_other_store();
+        block_on(checkpoint::fetch(&**objects, &scratch, .., encryption, &values))?;
+        block_on(fetch_awaited(&**objects, &scratch, encryption))?;
 
         let newest = checkpoint::newest(&scratch).map_err(|error| {
             OpenError::Io(format!("cannot list {}: {error}", scratch.display()))

@@ -60,11 +60,6 @@ pub(crate) fn write_ahead(file: &DiskPath, bytes: &[u8]) -> io::Result<()> {
     path.write(Access::Replace, bytes)
 }
 
-/// The size of the companion of `file`; 0 if there is none.
-pub(crate) fn size(file: &DiskPath) -> u64 {
-    path_of(file).and_then(|path| path.metadata().ok()).map_or(0, |metadata| metadata.bytes)
-}
-
 /// Removes the companion of `file`. It need not exist.
 pub(crate) fn remove(file: &DiskPath) -> io::Result<()> {
     path_of(file).map_or(Ok(()), |path| path.remove_if_present())

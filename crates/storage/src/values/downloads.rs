@@ -16,6 +16,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use encryption::Encryption;
 use futures::executor::block_on;
 use journal::Objects;
 use parking_lot::Mutex;
@@ -39,6 +40,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) struct Download {
     place: Place,
     folder: DiskPath,
+    encryption: Encryption,
     damage: FailedReads,
     /// Held during an attempt, so that readers of the same file wait for that one.
     stage: Mutex<Stage>,
@@ -92,7 +94,7 @@ impl Download {
     /// The reader may itself run in an executor, as the upload of a checkpoint does, and executors
     /// do not nest. So the download gets a thread.
     fn attempt(&self, objects: &dyn Objects) -> Result<Fetched, String> {
-        let download = || block_on(fetch(objects, &self.place, &self.folder));
+        let download = || block_on(fetch(objects, &self.place, &self.folder, &self.encryption));
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("fetch".to_owned());
             let running =
@@ -127,6 +129,7 @@ impl Downloads {
     pub(super) fn prepare(
         folder: &DiskPath,
         objects: &Arc<dyn Objects>,
+        encryption: &Encryption,
         damage: &FailedReads,
     ) -> (Self, BTreeMap<u64, Arc<Download>>) {
         let mut downloads = Self::default();
@@ -138,6 +141,7 @@ impl Downloads {
                 own_bytes: AtomicU64::new(place.bytes),
                 place,
                 folder: folder.to_owned(),
+                encryption: encryption.clone(),
                 damage: damage.clone(),
                 stage: Mutex::new(Stage::Due { objects: Arc::clone(objects), failure: None }),
                 is_pending: AtomicBool::new(true),

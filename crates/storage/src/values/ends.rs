@@ -53,14 +53,21 @@ impl Ends {
     pub(super) fn companion(&self) -> Vec<u8> {
         format::companion(&self.header, &self.codec, self.offset, &self.table)
     }
+
+    /// The bytes of the whole file, with zeros in place of its values.
+    pub(super) fn file_without_values(&self) -> Vec<u8> {
+        let Self { header, codec, table, offset, .. } = self;
+        let second = offset - format::second_copy_bytes(header, codec, table) as u32;
+        let mut file = Vec::with_capacity(self.bytes as usize);
+        file.extend(format::start(header));
+        file.resize(second as usize, 0);
+        format::end(header, codec, second, table, &mut file);
+        file
+    }
 }
 
 /// The verified content for the companion of the file `id` in `folder`, from any of its copies.
-pub(crate) fn companion_of(
-    folder: &DiskPath,
-    id: u64,
-    encryption: &Encryption,
-) -> Result<Vec<u8>, OpenError> {
+fn companion_of(folder: &DiskPath, id: u64, encryption: &Encryption) -> Result<Vec<u8>, OpenError> {
     let path = format::path_of(folder, id);
     let (_, ends) = EndsReader { path: &path, id, encryption }.read()?;
     Ok(ends.companion())

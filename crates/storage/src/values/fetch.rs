@@ -1,17 +1,20 @@
-//! Copies one value file from its pack into a member's folder.
+//! Brings one value file from its pack into a member's folder.
 
 use std::io::{self, Write};
 use std::path::Path;
 
 use boxed::boxed;
+use encryption::Encryption;
 use futures::{StreamExt, TryStreamExt, stream};
 use journal::file::Access;
 use journal::{JournalError, Objects, Pieces};
 
-use super::format;
-use super::place::{Place, REPORTED};
+use super::ends::EndsReader;
+use super::place::{Content, Place};
+use super::{awaited, format};
 use crate::disk_path::DiskPath;
 use crate::error::OpenError;
+use crate::pack_object::{self, PackDownload};
 use crate::progress::ProgressLog;
 
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
@@ -29,12 +32,16 @@ pub(super) enum Fetched {
 /// Fetches all files that `folder` awaits, for a reader that cannot wait for them later. One that
 /// is lost stays missing, which the reader of the checkpoint reports.
 #[boxed]
-pub async fn fetch_awaited(objects: &dyn Objects, folder: &DiskPath) -> Result<(), OpenError> {
+pub async fn fetch_awaited(
+    objects: &dyn Objects,
+    folder: &DiskPath,
+    encryption: &Encryption,
+) -> Result<(), OpenError> {
     let places = Place::awaited_in(folder);
     let mut left = places.iter().map(|place| place.bytes).sum();
     let mut progress = ProgressLog::new("fetching value files", left);
     for place in &places {
-        fetch(objects, place, folder).await?;
+        fetch(objects, place, folder, encryption).await?;
         left -= place.bytes;
         progress.update(left);
     }
@@ -46,17 +53,20 @@ pub(super) async fn fetch(
     objects: &dyn Objects,
     place: &Place,
     folder: &DiskPath,
+    encryption: &Encryption,
 ) -> Result<Fetched, OpenError> {
-    let range = place.offset..place.offset + place.bytes;
-    let pieces = match objects.get_range(&place.pack, range).await {
-        Ok(None) => return Ok(Fetched::Lost),
-        Err(JournalError::Damaged(_)) => return report_damage(objects, place).await,
+    let path = format::path_of(folder, place.id);
+    let pieces = match download(objects, place, &path, encryption).await {
         Ok(Some(pieces)) => pieces,
-        Err(error) => return Err(error.into()),
+        // The second is a companion that is damaged, which says nothing against the pack.
+        Ok(None) | Err(OpenError::Checkpoint(_)) => return Ok(Fetched::Lost),
+        Err(OpenError::Journal(JournalError::Damaged(_))) => {
+            return report_damage(objects, place).await;
+        }
+        Err(error) => return Err(error),
     };
 
     // The download of an engine that has stopped may still be writing the same file.
-    let path = format::path_of(folder, place.id);
     let unfinished = path.with_extension(&format!("{:08x}.unfinished", rand::random::<u32>()));
     let mut fetched = copy(pieces, place, &unfinished).await;
     if let Ok(Fetched::Whole) = fetched {
@@ -72,11 +82,31 @@ pub(super) async fn fetch(
     }
 }
 
-async fn report_damage(objects: &dyn Objects, place: &Place) -> Result<Fetched, OpenError> {
-    match objects.put(&format!("{}{REPORTED}", place.pack), stream::empty().boxed()).await {
-        Ok(()) | Err(JournalError::Occupied(_)) => Ok(Fetched::Lost),
-        Err(error) => Err(error.into()),
+/// The bytes of the file at `path`; `None` if its pack is gone.
+async fn download(
+    objects: &dyn Objects,
+    place: &Place,
+    path: &DiskPath,
+    encryption: &Encryption,
+) -> Result<Option<Pieces>, OpenError> {
+    let range = place.offset..place.offset + place.bytes;
+    if place.content != Content::Records {
+        return Ok(objects.get_range(&place.pack, range).await?);
     }
+
+    let (_, ends) = EndsReader { path, id: place.id, encryption }.read()?;
+    let records = PackDownload::begin(objects, &place.pack, range, encryption).await?;
+    let Some(records) = records else { return Ok(None) };
+    let mut file = awaited::assemble(&ends, &place.pack, records).await?;
+    let pieces = std::iter::from_fn(move || {
+        (!file.is_empty()).then(|| Ok(file.split_to(file.len().min(SYNC_EVERY))))
+    });
+    Ok(Some(stream::iter(pieces).boxed()))
+}
+
+async fn report_damage(objects: &dyn Objects, place: &Place) -> Result<Fetched, OpenError> {
+    pack_object::report_damage(objects, &place.pack).await?;
+    Ok(Fetched::Lost)
 }
 
 async fn copy(mut pieces: Pieces, place: &Place, path: &DiskPath) -> Result<Fetched, OpenError> {
@@ -104,7 +134,10 @@ async fn copy(mut pieces: Pieces, place: &Place, path: &DiskPath) -> Result<Fetc
         }
     }
 
-    if bytes != place.bytes || checksum != place.checksum {
+    // Records have been verified block by block.
+    let is_intact = place.content == Content::Records
+        || (place.bytes, place.content) == (bytes, Content::Copy { checksum });
+    if !is_intact {
         return Ok(Fetched::Lost);
     }
     cursor.file.sync_all().map_err(failed)?;

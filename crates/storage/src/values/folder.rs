@@ -186,7 +186,7 @@ impl ValueFolder {
         let damage = &self.destination.damage;
         let mut awaited = BTreeMap::new();
         if let Some(objects) = &self.source {
-            (self.downloads, awaited) = Downloads::prepare(folder, objects, damage);
+            (self.downloads, awaited) = Downloads::prepare(folder, objects, encryption, damage);
         }
 
         let memory = AtomicU64::new(0);

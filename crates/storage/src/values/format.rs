@@ -50,8 +50,30 @@ pub(super) fn start(header: &[u8]) -> Vec<u8> {
     [MAGIC, &(header.len() as u32).to_le_bytes()[..], header].concat()
 }
 
+/// Appends what follows the values of a file, which end at `second`. Returns the offset of the last
+/// key table. The file must stay below 4 GiB.
+pub(super) fn end(
+    header: &[u8],
+    codec: &BlockCodec,
+    second: u32,
+    table: &[u8],
+    out: &mut Vec<u8>,
+) -> u32 {
+    let offset = second + second_copy_bytes(header, codec, table) as u32;
+    codec.encode(second, table, out);
+    out.extend(second_copy(second, header));
+    codec.encode(offset, table, out);
+    out.extend(offset.to_le_bytes());
+    offset
+}
+
+/// The bytes between the values and the last key table.
+pub(super) fn second_copy_bytes(header: &[u8], codec: &BlockCodec, table: &[u8]) -> usize {
+    table.len() + codec.overhead() + second_copy(0, header).len()
+}
+
 /// The bytes after the second copy of the key table, which is at `table`.
-pub(super) fn second_copy(table: u32, header: &[u8]) -> Vec<u8> {
+fn second_copy(table: u32, header: &[u8]) -> Vec<u8> {
     [SECOND_COPY, &table.to_le_bytes()[..], &start(header)].concat()
 }
 

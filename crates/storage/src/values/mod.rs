@@ -24,8 +24,9 @@
 //!
 //! `ends` and `format` have the bytes, `damage` records failed reads, and `shares` and
 //! `machine` divide the memory. A member that begins with a shared checkpoint gets that
-//! checkpoint's files through `place`, `fetch` and `downloads`.
+//! checkpoint's files through `place`, `awaited`, `fetch` and `downloads`.
 
+mod awaited;
 mod damage;
 mod downloads;
 mod ends;
@@ -43,9 +44,9 @@ mod scratch;
 mod shares;
 mod writer;
 
+pub(crate) use awaited::await_file;
 pub use damage::DamageReport;
 pub use damage::{DAMAGED, FailedReads};
-pub(crate) use ends::companion_of;
 pub use ends::damaged_companion;
 pub use fetch::fetch_awaited;
 pub(crate) use file::Named;
@@ -54,7 +55,6 @@ pub use format::{encryption_header, header_in_companion, id_of, path_of};
 pub use machine::container_memory_limit;
 pub use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
-pub use place::REPORTED;
 pub(crate) use place::{AWAITED, Place};
 pub use plan::{Pressure, ValueStatus, keys_may_grow};
 pub use scratch::Scratch;

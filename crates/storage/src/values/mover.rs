@@ -4,7 +4,6 @@
 //! loop puts the file into the state only when it is durable. A move that fails changes nothing:
 //! the values stay where they were.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -263,12 +262,6 @@ impl Mover {
     #[inline]
     pub fn has_files(&self) -> bool {
         !self.folder.files.is_empty()
-    }
-
-    /// The sizes of the state's files by id, if all are encrypted with the key named `key`.
-    pub(crate) fn sizes_if_under(&self, key: &str) -> Option<BTreeMap<u64, u64>> {
-        let files = self.folder.files.values();
-        files.map(|file| (file.key == key).then_some((file.id, file.bytes))).collect()
     }
 
     /// The size of the files that the next checkpoint makes unnecessary.

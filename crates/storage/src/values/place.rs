@@ -1,8 +1,8 @@
 //! Says where value files are among the objects beside a shared journal.
 //!
-//! The list is text, with a line for each file, oldest first: its id, the name of its pack, its
-//! offset and length there, and its CRC-32C. A shared checkpoint begins with such a list, and a
-//! member keeps one in the file [`AWAITED`] until it has fetched all that is in it.
+//! The list is text, with a line for each file, oldest first: its id, the name of its pack, an
+//! offset and a length there, and either `records` or the CRC-32C of a copy. A member keeps such a
+//! list in the file [`AWAITED`] until it has fetched all that is in it.
 
 use std::{fmt, io};
 
@@ -13,11 +13,7 @@ use crate::disk_path::DiskPath;
 /// The name of the list in a member's folder.
 pub(crate) const AWAITED: &str = "awaited";
 
-/// A member that finds a pack damaged stores an empty object with this after the pack's name. The
-/// leader would otherwise go on naming the pack, which it never reads.
-pub const REPORTED: &str = ".damaged";
-
-/// The bytes of one value file within a pack.
+/// The bytes of a pack from which one value file is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) id: u64,
@@ -25,18 +21,33 @@ pub(crate) struct Place {
     pub(crate) pack: String,
     pub(crate) offset: u64,
     pub(crate) bytes: u64,
-    pub(crate) checksum: u32,
+    pub(crate) content: Content,
 }
+
+/// What the bytes at a [`Place`] are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// Records, among which are those of the file.
+    Records,
+    /// The file itself, as the pack of a bundle has it.
+    Copy { checksum: u32 },
+}
+
+const RECORDS: &str = "records";
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { id, pack, offset, bytes, checksum } = self;
-        write!(f, "{id:016x} {pack} {offset} {bytes} {checksum:08x}")
+        let Self { id, pack, offset, bytes, content } = self;
+        write!(f, "{id:016x} {pack} {offset} {bytes} ")?;
+        match content {
+            Content::Records => f.write_str(RECORDS),
+            Content::Copy { checksum } => write!(f, "{checksum:08x}"),
+        }
     }
 }
 
 impl Place {
-    pub(crate) fn encode_all(places: &[Self]) -> String {
+    fn encode_all(places: &[Self]) -> String {
         places.iter().map(|place| format!("{place}\n")).collect()
     }
 
@@ -47,13 +58,17 @@ impl Place {
 
     fn decode(line: &str) -> Option<Self> {
         let fields: Vec<_> = line.split(' ').collect();
-        let [id, pack, offset, bytes, checksum] = fields[..] else { return None };
+        let [id, pack, offset, bytes, content] = fields[..] else { return None };
+        let content = match content {
+            RECORDS => Content::Records,
+            checksum => Content::Copy { checksum: u32::from_str_radix(checksum, 16).ok()? },
+        };
         Some(Self {
             id: u64::from_str_radix(id, 16).ok()?,
             pack: pack.to_owned(),
             offset: offset.parse().ok()?,
             bytes: bytes.parse().ok()?,
-            checksum: u32::from_str_radix(checksum, 16).ok()?,
+            content,
         })
     }
 

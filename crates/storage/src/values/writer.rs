@@ -90,10 +90,8 @@ impl Destination {
 
         // The values, then the key table twice; see `format`.
         let table = moved.write(|value| blocks.copy(value, &self.damage))?;
-        let second = blocks.push(&table)?;
-        blocks.buffer.extend_from_slice(&format::second_copy(second, &header));
-        let offset = blocks.push(&table)?;
-        blocks.buffer.extend_from_slice(&offset.to_le_bytes());
+        let second = blocks.offset()?;
+        let offset = format::end(&header, &blocks.codec, second, &table, &mut blocks.buffer);
         blocks.flush()?;
 
         // The next checkpoint will name this file and have the journal trimmed, and it syncs only
@@ -167,12 +165,17 @@ impl BlockWriter {
 
     /// Adds a block and returns its offset.
     fn push(&mut self, content: &[u8]) -> io::Result<u32> {
-        let offset = u32::try_from(self.written + self.buffer.len()).map_err(io::Error::other)?;
+        let offset = self.offset()?;
         self.codec.encode(offset, content, &mut self.buffer);
         if self.buffer.len() >= BUFFER {
             self.flush()?;
         }
         Ok(offset)
+    }
+
+    /// The offset of the next block.
+    fn offset(&self) -> io::Result<u32> {
+        u32::try_from(self.written + self.buffer.len()).map_err(io::Error::other)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -4,6 +4,7 @@
 mod altered_journal;
 mod cache;
 mod cluster;
+mod compression;
 mod copies;
 mod digests;
 mod full_journal;

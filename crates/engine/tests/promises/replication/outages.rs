@@ -119,7 +119,9 @@ async fn a_slow_journal_does_not_cost_the_leader() {
     let delays = Delays { per_appended_byte: Duration::from_micros(8), ..Delays::default() };
     links.iter().for_each(|link| *link.delays.lock() = delays);
     let large = async {
-        follower.commit(put("large", &"v".repeat(1_500_000))).await.unwrap_err();
+        // These digits do not compress to less than half.
+        let digits = (0..100_000).map(|_| format!("{:032x}", rand::random::<u128>()));
+        follower.commit(put("large", &digits.collect::<String>())).await.unwrap_err();
         sleep(10 * SECOND).await;
     };
     with_a_leader(&members, large).await;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use bytes::Bytes;
+use compression::Compression;
 use engine::replication::{Joining, Role};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -46,7 +47,8 @@ impl Objects for Link {
         name: &str,
         range: Range<u64>,
     ) -> BoxFuture<'_, Result<Option<Pieces>, JournalError>> {
-        if self.hides_packs.load(SeqCst) {
+        // The keys of a pack are at its end.
+        if self.hides_packs.load(SeqCst) && range.start == 0 {
             return ready(Err(JournalError::Unavailable("cut off".into()))).boxed();
         }
         self.objects.get_range(name, range)
@@ -75,6 +77,8 @@ impl Site {
         cluster.options = small_memory();
         cluster.options.look_for_reports_every = Duration::from_millis(500);
         cluster.options.level = level;
+        // The values compress to next to nothing, and the tests count bytes.
+        cluster.options.compression = Compression::None;
         cluster.initial_members = 2;
         cluster.folder = Some(dir.path().to_owned());
         let link = Arc::new(Link { objects: cluster.objects.clone(), ..Link::default() });
@@ -116,10 +120,12 @@ impl Site {
 
     async fn damage_a_pack(&self) {
         let objects = &self.cluster.objects;
-        let Object { name, size } = self.packs().await.remove(0);
+        let name = self.packs().await.remove(0).name;
+        let pieces = objects.get(&name).await.unwrap().unwrap();
+        let mut bytes = pieces.try_collect::<Vec<_>>().await.unwrap().concat();
+        bytes[100] ^= 1;
         objects.delete(&name).await.unwrap();
-        let zeros = Bytes::from(vec![0; size as usize]);
-        objects.put(&name, futures::stream::iter([Ok(zeros)]).boxed()).await.unwrap();
+        objects.put(&name, futures::stream::iter([Ok(bytes.into())]).boxed()).await.unwrap();
     }
 
     /// Starts the second member while it cannot read the packs.
@@ -213,6 +219,23 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_misses_the_keys_of_a_pack_starts_once_the_leader_has_replaced_it() {
+    let (site, _leader) = Site::filled(300, Level::NEWEST).await;
+    site.cluster.objects.delete(&site.packs().await[0].name).await.unwrap();
+
+    let member = loop {
+        match site.cluster.try_start(2).await {
+            Ok(member) => break member,
+            Err(error) => {
+                assert!(error.to_string().contains("keep the running members"), "{error}")
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    assert_filled(&member.engine, 0..300);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_misses_a_damaged_pack_hands_over_to_a_member_with_the_values() {
     let (site, whole) = Site::filled(300, Level::NEWEST).await;
     site.damage_a_pack().await;
@@ -263,7 +286,7 @@ async fn a_damaged_value_never_gets_into_a_pack() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_below_the_level_shares_full_checkpoints() {
-    let (site, leader) = Site::filled(300, Level(4)).await;
+    let (site, leader) = Site::filled(300, Level(6)).await;
     assert_eq!(site.packs().await, []);
     let member = site.start(2).await;
     assert_filled(&member.engine, 0..300);

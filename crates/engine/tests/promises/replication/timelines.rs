@@ -234,7 +234,7 @@ async fn the_account_of_the_database_does_not_count_for_members_of_an_earlier_re
     let mut site = Site::new(1);
     let database = Arc::new(Changing::default());
     site.cluster.options.database = Some(database.clone());
-    site.cluster.options.level = Level::PACKS;
+    site.cluster.options.level = Level(5);
     let held = site.start_all().await.remove(0);
     held.engine.commit(put("key", "")).await.unwrap();
     wait_for_object(&site, "store.database.", true).await;
