@@ -30,6 +30,12 @@ impl Batch {
         Self { waiters: commands.iter().map(|_| None).collect(), commands, ..Self::default() }
     }
 
+    /// The number of commands that clients have sent, to this member or to a follower.
+    pub(crate) fn requests(&self) -> u64 {
+        let forwarded: u64 = self.origins.iter().map(|origin| origin.count).sum();
+        forwarded + self.waiters.iter().flatten().count() as u64
+    }
+
     fn push(&mut self, pending: Pending) {
         let waiter = match pending.source {
             Source::Client(waiter) => {

@@ -28,6 +28,7 @@ mod continuity;
 mod coordinator;
 mod deletions;
 mod gate;
+mod gathering;
 mod inbox;
 mod journal_room;
 mod lease_clock;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
 use super::deletions::KeptDeletions;
+use super::gathering::Gathering;
 use super::inbox::{Load, Query};
 use super::outages::{JournalAnswers, Outages};
 use super::pipeline::{InFlight, Pipeline};
@@ -32,6 +33,7 @@ pub(crate) struct Node {
     pub(crate) shared: Arc<Shared>,
     pub(crate) backlog: Backlog,
     pub(crate) pipeline: Pipeline,
+    pub(crate) gathering: Gathering,
     pub(super) applier: Applier,
     /// The queries that wait for a moment between two entries.
     pub(super) queries: VecDeque<Query>,
@@ -65,6 +67,7 @@ impl Node {
         Self {
             backlog: Backlog::default(),
             pipeline: Pipeline::new(Arc::clone(&shared), journal, next_slot),
+            gathering: Gathering::default(),
             applier,
             queries: VecDeque::new(),
             quota: Quota::new(shared.options.quota),
@@ -131,10 +134,22 @@ impl Node {
         None
     }
 
+    /// True while the backlog waits for more commands, although it could be appended.
+    pub(crate) fn gathers(&self) -> bool {
+        self.gathering.deadline().is_some()
+            && self.backlog.bytes() < self.shared.options.eager_bytes
+    }
+
+    /// Ends the present step of the gathering, whose deadline has come.
+    pub(super) fn advance_gathering(&mut self) {
+        self.take_requests();
+        self.gathering.advance(Instant::now(), self.backlog.bytes());
+    }
+
     /// The size of further commands for which the leader starts another append. Fewer need not wake
-    /// the commit loop: the outcome of the append in flight does.
+    /// the commit loop: the outcome of the append in flight does, or the end of the gathering.
     pub(super) fn missing_bytes(&self) -> usize {
-        if self.role != Role::Leader || self.pipeline.is_empty() {
+        if self.role != Role::Leader || (self.pipeline.is_empty() && !self.gathers()) {
             return 0;
         }
         self.shared.options.eager_bytes.saturating_sub(self.backlog.bytes())

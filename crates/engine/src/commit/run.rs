@@ -1,9 +1,9 @@
 //! The commit loop: the one task that changes a member's state.
 //!
 //! Each turn takes the new requests, lets the coordinator append or forward them, and then waits
-//! for one event. No timer forms the batches: a batch is whatever has arrived while the entry
-//! before became durable. So a lone request is appended at once, and under load hundreds share an
-//! append.
+//! for one event. A batch is whatever has arrived while the entry before became durable. So a lone
+//! request is appended at once, and under load hundreds share an append. Only a steady stream of
+//! writes to a shared journal makes the leader wait for more (`gathering`).
 //!
 //! The next batch is appended before the entry that has just become durable is applied, so that the
 //! journal and the state machine work at the same time. That is possible because an entry holds
@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::EngineError;
+use futures::future::OptionFuture;
 use journal::{JournalError, StoreFailure};
 use state::Timeline;
-use tokio::time::{Interval, MissedTickBehavior};
+use tokio::time::{Interval, MissedTickBehavior, sleep_until};
 
 use super::applier::EntryTimes;
 use super::coordinator::Coordinator;
@@ -91,6 +92,7 @@ impl<C: Coordinator> CommitLoop<C> {
             let Self { node, coordinator, .. } = &mut *self;
             let has_work = node.state().needs_maintenance() || !node.queries.is_empty();
             let missing_bytes = node.missing_bytes();
+            let gathered = OptionFuture::from(node.gathering.deadline().map(sleep_until));
             let needs_ticks = !node.stopped && !coordinator.is_calm(node);
 
             // Rare events go first, or a busy inbox would starve them. Freeing compacted history
@@ -119,6 +121,7 @@ impl<C: Coordinator> CommitLoop<C> {
                 Some((append, outcome)) = node.pipeline.next() => {
                     self.complete(append, outcome).await;
                 }
+                Some(()) = gathered => node.advance_gathering(),
                 input = coordinator.next_input(), if !node.stopped => {
                     coordinator.handle(node, input);
                 }

@@ -17,6 +17,7 @@ use state::{AlarmAction, AlarmType, Cluster, Command, Entry, MemberId, Outcome};
 use storage::Spawner;
 use storage::entries::decode;
 use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::attendance::Attendance;
 use super::changes::log_own_removal;
@@ -277,12 +278,15 @@ impl Driver {
             return;
         }
 
-        while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {
+        while !node.gathers()
+            && let Some(batch) = node.next_batch(node.shared.options.max_in_flight)
+        {
             // A batch that removes this member starts a transfer, and is left to the successor.
             self.step(node, Event::BatchClosed(&batch.commands));
             if self.protocol.is_transferring() {
                 return node.retry(node.state().epoch(), batch);
             }
+            node.gathering.appended(Instant::now(), batch.requests());
             node.append(batch);
             if basics::planted("event-before-durable")
                 && let Some(append) = node.pipeline.newest()
@@ -648,6 +652,7 @@ impl Coordinator for Driver {
     }
 
     fn commit(&mut self, node: &mut Node, append: InFlight, times: EntryTimes) {
+        node.gathering.committed(times.append.unwrap_or_default());
         let stored = Stored::from(&append.record);
         let mut announce = Some(self.announcement(stored));
 

@@ -1,0 +1,160 @@
+//! Decides when the leader of a shared journal lets writes gather before it appends them. No I/O.
+//!
+//! An append costs the database and all members about as much as ten writes do. The nodes of a
+//! Kubernetes cluster write at their own pace, a few in each millisecond, so without a pause nearly
+//! each write would have an append to itself.
+//!
+//! A pause is worth its latency only if more writes keep coming. Clients that each wait for their
+//! response have soon sent all that they will, and are merely slowed down. So a pause begins only
+//! after an entry with several requests, which a client that writes alone never causes. And if no
+//! write arrives in its last part, the next ones are left out, for twice as long each time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A pause begins when an append is sent, and lasts as long as so many appends, within these
+/// bounds. A slow backend is also one that charges for each request.
+const APPENDS_PER_PAUSE: u32 = 3;
+const MIN_PAUSE: Duration = Duration::from_millis(8);
+const MAX_PAUSE: Duration = Duration::from_millis(36);
+/// The last part of a pause is this part of it.
+const LAST_PART: u32 = 4;
+/// The bounds of the time without pauses, after one in vain.
+const MIN_BREAK: Duration = Duration::from_millis(16);
+const MAX_BREAK: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Phase {
+    /// The backlog is appended as soon as the journal takes it.
+    #[default]
+    Open,
+    First {
+        until: Instant,
+    },
+    /// The backlog had `bytes` when this part began.
+    Last {
+        until: Instant,
+        bytes: usize,
+    },
+}
+
+/// The pauses between the appends of one member.
+#[derive(Debug, Default)]
+pub(crate) struct Gathering {
+    phase: Phase,
+    /// The time that the last append has taken.
+    append_time: Duration,
+    /// No pause begins before this time.
+    next_try: Option<Instant>,
+    /// The length of the last break; zero if the last pause has paid.
+    last_break: Duration,
+}
+
+impl Gathering {
+    /// When [`Gathering::advance`] is due; `None` unless there is a pause.
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        match self.phase {
+            Phase::Open => None,
+            Phase::First { until } | Phase::Last { until, .. } => Some(until),
+        }
+    }
+
+    /// Notes an append with so many requests of clients.
+    pub(crate) fn appended(&mut self, now: Instant, requests: u64) {
+        if self.deadline().is_some() {
+            // The entry was too large to wait, so the load fills entries by itself.
+            self.take_break(now);
+        } else if requests > 1 && self.next_try.is_none_or(|next| now >= next) {
+            self.phase = Phase::First { until: now + self.pause() - self.pause() / LAST_PART };
+        }
+    }
+
+    /// Notes the time that an append has taken.
+    pub(crate) const fn committed(&mut self, append_time: Duration) {
+        self.append_time = append_time;
+    }
+
+    /// Goes on from the deadline, at which the backlog has `backlog_bytes`.
+    pub(crate) fn advance(&mut self, now: Instant, backlog_bytes: usize) {
+        match self.phase {
+            Phase::Open => {}
+            Phase::First { .. } => {
+                self.phase =
+                    Phase::Last { until: now + self.pause() / LAST_PART, bytes: backlog_bytes };
+            }
+            Phase::Last { bytes, .. } if backlog_bytes > bytes => {
+                *self = Self { append_time: self.append_time, ..Self::default() };
+            }
+            Phase::Last { .. } => self.take_break(now),
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        self.append_time.saturating_mul(APPENDS_PER_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE)
+    }
+
+    fn take_break(&mut self, now: Instant) {
+        self.phase = Phase::Open;
+        self.last_break = (self.last_break * 2).clamp(MIN_BREAK, MAX_BREAK);
+        self.next_try = Some(now + self.last_break);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MILLISECOND: Duration = Duration::from_millis(1);
+
+    /// Runs ten seconds in which an append takes a millisecond. `arrivals` gets the requests that
+    /// have just been answered, and returns the new ones. The result is the number of appends and
+    /// that of requests.
+    fn run(first: usize, arrivals: impl Fn(usize) -> usize) -> (usize, usize) {
+        let start = Instant::now();
+        let mut gathering = Gathering::default();
+        let (mut waiting, mut in_flight) = (first, 0);
+        let (mut appends, mut requests) = (0, 0);
+        for step in 0..10_000 {
+            let now = start + MILLISECOND * step;
+            waiting += arrivals(std::mem::take(&mut in_flight));
+            if gathering.deadline().is_some_and(|deadline| deadline <= now) {
+                gathering.advance(now, waiting);
+            }
+            if waiting > 0 && gathering.deadline().is_none() {
+                gathering.appended(now, waiting as u64);
+                in_flight = std::mem::take(&mut waiting);
+                appends += 1;
+                requests += in_flight;
+            }
+        }
+        (appends, requests)
+    }
+
+    #[test]
+    fn a_client_that_writes_alone_never_waits() {
+        assert_eq!(run(1, |answered| answered), (10_000, 10_000));
+    }
+
+    #[test]
+    fn clients_that_wait_for_their_responses_lose_less_than_one_append_in_a_hundred() {
+        let (appends, _) = run(4, |answered| answered);
+        assert!(appends > 9_900, "{appends}");
+    }
+
+    #[test]
+    fn a_slow_backend_gets_longer_pauses_up_to_a_limit() {
+        for (append, first_part) in [(1, 6), (8, 18), (500, 27)] {
+            let now = Instant::now();
+            let mut gathering = Gathering::default();
+            gathering.committed(MILLISECOND * append);
+            gathering.appended(now, 2);
+            assert_eq!(gathering.deadline(), Some(now + MILLISECOND * first_part));
+        }
+    }
+
+    #[test]
+    fn a_steady_stream_gets_one_append_for_each_pause() {
+        assert_eq!(run(0, |_| 2), (1_250, 19_986));
+    }
+}
