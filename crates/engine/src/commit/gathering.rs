@@ -6,17 +6,21 @@
 //!
 //! A pause is worth its latency only if more writes keep coming. Clients that each wait for their
 //! response have soon sent all that they will, and are merely slowed down. So a pause begins only
-//! after an entry with several requests, which a client that writes alone never causes. And if no
-//! write arrives in its last part, the next ones are left out, for twice as long each time.
+//! after an entry with several requests, which a client that writes alone never causes. And if the
+//! writes dry up in its last part, the next ones are left out, for twice as long each time.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// A backlog of this size waits no longer, because its append adds little to its cost. A flood
+/// thus keeps the database and the members busy at the same time.
+pub(super) const ENOUGH_BYTES: usize = 32 << 10;
+
 /// A pause begins when an append is sent, and lasts as long as so many appends, within these
 /// bounds. A slow backend is also one that charges for each request.
 const APPENDS_PER_PAUSE: u32 = 3;
-const MIN_PAUSE: Duration = Duration::from_millis(8);
+const MIN_PAUSE: Duration = Duration::from_millis(12);
 const MAX_PAUSE: Duration = Duration::from_millis(36);
 /// The last part of a pause is this part of it.
 const LAST_PART: u32 = 4;
@@ -32,10 +36,10 @@ enum Phase {
     First {
         until: Instant,
     },
-    /// The backlog had `bytes` when this part began.
+    /// So many commands were `waiting` when this part began.
     Last {
         until: Instant,
-        bytes: usize,
+        waiting: usize,
     },
 }
 
@@ -62,12 +66,9 @@ impl Gathering {
 
     /// Notes an append with so many requests of clients.
     pub(crate) fn appended(&mut self, now: Instant, requests: u64) {
-        if self.deadline().is_some() {
-            // The entry was too large to wait, so the load fills entries by itself.
-            self.take_break(now);
-        } else if requests > 1 && self.next_try.is_none_or(|next| now >= next) {
-            self.phase = Phase::First { until: now + self.pause() - self.pause() / LAST_PART };
-        }
+        let may_pause = requests > 1 && self.next_try.is_none_or(|next| now >= next);
+        let until = now + self.pause() - self.pause() / LAST_PART;
+        self.phase = if may_pause { Phase::First { until } } else { Phase::Open };
     }
 
     /// Notes the time that an append has taken.
@@ -75,15 +76,17 @@ impl Gathering {
         self.append_time = append_time;
     }
 
-    /// Goes on from the deadline, at which the backlog has `backlog_bytes`.
-    pub(crate) fn advance(&mut self, now: Instant, backlog_bytes: usize) {
+    /// Goes on from the deadline, at which so many commands are `waiting`.
+    pub(crate) fn advance(&mut self, now: Instant, waiting: usize) {
         match self.phase {
             Phase::Open => {}
             Phase::First { .. } => {
-                self.phase =
-                    Phase::Last { until: now + self.pause() / LAST_PART, bytes: backlog_bytes };
+                self.phase = Phase::Last { until: now + self.pause() / LAST_PART, waiting };
             }
-            Phase::Last { bytes, .. } if backlog_bytes > bytes => {
+            // The last part has brought more than half of its share.
+            Phase::Last { waiting: before, .. }
+                if waiting.saturating_sub(before) * 2 * LAST_PART as usize > waiting =>
+            {
                 *self = Self { append_time: self.append_time, ..Self::default() };
             }
             Phase::Last { .. } => self.take_break(now),
@@ -137,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_wait_for_their_responses_lose_less_than_one_append_in_a_hundred() {
+    fn clients_that_wait_for_their_responses_lose_less_than_two_appends_in_a_hundred() {
         let (appends, _) = run(4, |answered| answered);
-        assert!(appends > 9_900, "{appends}");
+        assert!(appends > 9_800, "{appends}");
     }
 
     #[test]
     fn a_slow_backend_gets_longer_pauses_up_to_a_limit() {
-        for (append, first_part) in [(1, 6), (8, 18), (500, 27)] {
+        for (append, first_part) in [(1, 9), (8, 18), (500, 27)] {
             let now = Instant::now();
             let mut gathering = Gathering::default();
             gathering.committed(MILLISECOND * append);
@@ -155,6 +158,6 @@ mod tests {
 
     #[test]
     fn a_steady_stream_gets_one_append_for_each_pause() {
-        assert_eq!(run(0, |_| 2), (1_250, 19_986));
+        assert_eq!(run(0, |_| 2), (834, 19_994));
     }
 }

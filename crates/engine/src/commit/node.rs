@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
 use super::deletions::KeptDeletions;
-use super::gathering::Gathering;
+use super::gathering::{ENOUGH_BYTES, Gathering};
 use super::inbox::{Load, Query};
 use super::outages::{JournalAnswers, Outages};
 use super::pipeline::{InFlight, Pipeline};
@@ -136,23 +136,24 @@ impl Node {
 
     /// True while the backlog waits for more commands, although it could be appended.
     pub(crate) fn gathers(&self) -> bool {
-        self.gathering.deadline().is_some()
-            && self.backlog.bytes() < self.shared.options.eager_bytes
+        self.gathering.deadline().is_some() && self.backlog.bytes() < ENOUGH_BYTES
     }
 
     /// Ends the present step of the gathering, whose deadline has come.
     pub(super) fn advance_gathering(&mut self) {
         self.take_requests();
-        self.gathering.advance(Instant::now(), self.backlog.bytes());
+        self.gathering.advance(Instant::now(), self.backlog.pending());
     }
 
     /// The size of further commands for which the leader starts another append. Fewer need not wake
     /// the commit loop: the outcome of the append in flight does, or the end of the gathering.
     pub(super) fn missing_bytes(&self) -> usize {
-        if self.role != Role::Leader || (self.pipeline.is_empty() && !self.gathers()) {
+        if self.role != Role::Leader {
             return 0;
         }
-        self.shared.options.eager_bytes.saturating_sub(self.backlog.bytes())
+        let for_second = if self.pipeline.is_empty() { 0 } else { self.shared.options.eager_bytes };
+        let for_gathering = if self.gathers() { ENOUGH_BYTES } else { 0 };
+        for_second.max(for_gathering).saturating_sub(self.backlog.bytes())
     }
 
     /// Appends a batch to the next slot, in the current epoch.
