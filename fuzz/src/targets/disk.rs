@@ -10,8 +10,8 @@ use journal::file::{ReadOnlyDisk, Survey, UnsyncedDisk};
 use journal::{FileJournal, FileOptions, Journal, JournalError, Slot};
 use offline::restore::Database;
 use state::{
-    CheckpointLoader, Command, Entry, Epoch, KeyRange, LeaseId, MemberId, Put, Revision, State,
-    Timestamp, Txn,
+    CheckpointLoader, Command, Entry, Epoch, KeyRange, LeaseId, MemberId, PackPlace,
+    PackedCheckpoint, Packer, Put, Revision, State, Timestamp, Txn,
 };
 
 use super::assert_message;
@@ -56,8 +56,48 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
     seeds.push(
         b"\xe5\x01\x01\x02\x03\x00\x01\x03\x00\x01\x01\x00\x01k\x01v\x00\x00\x00\x01".to_vec(),
     );
+    let repeated = entry(vec![put("a"); 20]).encode();
+    seeds.push(Entry::compress(&repeated, Default::default()).to_vec());
     seeds.push(b"\xe5\x01\x01\x02\x0b\x01u\x05\x0a\x01\x00\x01".to_vec());
     seeds
+}
+
+/// The manifest of a packed checkpoint, or the keys of its pack.
+pub fn manifest(data: &[u8]) {
+    let data = Bytes::copy_from_slice(data);
+    let (packed, keys) = match (PackedCheckpoint::decode(&data), some_packed()) {
+        (Ok(packed), (_, keys)) => (packed, keys),
+        (Err(_), (packed, _)) => (packed, data),
+    };
+
+    let load = || {
+        let mut loader = CheckpointLoader::new();
+        loader.push(&packed.head)?;
+        for (id, pack) in (0..).zip(&packed.packs) {
+            loader.push_keys(pack, &keys, id, |_| 0)?;
+        }
+        loader.push(&packed.trailer)?;
+        loader.finish_keys_only()
+    };
+    if let Err(error) = load() {
+        assert_message(&error);
+    }
+}
+
+pub(super) fn manifests() -> Vec<Vec<u8>> {
+    let (packed, keys) = some_packed();
+    vec![packed.encode(), keys.to_vec()]
+}
+
+/// A checkpoint with one pack, and the keys of that.
+fn some_packed() -> (PackedCheckpoint, Bytes) {
+    let checkpoint = some_state().checkpoint();
+    let mut packer = Packer::new(&checkpoint, Vec::new(), 1 << 20);
+    let mut pack = packer.next_pack().expect("the state has records");
+    pack.by_ref().for_each(drop);
+    let keys = Bytes::copy_from_slice(pack.keys());
+    pack.finish(PackPlace { name: "pack".to_owned(), bytes: 0, keys_at: 0 });
+    (packer.finish(None), keys)
 }
 
 fn some_state() -> State {

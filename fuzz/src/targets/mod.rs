@@ -8,7 +8,7 @@ mod settings;
 mod transport;
 
 pub use certificates::chain;
-pub use disk::{checkpoint, database, entry, image, segment};
+pub use disk::{checkpoint, database, entry, image, manifest, segment};
 pub use network::{framing, peer, request};
 pub use settings::{arguments, config};
 pub use transport::connection;
@@ -20,9 +20,10 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const ALL: [Target; 12] = [
+pub const ALL: [Target; 13] = [
     Target { name: "entry", run: entry, seeds: disk::entries },
     Target { name: "image", run: image, seeds: disk::images },
+    Target { name: "manifest", run: manifest, seeds: disk::manifests },
     Target { name: "checkpoint", run: checkpoint, seeds: disk::checkpoints },
     Target { name: "segment", run: segment, seeds: disk::segments },
     Target { name: "database", run: database, seeds: disk::databases },
