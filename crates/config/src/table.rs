@@ -144,7 +144,7 @@ declare_flags! {
             "",
             "Journal growth between checkpoints, at the least; 64MiB, and 1MiB for an account.",
         ),
-        used("compression", Text, "zstd", "Compress what goes to a backend or archive: zstd or none."),
+        used("compression", Text, "zstd", "Compress for the backend and archive: zstd or none."),
         used("values-in-memory", Bool, "false", "Write no value files, to allow a rollback."),
         used(
             "encryption-config",

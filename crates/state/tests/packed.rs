@@ -145,7 +145,7 @@ proptest! {
                 apply(&mut loaded, vec![command]);
             }
             while loaded.maintain(100) {}
-            prop_assert_eq!(full(&loaded), full(&state), "a loaded state goes on like the original");
+            prop_assert_eq!(full(&loaded), full(&state), "it goes on like the original");
 
             let packed = shelf.publish(&state, pack_bytes);
             loaded = shelf.load(&packed);

@@ -275,7 +275,7 @@ impl Context {
         self.changed.send_replace(());
     }
 
-    /// Records a new checkpoint, after which the head depends on no object that is known to be lost.
+    /// Records a new checkpoint, after which the head depends on nothing that is known to be lost.
     pub(super) fn note_checkpoint(&self) {
         let mut standing = self.standing.lock();
         standing.is_broken = false;

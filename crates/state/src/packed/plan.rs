@@ -1,17 +1,15 @@
 //! Chooses the packs of an earlier checkpoint that the next one names again. Reads no value.
 //!
 //! A pack that is kept costs no upload, but its dead records take space, and each pack is one more
-//! object. So sparse and small packs are given up, and their live records written anew. That work is
-//! limited to the size of the change, so that a checkpoint never costs much more than the change.
+//! object. So sparse and small packs are given up, and their live records written anew. That work
+//! is limited to the size of the change, so a checkpoint never costs much more than the change.
 
 use super::manifest::{Pack, size_of};
 use super::revisions::RevisionsWriter;
 use crate::mvcc::View;
 
-/// A pack is small below this part of the store, and below a quarter of a full pack.
-const SMALL_PART: u64 = 256;
-/// In a small store, every pack below this size is small.
-const ALWAYS_SMALL: u64 = 64 << 10;
+/// A pack is small below this part of a full one.
+const SMALL_PART: u64 = 4;
 /// A pack of which less than this part is live is given up however little has changed.
 const NEARLY_DEAD: u64 = 8;
 
@@ -24,12 +22,12 @@ const NEARLY_DEAD: u64 = 8;
 pub fn packs_worth_keeping(earlier: &[Pack], view: &View, pack_bytes: u64) -> Vec<Pack> {
     let (mut packs, new) = still_live(earlier, view);
     let live_size = |packs: &[Pack]| packs.iter().map(|pack| pack.live_size).sum::<u64>();
-    let live = live_size(&packs);
-    let mut allowance = new + live_size(earlier).saturating_sub(live);
+    let died = live_size(earlier).saturating_sub(live_size(&packs));
+    let mut allowance = new + died;
 
     // A small pack is worth writing again only together with a neighbour. That of the last one is
     // the pack of the new records.
-    let small = ((live + new) / SMALL_PART).max(ALWAYS_SMALL).min(pack_bytes / 4);
+    let small = pack_bytes / SMALL_PART;
     let is_small = |index: usize| packs.get(index).is_none_or(|pack| pack.live_size < small);
     let can_merge = |index: usize| {
         is_small(index) && (is_small(index + 1) || index.checked_sub(1).is_some_and(is_small))

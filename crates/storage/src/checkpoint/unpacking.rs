@@ -4,9 +4,11 @@
 //! now. They give an incremental checkpoint with a value file for each pack, and those files are
 //! then awaited (`values/place.rs`).
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use encryption::{CheckpointSealer, Encryption};
-use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
 use journal::{JournalError, Objects, Slot};
 use state::{CheckpointLoader, Pack, PackPlace, PackReader, PackedCheckpoint};
@@ -21,8 +23,8 @@ use crate::pack_object::{PackDownload, report_damage};
 use crate::progress::ProgressLog;
 use crate::values::{self, Place, ValueFolder};
 
-/// The packs whose keys are downloaded side by side.
-const CONCURRENT_KEYS: usize = 4;
+/// The packs that are downloaded side by side.
+const CONCURRENT_PACKS: usize = 4;
 
 /// The download of the packed checkpoint at `slot` into `folder`.
 pub(super) struct Unpacking<'a> {
@@ -62,18 +64,18 @@ impl Unpacking<'_> {
         let (mut file, mut sealer) = self.begin_file()?;
         file.write(sealer.seal(&packed.head)).map_err(failed)?;
 
-        for pack in &packed.packs {
-            let name = &pack.place.name;
-            let copied = async {
-                let mut download = self.download(name, 0..pack.place.keys_at).await?;
+        let mut downloads = self.download_all(packed, |place| 0..place.keys_at);
+        while let Some((pack, blocks)) = downloads.next().await {
+            let copied = blocks.and_then(|blocks| {
+                let malformed = |why| damaged(&pack.place.name, why);
                 let mut reader = PackReader::new(pack);
-                while let Some(blocks) = download.next().await? {
-                    let live = reader.live_records(&blocks).map_err(|why| damaged(name, why))?;
+                for block in blocks {
+                    let live = reader.live_records(&block).map_err(malformed)?;
                     file.write(sealer.seal(&live)).map_err(failed)?;
                 }
-                Ok(reader.finish().map_err(|why| damaged(name, why))?)
-            };
-            self.reporting(pack, copied.await).await?;
+                Ok(reader.finish().map_err(malformed)?)
+            });
+            self.reporting(pack, copied).await?;
         }
 
         // The digest in the trailer is compared when the file is loaded.
@@ -88,14 +90,14 @@ impl Unpacking<'_> {
         let mut loader = CheckpointLoader::with_hash(unforeseeable_hash());
         loader.push(&packed.head).map_err(unusable)?;
 
-        let downloads: Vec<_> = packed.packs.iter().map(|pack| self.keys_of(pack)).collect();
-        let mut downloads = stream::iter(downloads).buffered(CONCURRENT_KEYS);
+        let mut downloads = self.download_all(packed, |place| place.keys_at..place.bytes);
         let mut progress = ProgressLog::new("fetching keys", packed.packs.len() as u64);
         let mut awaited = Vec::new();
-        for pack in &packed.packs {
-            let keys = downloads.next().await.expect("each pack has a download");
-            let place = keys.and_then(|keys| {
-                values::await_file(self.folder, pack, &keys, &mut loader, self.encryption)
+        while let Some((pack, blocks)) = downloads.next().await {
+            let place = blocks.and_then(|blocks| {
+                let keys =
+                    blocks.first().ok_or_else(|| damaged(&pack.place.name, "it has no keys"))?;
+                values::await_file(self.folder, pack, keys, &mut loader, self.encryption)
             });
             awaited.push(self.reporting(pack, place).await?);
             self.values.admit(loader.sizes())?;
@@ -119,22 +121,27 @@ impl Unpacking<'_> {
         Ok((file.map_err(|error| cannot_save(self.folder, &error))?, sealer))
     }
 
-    fn keys_of<'a>(&'a self, pack: &'a Pack) -> BoxFuture<'a, Result<Bytes, OpenError>> {
-        let PackPlace { name, bytes, keys_at } = &pack.place;
-        async move {
-            let keys = self.download(name, *keys_at..*bytes).await?.next().await?;
-            Ok(keys.ok_or_else(|| damaged(name, "it has no keys"))?)
-        }
-        .boxed()
+    /// Each pack in its turn, with the blocks that lie in its `range`.
+    fn download_all<'a>(
+        &'a self,
+        packed: &'a PackedCheckpoint,
+        range: fn(&PackPlace) -> Range<u64>,
+    ) -> BoxStream<'a, (&'a Pack, Result<Vec<Bytes>, OpenError>)> {
+        let download = |pack: &'a Pack| async move {
+            (pack, self.download(&pack.place.name, range(&pack.place)).await)
+        };
+        let downloads: Vec<_> = packed.packs.iter().map(|pack| download(pack).boxed()).collect();
+        stream::iter(downloads).buffered(CONCURRENT_PACKS).boxed()
     }
 
-    async fn download(
-        &self,
-        name: &str,
-        range: std::ops::Range<u64>,
-    ) -> Result<PackDownload<'_>, JournalError> {
+    async fn download(&self, name: &str, range: Range<u64>) -> Result<Vec<Bytes>, OpenError> {
         let download = PackDownload::begin(self.objects, name, range, self.encryption).await?;
-        download.ok_or_else(|| damaged(name, "it is missing"))
+        let mut download = download.ok_or_else(|| damaged(name, "it is missing"))?;
+        let mut blocks = Vec::new();
+        while let Some(block) = download.next().await? {
+            blocks.push(block);
+        }
+        Ok(blocks)
     }
 
     /// Passes the result of reading `pack` on, and tells the leader if that has found damage.

@@ -1,6 +1,6 @@
 //! Makes a value file from a pack, in two steps. Its companion is written from the pack's keys,
-//! which lets a new member serve. The file itself follows when the pack's records have arrived, with
-//! each value where the companion says.
+//! which lets a new member serve. The file itself follows when the pack's records have arrived,
+//! with each value where the companion says.
 
 use bytes::Bytes;
 use encryption::{Encryption, ValueSealer};
