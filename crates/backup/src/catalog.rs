@@ -13,12 +13,12 @@ use crate::note::{Note, Origin, PartialRollback, Proof, Sighting};
 use crate::succession::Succession;
 use crate::timestamp;
 
-/// An archived checkpoint of which all its own parts exist.
+/// An archived checkpoint of which all parts exist. Its packs are known only from its manifest.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpoint {
     /// The point of its state.
     pub end: Point,
-    /// The stored size of its own parts, without the packs that it shares with earlier ones.
+    /// The stored size of its parts, and of the packs that came with it.
     pub bytes: u64,
     pub(crate) parts: u32,
     pub(crate) key: KeyId,
@@ -384,10 +384,11 @@ impl Catalog {
     }
 
     /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if
-    /// there is none. Parts alone do not count: they are from a first checkpoint that was never
-    /// finished.
+    /// there is none. Parts and packs alone do not count: they are from a first checkpoint that was
+    /// never finished.
     pub(crate) fn last_id(&self) -> TimelineId {
-        let last = self.names().rfind(|name| !matches!(name.content, Content::Part(_)));
+        let last =
+            self.names().rfind(|name| !matches!(name.content, Content::Part(_) | Content::Pack(_)));
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
@@ -404,19 +405,19 @@ impl Catalog {
         TimelineId(noted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
     }
 
-    /// The parts of checkpoints whose upload is in progress or was interrupted. Those from before
-    /// the newest checkpoint of a timeline are left out, because it may name them as its packs.
+    /// The objects of checkpoints whose upload is in progress or was interrupted. Packs from before
+    /// the newest checkpoint of a timeline are left out, because it may name them.
     pub(crate) fn loose_parts(&self) -> Vec<Name> {
         let finished =
             self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
         let finished: BTreeSet<Point> = finished.map(|name| name.end).collect();
-        let is_pack = |end: Point| {
+        let is_outlived = |end: Point| {
             self.timeline(end.timeline).is_some_and(|it| end < it.newest_checkpoint().end)
         };
-        let is_loose = |name: &Name| {
-            matches!(name.content, Content::Part(_))
-                && !finished.contains(&name.end)
-                && !is_pack(name.end)
+        let is_loose = |name: &Name| match name.content {
+            Content::Part(_) => !finished.contains(&name.end),
+            Content::Pack(_) => !finished.contains(&name.end) && !is_outlived(name.end),
+            Content::Checkpoint { .. } | Content::Segment { .. } => false,
         };
         self.names().filter(is_loose).collect()
     }
@@ -434,5 +435,6 @@ fn complete_checkpoint(name: &Name, sizes: &BTreeMap<Name, u64>) -> Option<Check
     let Content::Checkpoint { parts } = name.content else { return None };
     let checkpoint = Checkpoint { end: name.end, bytes: 0, parts, key: name.key };
     let bytes = checkpoint.part_names().map(|part| sizes.get(&part)).sum::<Option<u64>>()?;
-    Some(Checkpoint { bytes, ..checkpoint })
+    let pack = |number| sizes.get(&Name { content: Content::Pack(number), ..*name });
+    Some(Checkpoint { bytes: bytes + (0..).map_while(pack).sum::<u64>(), ..checkpoint })
 }

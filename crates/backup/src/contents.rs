@@ -1,8 +1,8 @@
 //! What an archived checkpoint consists of, which its first part tells.
 //!
-//! In a [packed](state::PackedCheckpoint) one, that part is the manifest, and the others are the
-//! packs that were new in it. It may also name parts of earlier checkpoints of its timeline. In a
-//! full one, the parts are its bytes.
+//! In a [packed](state::PackedCheckpoint) one, the only part is the manifest. It names packs that
+//! came with it or with earlier checkpoints of its timeline. In a full one, the parts
+//! are its bytes.
 
 use std::time::Duration;
 
@@ -49,8 +49,8 @@ impl Contents {
         let packed = PackedCheckpoint::decode(&first_part);
         let packed = packed.map_err(|error| Error::damaged(name, error))?;
         let object = |pack: &Pack| {
-            let is_part = |name: &Name| matches!(name.content, Content::Part(_));
-            let name = Name::parse(&pack.place.name).filter(is_part)?;
+            let is_pack = |name: &Name| matches!(name.content, Content::Pack(_));
+            let name = Name::parse(&pack.place.name).filter(is_pack)?;
             Some(Wanted { name, bytes: pack.place.bytes })
         };
         let objects = packed.packs.iter().map(object).collect::<Option<_>>();

@@ -78,6 +78,9 @@ pub(crate) enum Content {
     Checkpoint { parts: u32 },
     /// A part of a checkpoint, numbered from 0.
     Part(u32),
+    /// A pack that came with a checkpoint, numbered from 0. Earlier releases do not know this kind,
+    /// and so never delete a pack that later checkpoints need.
+    Pack(u32),
     /// The entries that follow `after`.
     Segment { after: Link },
 }
@@ -107,6 +110,7 @@ impl Name {
         let content = match content {
             ["checkpoint", parts] => Content::Checkpoint { parts: parts.parse().ok()? },
             ["part", number] => Content::Part(number.parse().ok()?),
+            ["pack", number] => Content::Pack(number.parse().ok()?),
             ["segment", slot, tag] => Content::Segment {
                 after: parse_link(slot, tag).filter(|after| after.slot < end.link.slot)?,
             },
@@ -132,6 +136,7 @@ impl fmt::Display for Name {
         match self.content {
             Content::Checkpoint { parts } => write!(f, "checkpoint-{parts}"),
             Content::Part(number) => write!(f, "part-{number}"),
+            Content::Pack(number) => write!(f, "pack-{number}"),
             Content::Segment { after } => write!(f, "segment-{after}"),
         }
     }

@@ -7,12 +7,12 @@ use state::{Command, Level};
 use super::support::{Member, World, pass, simulate};
 use crate::{Checkpoint, Retention, Target, store};
 
-const KEYS: usize = 500;
+const KEYS: usize = 2000;
 
-/// A store of 500 kB, all of which is in the newest checkpoint. Sizes count as they are.
+/// A store of 2 MB, all of which is in the newest checkpoint. Sizes count as they are.
 async fn filled(world: &mut World) -> Member {
     world.options.compression = Compression::None;
-    (world.options.object_bytes, world.options.checkpoint_after) = (50_000, 1000);
+    (world.options.object_bytes, world.options.checkpoint_after) = (200_000, 1000);
     let member = world.start().await;
     for key in 0..KEYS {
         member.put(&key.to_string(), 1000).await;
@@ -29,7 +29,7 @@ async fn newest(world: &World) -> Checkpoint {
 async fn next_checkpoint(world: &World, member: &Member) -> Checkpoint {
     let before = newest(world).await.end;
     while newest(world).await.end == before {
-        for key in (0..KEYS).step_by(100).cycle().take(50) {
+        for key in (0..KEYS).step_by(100).cycle().take(200) {
             member.put(&key.to_string(), 1000).await;
         }
         let revision = member.engine.view().revision();
@@ -43,11 +43,11 @@ async fn next_checkpoint(world: &World, member: &Member) -> Checkpoint {
 fn one_percent_of_changes_uploads_at_most_five_also_after_a_restart() {
     simulate(async |mut world| {
         let member = filled(&mut world).await;
-        assert!(next_checkpoint(&world, &member).await.bytes <= 25_000);
+        assert!(next_checkpoint(&world, &member).await.bytes <= 100_000);
 
         drop(member);
         let member = world.start().await;
-        assert!(next_checkpoint(&world, &member).await.bytes <= 25_000);
+        assert!(next_checkpoint(&world, &member).await.bytes <= 100_000);
         assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
         assert_eq!(world.problems().await, "");
     });
@@ -82,7 +82,7 @@ fn a_shared_pack_that_is_lost_is_reported_and_written_again() {
     simulate(async |mut world| {
         let member = filled(&mut world).await;
         next_checkpoint(&world, &member).await;
-        world.archive.delete(&world.names("part-2").await[0]).await.unwrap();
+        world.archive.delete(&world.names("pack-1").await[0]).await.unwrap();
         let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
         assert!(report.lacking.unwrap().ends_with("lacks a part") && report.damaged.is_empty());
 
@@ -94,11 +94,10 @@ fn a_shared_pack_that_is_lost_is_reported_and_written_again() {
 }
 
 #[test]
-fn a_new_leader_names_no_pack_that_is_damaged() {
+fn a_checkpoint_names_no_pack_that_is_damaged() {
     simulate(async |mut world| {
-        drop(filled(&mut world).await);
-        world.edit(&world.names("part-2").await[0], |bytes| bytes[99] ^= 1).await;
-        let member = world.start().await;
+        let member = filled(&mut world).await;
+        world.edit(&world.names("pack-1").await[0], |bytes| bytes[99] ^= 1).await;
         next_checkpoint(&world, &member).await;
         assert!(world.select(Default::default()).await.unwrap().skipped.is_empty());
     });
@@ -109,7 +108,7 @@ fn no_checkpoint_names_a_pack_that_is_a_week_older() {
     simulate(async |mut world| {
         let member = filled(&mut world).await;
         world.set_clock_error(7 * 24 * 3600);
-        assert!(next_checkpoint(&world, &member).await.bytes >= 500_000);
+        assert!(next_checkpoint(&world, &member).await.bytes >= 2_000_000);
     });
 }
 
@@ -125,8 +124,38 @@ fn a_held_level_writes_what_earlier_releases_read_and_is_continued() {
 
         (world.options.level, world.options.compression) = (Level::NEWEST, Compression::Zstd);
         let member = world.start().await;
-        assert!(next_checkpoint(&world, &member).await.bytes < 50_000, "it is compressed");
+        assert!(next_checkpoint(&world, &member).await.bytes < 200_000, "it is compressed");
         assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
         assert_eq!(world.problems().await, "");
+    });
+}
+
+#[test]
+fn the_expiry_of_an_earlier_release_leaves_the_newest_checkpoint_whole() {
+    simulate(async |mut world| {
+        let member = filled(&mut world).await;
+        let last = next_checkpoint(&world, &member).await;
+        let expected = member.contents().await;
+        member.stop().await.unwrap();
+
+        // It deletes the older objects of the kinds that it knows.
+        for name in world.catalog().await.names().filter(|name| name.end < last.end) {
+            let name = name.to_string();
+            if name.contains(".part-") || name.contains(".checkpoint-") {
+                world.archive.delete(&name).await.unwrap();
+            }
+        }
+        assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+    });
+}
+
+#[test]
+fn a_server_that_is_held_again_writes_a_full_checkpoint() {
+    simulate(async |mut world| {
+        drop(filled(&mut world).await);
+        world.options.level = Level(5);
+        let _member = world.start().await;
+        pass(10).await;
+        assert!(world.store.has_first_version(newest(&world).await.first_part()).await.unwrap());
     });
 }

@@ -2,7 +2,7 @@
 //!
 //! The parts come first, and then an empty object that names their number. A checkpoint exists only
 //! with that object, so an interrupted upload is never taken for a backup. From level 7 on it is
-//! packed, and the parts have only what has changed (`crate::contents`).
+//! packed, and uploads only what has changed (`crate::contents`).
 
 use std::cell::Cell;
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use encryption::WriteKey;
 use futures::{Stream, stream};
 use state::{Checkpoint, DamagedValue, Entry, NewPack, Pack, PackPlace, State, Timestamp};
-use storage::checkpoint::{PackStore, Publication};
+use storage::checkpoint::{PackStore, Publication, Publisher};
 
 use super::context::Context;
 use super::lineage;
@@ -104,12 +104,11 @@ pub(super) async fn upload(
     context.binding.store.register_key(&key).await?;
 
     let version = context.version();
-    let upload = Upload { context, end, version, key: &key, parts: Cell::new(0) };
-    match version {
+    let upload = Upload { context, end, version, key: &key, packs: Cell::new(0) };
+    let parts = match version {
         Version::First => upload.full(&checkpoint).await?,
         Version::Second(_) => upload.packed(&checkpoint, catalog).await?,
-    }
-    let parts = upload.parts.get();
+    };
 
     // The endings count only once their timeline exists, so the last object makes all of them take
     // effect together. A timeline that had only some of them would look like a fork.
@@ -123,7 +122,7 @@ pub(super) async fn upload(
         %timeline,
         slot = %link.slot,
         revision = %end.revision,
-        parts,
+        parts = parts + upload.packs.get(),
         "archived a checkpoint"
     );
     Ok(end)
@@ -139,35 +138,37 @@ struct Upload<'a> {
     end: Point,
     version: Version,
     key: &'a WriteKey,
-    /// The number of the next part.
-    parts: Cell<u32>,
+    /// The number of the next pack.
+    packs: Cell<u32>,
 }
 
 impl Upload<'_> {
-    async fn full(&self, checkpoint: &Checkpoint) -> Result<(), Error> {
+    /// Returns the number of parts.
+    async fn full(&self, checkpoint: &Checkpoint) -> Result<u32, Error> {
+        let mut parts = 0;
         let mut payload = Vec::new();
         let mut chunks = checkpoint.try_chunks().peekable();
         while let Some(chunk) = chunks.next() {
             payload.extend_from_slice(&chunk.map_err(|damaged| unreadable(&damaged))?);
             if payload.len() >= self.context.options.object_bytes || chunks.peek().is_none() {
-                self.next_part(&payload).await?;
+                self.object(Content::Part(parts), &payload).await?;
                 payload.clear();
+                parts += 1;
             }
         }
-        Ok(())
+        Ok(parts)
     }
 
-    async fn packed(&self, checkpoint: &Checkpoint, catalog: &Catalog) -> Result<(), Error> {
+    /// Returns the number of parts, of which the manifest is the only one.
+    async fn packed(&self, checkpoint: &Checkpoint, catalog: &Catalog) -> Result<u32, Error> {
         // A restore compares the state that it has put together with this digest.
         let digest = Some(checkpoint.try_digest().map_err(|damaged| unreadable(&damaged))?);
         let earlier = &self.earlier_packs(catalog).await;
         let pack_bytes = self.context.options.object_bytes as u64;
 
-        // The manifest is the first part, although it is written last.
-        self.parts.set(1);
         let publication = Publication { checkpoint, digest, earlier, pack_bytes };
-        let packed = self.context.publisher.publish(self, publication).await?;
-        self.object(Content::Part(0), &packed.encode()).await.map(drop)
+        let packed = Publisher::default().publish(self, publication).await?;
+        self.object(Content::Part(0), &packed.encode()).await.map(|_| 1)
     }
 
     /// The packs of the timeline's newest checkpoint that this one may name. That checkpoint never
@@ -187,11 +188,6 @@ impl Upload<'_> {
         packs.filter(|(_, object)| may_keep(object.name)).map(|(pack, _)| pack).collect()
     }
 
-    async fn next_part(&self, payload: &[u8]) -> Result<Wanted, Error> {
-        let number = self.parts.replace(self.parts.get() + 1);
-        self.object(Content::Part(number), payload).await
-    }
-
     /// Uploads one object, in up to [`ATTEMPTS`] attempts. Gives up at once if the timeline was
     /// closed.
     async fn object(&self, content: Content, payload: &[u8]) -> Result<Wanted, Error> {
@@ -207,7 +203,7 @@ impl Upload<'_> {
     }
 }
 
-/// A pack is one part. Nobody serves from an archive, so its keys are left out.
+/// Nobody serves from an archive, so the keys of a pack are left out.
 impl PackStore for Upload<'_> {
     type Error = Error;
 
@@ -216,7 +212,8 @@ impl PackStore for Upload<'_> {
         for block in pack {
             payload.extend_from_slice(&block.map_err(|damaged| unreadable(&damaged))?);
         }
-        let Wanted { name, bytes } = self.next_part(&payload).await?;
+        let content = Content::Pack(self.packs.replace(self.packs.get() + 1));
+        let Wanted { name, bytes } = self.object(content, &payload).await?;
         Ok(PackPlace { name: name.to_string(), bytes, keys_at: bytes })
     }
 

@@ -17,7 +17,6 @@ use futures::future::BoxFuture;
 use journal::Slot;
 use parking_lot::Mutex;
 use state::{Epoch, Level, Revision, Timestamp};
-use storage::checkpoint::Publisher;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -113,7 +112,6 @@ pub(super) struct Context {
     pub(super) binding: Binding,
     pub(super) options: Options,
     pub(super) stats: Mutex<Stats>,
-    pub(super) publisher: Publisher,
     /// The segments that a merged one has replaced, until maintenance deletes them.
     pub(super) replaced: Mutex<Vec<Name>>,
     /// Locked before `stats`.
@@ -138,7 +136,6 @@ impl Context {
             binding,
             options,
             stats: Mutex::default(),
-            publisher: Publisher::default(),
             replaced: Mutex::default(),
             standing: Mutex::new(standing),
             changed: watch::Sender::new(()),

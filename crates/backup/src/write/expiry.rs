@@ -9,7 +9,7 @@
 //! therefore keeps the newest of its old checkpoints and all that follows it. Only a timeline that
 //! has ended, and whose end is old, goes as a whole; the leader's own never does.
 //!
-//! The parts of an expired checkpoint may still be packs of later ones, which `packs` finds out.
+//! The packs of an expired checkpoint may still be named by later ones, which `packs` finds out.
 //!
 //! A leader may be that of a drill, with a retention of its own. So it deletes nothing of the other
 //! side of a fork, and of a store that it has replaced only what that one would have deleted too.
@@ -120,7 +120,9 @@ impl<'a> Ages<'a> {
             over.contains(&end.timeline)
                 || oldest_needed.get(&end.timeline).is_some_and(|needed| match content {
                     Content::Segment { .. } => end.link.slot <= needed.link.slot,
-                    Content::Checkpoint { .. } | Content::Part(_) => end < needed,
+                    Content::Checkpoint { .. } | Content::Part(_) | Content::Pack(_) => {
+                        end < needed
+                    }
                 })
         };
         self.catalog.names().filter(is_expired).collect()

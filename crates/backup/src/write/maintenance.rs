@@ -13,6 +13,7 @@ use super::lineage;
 use super::packs::PackUses;
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
+use crate::envelope::Version;
 use crate::error::Error;
 use crate::name::{Name, Point, TimelineId};
 use crate::note::Note;
@@ -50,7 +51,8 @@ impl Remaining {
 /// What the newest checkpoint of the timeline consists of.
 struct Newest {
     end: Point,
-    packs: Vec<Name>,
+    /// `None` if it is a full one.
+    packs: Option<Vec<Name>>,
     /// The stored size of all that it needs.
     stored: u64,
     /// The size of its state.
@@ -189,18 +191,18 @@ impl<'a> Maintenance<'a> {
             self.newest = match Manifest::read(&self.context.binding.store, checkpoint).await {
                 Ok(Some(manifest)) => Some(Newest {
                     end,
-                    packs: manifest.objects.iter().map(|object| object.name).collect(),
+                    packs: Some(manifest.objects.iter().map(|object| object.name).collect()),
                     stored: manifest.bytes(checkpoint),
                     size: manifest.packed.size(),
                 }),
-                Ok(None) => Some(Newest { end, packs: Vec::new(), stored: bytes, size: bytes }),
+                Ok(None) => Some(Newest { end, packs: None, stored: bytes, size: bytes }),
                 Err(error @ Error::Damaged(_)) => return set_lost(self.context, &error),
                 // The next round tries again, and the restore test reports what does not pass.
                 Err(_) => None,
             };
         }
 
-        let mut packs = self.newest.iter().flat_map(|newest| &newest.packs);
+        let mut packs = self.newest.iter().flat_map(|newest| newest.packs.iter().flatten());
         if let Some(pack) = packs.find(|pack| !catalog.has(pack)) {
             set_lost(self.context, &Error::Missing(pack.to_string()));
         }
@@ -219,6 +221,12 @@ impl<'a> Maintenance<'a> {
             return Remaining::default();
         }
 
+        // A server that is held at a level leaves a backup that the earlier release can restore.
+        let known = self.newest.as_ref();
+        if context.version() == Version::First && known.is_some_and(|it| it.packs.is_some()) {
+            return Remaining::default();
+        }
+
         // A merged segment can begin before the checkpoint.
         let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
         let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
@@ -228,7 +236,6 @@ impl<'a> Maintenance<'a> {
             let size = size.unwrap_or(newest.bytes);
             (size + size / 2).max(context.options.checkpoint_after)
         };
-        let known = self.newest.as_ref();
         Remaining {
             stored: spacing(known.map(|it| it.stored)).saturating_sub(since),
             copied: spacing(known.map(|it| it.size))

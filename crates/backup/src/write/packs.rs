@@ -1,7 +1,7 @@
-//! Finds the parts of expired checkpoints that later ones still name as their packs.
+//! Finds the packs of expired checkpoints that later ones still name.
 //!
 //! Only the manifests tell that. They never change, so a leader reads each at most once, and only
-//! while an expired part is left that it could name.
+//! while such a pack is left that it could name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,23 +29,23 @@ impl PackUses {
         let all_expired = BTreeSet::from_iter(expired.iter().copied());
         let mut spared = BTreeSet::new();
         for timeline in catalog.timelines() {
-            let is_part = |name: &&Name| {
-                name.end.timeline == timeline.id() && matches!(name.content, Content::Part(_))
+            let is_pack = |name: &&Name| {
+                name.end.timeline == timeline.id() && matches!(name.content, Content::Pack(_))
             };
-            let mut unused: Vec<Name> = all_expired.iter().filter(is_part).copied().collect();
+            let mut unused: Vec<Name> = all_expired.iter().filter(is_pack).copied().collect();
 
             // The checkpoints that stay are the newest ones. So a pack is needed if its last user
             // is no older than one of them.
             let stays = |checkpoint: &&Checkpoint| !all_expired.contains(&checkpoint.name());
             for checkpoint in timeline.checkpoints().iter().filter(stays) {
-                let could_name = |part: &Name| may_name(checkpoint.end, part.end);
+                let could_name = |pack: &Name| may_name(checkpoint.end, pack.end);
                 if !unused.iter().any(could_name) {
                     continue;
                 }
                 let is_known = self.learn(store, checkpoint).await;
-                let is_named = |part: &mut Name| {
-                    let has_user = self.last_users.get(part) >= Some(&checkpoint.end);
-                    has_user || (!is_known && could_name(part))
+                let is_named = |pack: &mut Name| {
+                    let has_user = self.last_users.get(pack) >= Some(&checkpoint.end);
+                    has_user || (!is_known && could_name(pack))
                 };
                 spared.extend(unused.extract_if(.., is_named));
             }
