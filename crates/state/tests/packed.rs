@@ -25,7 +25,7 @@ fn write(state: &mut State, keys: impl Iterator<Item = usize>, fill: u8) {
     for key in keys {
         let put = Put {
             key: format!("{key:05}").into(),
-            value: vec![fill; 200].into(),
+            value: vec![fill; 1000].into(),
             ..Put::default()
         };
         apply(state, vec![Command::Put(put)]);
@@ -161,24 +161,46 @@ fn a_change_of_one_percent_costs_at_most_five_and_the_packs_stay_few() {
     const KEYS: usize = 3_000;
     let (mut state, mut shelf) = (State::new(), Shelf::default());
     write(&mut state, 0..KEYS, 0);
-    shelf.publish(&state, 64 << 10);
+    shelf.publish(&state, 256 << 10);
     let size = shelf.uploaded;
 
     let mut random = 1_usize;
-    for round in 1..=150 {
+    for round in 1..=100 {
         let changed = (0..KEYS / 100).map(|_| {
             random = random * 48_271 % 2_147_483_647;
             random % KEYS
         });
         write(&mut state, changed, round);
         shelf.uploaded = 0;
-        shelf.publish(&state, 64 << 10);
+        shelf.publish(&state, 256 << 10);
         assert!(shelf.uploaded <= size / 20, "round {round}: {} of {size} bytes", shelf.uploaded);
         assert!(shelf.stored() <= 5 * size as u64 / 2, "round {round}: {}", shelf.stored());
         assert!(shelf.packs.len() <= 150, "round {round}: {} packs", shelf.packs.len());
     }
-    let packed = shelf.publish(&state, 64 << 10);
+    let packed = shelf.publish(&state, 256 << 10);
     assert_eq!(shelf.load(&packed).digest(), state.digest());
+}
+
+#[test]
+fn history_that_comes_and_goes_does_not_take_earlier_changes_along() {
+    const KEYS: usize = 3_000;
+    const FILLER: usize = 1 << 20;
+    let (mut state, mut shelf) = (State::new(), Shelf::default());
+    write(&mut state, 0..KEYS, 0);
+    shelf.publish(&state, 4 << 20);
+    let size = shelf.uploaded;
+
+    for round in 1..=15 {
+        let key = Bytes::from("filler");
+        apply(&mut state, vec![Command::Put(Put { key: key.clone(), ..Put::default() })]);
+        write(&mut state, (round..KEYS).step_by(100), 1);
+        let value = vec![0; FILLER].into();
+        apply(&mut state, vec![Command::Put(Put { key, value, ..Put::default() })]);
+
+        shelf.uploaded = 0;
+        shelf.publish(&state, 4 << 20);
+        assert!(shelf.uploaded - FILLER <= size / 20, "round {round}: {}", shelf.uploaded);
+    }
 }
 
 #[test]

@@ -105,11 +105,17 @@ impl<'a> NewPack<'_, 'a> {
 
     /// The next record, if it belongs into this pack.
     fn next_record(&mut self) -> Option<KvRef<'a>> {
-        let Packer { records, kept, pack_bytes, .. } = &mut *self.packer;
+        let Packer { checkpoint, records, kept, pack_bytes, .. } = &mut *self.packer;
+
+        // Most of the history is dead by the next checkpoint. The records that have outlived a
+        // compaction would then be written again with its few survivors, each time.
+        let is_history = |revision| revision > checkpoint.view.compact_revision();
         records.next_if(|kv| {
             let is_kept = kept.front().is_some_and(|pack| pack.live.first <= kv.at());
             let fits = |first: ModRevision| {
-                self.size < *pack_bytes && kv.mod_revision.0 - first.main.0 <= MAX_SPAN
+                self.size < *pack_bytes
+                    && is_history(first.main) == is_history(kv.mod_revision)
+                    && kv.mod_revision.0 - first.main.0 <= MAX_SPAN
             };
             !is_kept && self.live.first.is_none_or(fits)
         })

@@ -2,16 +2,22 @@
 //!
 //! A pack that is kept costs no upload, but its dead records take space, and each pack is one more
 //! object. So sparse and small packs are given up, and their live records written anew. That work
-//! is limited to the size of the change, so a checkpoint never costs much more than the change.
+//! is limited to the size of the lasting change, which leaves out history that comes and goes. So a
+//! checkpoint never costs much more than the change.
+
+use std::ops::Range;
 
 use super::manifest::{Pack, size_of};
 use super::revisions::RevisionsWriter;
-use crate::mvcc::View;
+use crate::mvcc::{KvRef, View};
 
 /// A pack is small below this part of a full one.
 const SMALL_PART: u64 = 4;
 /// A pack of which less than this part is live is given up however little has changed.
 const NEARLY_DEAD: u64 = 8;
+/// This part of the store, or these bytes, may be written anew however little has changed.
+const ALWAYS_ALLOWED_PART: u64 = 100;
+const ALWAYS_ALLOWED: u64 = 64 << 10;
 
 /// Those of the `earlier` packs that a checkpoint of `view` should name, with the records that are
 /// live in it. A full pack has `pack_bytes`.
@@ -20,46 +26,51 @@ const NEARLY_DEAD: u64 = 8;
 /// else [compare](super::PackReader::matches) its records.
 #[must_use]
 pub fn packs_worth_keeping(earlier: &[Pack], view: &View, pack_bytes: u64) -> Vec<Pack> {
-    let (mut packs, new) = still_live(earlier, view);
-    let live_size = |packs: &[Pack]| packs.iter().map(|pack| pack.live_size).sum::<u64>();
-    let died = live_size(earlier).saturating_sub(live_size(&packs));
-    let mut allowance = new + died;
+    let (mut packs, change) = still_live(earlier, view);
+    let store: u64 = packs.iter().map(|pack| pack.live_size).sum();
+    let mut allowance = change.max(store / ALWAYS_ALLOWED_PART).max(ALWAYS_ALLOWED);
 
-    // A small pack is worth writing again only together with a neighbour. That of the last one is
+    // A small pack is worth writing again only together with the next. For the last one, that is
     // the pack of the new records.
-    let small = pack_bytes / SMALL_PART;
-    let is_small = |index: usize| packs.get(index).is_none_or(|pack| pack.live_size < small);
-    let can_merge = |index: usize| {
-        is_small(index) && (is_small(index + 1) || index.checked_sub(1).is_some_and(is_small))
-    };
-    let is_sparse = |index: usize| 2 * packs[index].live_size < packs[index].size;
-    let mut wasteful: Vec<_> =
-        (0..packs.len()).filter(|index| is_sparse(*index) || can_merge(*index)).collect();
-    wasteful.sort_by_key(|index| packs[*index].live_size);
-
-    let mut is_kept = vec![true; packs.len()];
-    for index in wasteful {
-        let Pack { live_size, size, .. } = packs[index];
-        if live_size <= allowance || NEARLY_DEAD * live_size < size {
-            allowance = allowance.saturating_sub(live_size);
-            is_kept[index] = false;
+    let is_small =
+        |index: usize| packs.get(index).is_none_or(|it| it.live_size < pack_bytes / SMALL_PART);
+    let mut wasteful: Vec<Range<usize>> = Vec::new();
+    for (index, pack) in packs.iter().enumerate() {
+        if 2 * pack.live_size < pack.size {
+            wasteful.push(index..index + 1);
+        } else if is_small(index) && is_small(index + 1) {
+            wasteful.push(index..packs.len().min(index + 2));
         }
     }
 
-    let mut is_kept = is_kept.into_iter();
-    packs.retain(|_| is_kept.next() == Some(true));
+    // What it still costs to give each pack up.
+    let mut costs: Vec<u64> = packs.iter().map(|pack| pack.live_size).collect();
+    wasteful.sort_by_key(|run| costs[run.clone()].iter().sum::<u64>());
+    for run in wasteful {
+        if let Some(left) = allowance.checked_sub(costs[run.clone()].iter().sum()) {
+            allowance = left;
+            costs[run].fill(0);
+        }
+    }
+
+    let mut costs = costs.into_iter();
+    packs.retain(|_| costs.next() != Some(0));
     packs
 }
 
-/// The `earlier` packs that have records of `view`, and the size of the records that none has.
+/// The `earlier` packs that are not nearly dead in `view`, and the size of the lasting change: what
+/// has died in those packs, and what they lack of the records that have outlived a compaction.
 fn still_live(earlier: &[Pack], view: &View) -> (Vec<Pack>, u64) {
+    let lasting = |kv: &KvRef<'_>| {
+        if kv.mod_revision <= view.compact_revision() { size_of(kv) } else { 0 }
+    };
     let mut records = view.records().peekable();
     let mut packs = Vec::new();
-    let mut new = 0;
+    let mut change = 0;
 
     'packs: for pack in earlier {
         while let Some(kv) = records.next_if(|kv| kv.at() < pack.live.first) {
-            new += size_of(&kv);
+            change += lasting(&kv);
         }
 
         let mut live = RevisionsWriter::default();
@@ -74,8 +85,11 @@ fn still_live(earlier: &[Pack], view: &View) -> (Vec<Pack>, u64) {
                 live_size += size_of(&kv);
             }
         }
-        let place = pack.place.clone();
-        packs.extend(live.finish().map(|live| Pack { place, size: pack.size, live_size, live }));
+
+        if let Some(live) = live.finish().filter(|_| NEARLY_DEAD * live_size >= pack.size) {
+            change += pack.live_size.saturating_sub(live_size);
+            packs.push(Pack { place: pack.place.clone(), size: pack.size, live_size, live });
+        }
     }
-    (packs, new + records.map(|kv| size_of(&kv)).sum::<u64>())
+    (packs, change + records.map(|kv| lasting(&kv)).sum::<u64>())
 }
