@@ -40,13 +40,13 @@ pub(crate) async fn keep_shared_checkpoint(
         if sound_in.is_some() && !shared.status.lock().lacks_shared_checkpoint {
             shared.ticked.notified().await;
         }
-        let (epoch, is_leader, is_large, lacks_values) = {
+        let (epoch, is_leader, has_packs, lacks_values) = {
             let status = shared.status.lock();
-            let is_large = status.values.on_disk > 0;
-            (status.epoch, status.role == Role::Leader, is_large, status.damage.damaged > 0)
+            let has_packs = status.checkpoint.0 > 0;
+            (status.epoch, status.role == Role::Leader, has_packs, status.damage.damaged > 0)
         };
 
-        if is_leader && is_large && objects.is_shared() && Instant::now() >= next_look {
+        if is_leader && has_packs && objects.is_shared() && Instant::now() >= next_look {
             next_look = Instant::now() + period;
             if has_damage_report(&*objects).await {
                 sound_in = None;

@@ -39,11 +39,15 @@ impl Backend {
 
     /// Shares `state` as a process that has just started. Returns the bytes of its new packs.
     fn share(&self, state: &State, digest: Option<Digest>) -> u64 {
+        self.share_as(&Publisher::default(), state, digest)
+    }
+
+    fn share_as(&self, publisher: &Publisher, state: &State, digest: Option<Digest>) -> u64 {
         let slot = state.slot();
         let mut packing = Packing {
             slot,
             objects: self.objects.clone(),
-            publisher: Publisher::default(),
+            publisher: publisher.clone(),
             pack_bytes: 200 << 10,
             compression: Compression::Zstd,
             sealer: self.encryption.seal_checkpoint(slot),
@@ -102,4 +106,24 @@ fn the_packs_of_another_history_are_not_named() {
     backend.write(&mut present, 0..1, b"later");
     backend.share(&present, None);
     assert_eq!(backend.fetched(), present.digest());
+}
+
+#[test]
+fn a_leader_finds_damage_in_its_own_packs_and_replaces_them() {
+    let (backend, publisher) = (Backend::new(), Publisher::default());
+    let mut state = State::new();
+    backend.write(&mut state, 0..1000, SECRET);
+    backend.share_as(&publisher, &state, None);
+
+    let mut names = block_on(backend.objects.names()).unwrap();
+    names.retain(|name| name.ends_with(".pack"));
+    block_on(backend.objects.delete(&names[0])).unwrap();
+    let zeros = stream::iter([Ok(vec![0; 1000].into())]).boxed();
+    block_on(backend.objects.put(&names[0], zeros)).unwrap();
+
+    for _ in &names {
+        backend.write(&mut state, 0..1, b"later");
+        backend.share_as(&publisher, &state, None);
+    }
+    assert_eq!(backend.fetched(), state.digest());
 }

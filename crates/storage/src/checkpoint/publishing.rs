@@ -8,8 +8,11 @@
 //! history a pack is of. So a pack that another process has written is first read and compared with
 //! this member's records, which also finds damage. Only what this run of the member has written or
 //! compared is trusted: a new history always begins a new run.
+//!
+//! A pack can be damaged at any time, and checkpoints that share it would all be lost. So trust
+//! wears off. A checkpoint that reads all values for its digest trusts no pack, and any other
+//! compares some of them again.
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -20,6 +23,10 @@ use state::{
     Checkpoint, Digest, NewPack, Pack, PackPlace, PackReader, PackedCheckpoint, Packer, View,
     packs_worth_keeping,
 };
+
+/// A checkpoint without a digest compares this part of the trusted packs again. It follows a change
+/// of about the same part of the store.
+const COMPARED_PART: usize = 16;
 
 /// The place of a store's packs. It compresses and encrypts them.
 pub trait PackStore {
@@ -39,8 +46,9 @@ pub trait PackStore {
 /// Publishes the checkpoints of one run of a member in one place. Clones share what it trusts.
 #[derive(Clone, Debug, Default)]
 pub struct Publisher {
-    /// The names of the packs that are known to be of this member's history.
-    trusted: Arc<Mutex<BTreeSet<String>>>,
+    /// The names of the packs that are known to be of this member's history, in the order in which
+    /// they were written or compared.
+    trusted: Arc<Mutex<Vec<String>>>,
 }
 
 /// A state to publish.
@@ -65,24 +73,29 @@ impl Publisher {
         store: &S,
         Publication { checkpoint, digest, earlier, pack_bytes }: Publication<'_>,
     ) -> Result<PackedCheckpoint, S::Error> {
-        let mut kept = Vec::new();
-        for pack in packs_worth_keeping(earlier, checkpoint.view(), pack_bytes) {
-            let is_trusted = self.trusted.lock().contains(&pack.place.name);
-            if is_trusted || matches(store, &pack, checkpoint.view()).await {
-                self.trusted.lock().insert(pack.place.name.clone());
-                kept.push(pack);
+        let mut trusted = std::mem::take(&mut *self.trusted.lock());
+        let doubted =
+            if digest.is_some() { trusted.len() } else { trusted.len().div_ceil(COMPARED_PART) };
+        trusted.drain(..doubted);
+
+        let mut kept = packs_worth_keeping(earlier, checkpoint.view(), pack_bytes);
+        for pack in &kept {
+            if !trusted.contains(&pack.place.name) && matches(store, pack, checkpoint.view()).await
+            {
+                trusted.push(pack.place.name.clone());
             }
         }
+        kept.retain(|pack| trusted.contains(&pack.place.name));
+        trusted.retain(|name| kept.iter().any(|pack| pack.place.name == *name));
+        self.trusted.lock().clone_from(&trusted);
 
         let mut packer = Packer::new(checkpoint, kept, pack_bytes);
         while let Some(mut pack) = packer.next_pack() {
             let place = store.write(&mut pack).await?;
+            self.trusted.lock().push(place.name.clone());
             pack.finish(place);
         }
-
-        let packed = packer.finish(digest);
-        *self.trusted.lock() = packed.packs.iter().map(|pack| pack.place.name.clone()).collect();
-        Ok(packed)
+        Ok(packer.finish(digest))
     }
 }
 

@@ -24,7 +24,7 @@ use crate::progress::ProgressLog;
 use crate::values::{self, Place, ValueFolder};
 
 /// The packs that are downloaded side by side.
-const CONCURRENT_PACKS: usize = 4;
+const CONCURRENT_PACKS: usize = 8;
 
 /// The download of the packed checkpoint at `slot` into `folder`.
 pub(super) struct Unpacking<'a> {

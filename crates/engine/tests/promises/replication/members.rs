@@ -167,7 +167,8 @@ async fn member_joins_and_publishes_while_the_leader_fills_every_slot() {
     let [first, second, third] = cluster.three().await;
     let client = |n: u64, engine: engine::Engine| async move {
         loop {
-            drop(engine.commit(put(&format!("busy-{n}"), "value")).await);
+            // The leader pauses between appends only for smaller writes.
+            drop(engine.commit(put(&format!("busy-{n}"), &"v".repeat(33_000))).await);
         }
     };
     let busy = [&first, &second].into_iter().flat_map(|one| (0..4).map(|_| one.engine.clone()));

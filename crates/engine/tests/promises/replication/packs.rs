@@ -219,20 +219,23 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_misses_the_keys_of_a_pack_starts_once_the_leader_has_replaced_it() {
-    let (site, _leader) = Site::filled(300, Level::NEWEST).await;
-    site.cluster.objects.delete(&site.packs().await[0].name).await.unwrap();
+async fn a_member_that_misses_a_pack_starts_once_the_leader_has_replaced_it() {
+    // The smaller store has no value files.
+    for keys in [20, 300] {
+        let (site, _leader) = Site::filled(keys, Level::NEWEST).await;
+        site.cluster.objects.delete(&site.packs().await[0].name).await.unwrap();
 
-    let member = loop {
-        match site.cluster.try_start(2).await {
-            Ok(member) => break member,
-            Err(error) => {
-                assert!(error.to_string().contains("keep the running members"), "{error}")
+        let member = loop {
+            match site.cluster.try_start(2).await {
+                Ok(member) => break member,
+                Err(error) => {
+                    assert!(error.to_string().contains("keep the running members"), "{error}")
+                }
             }
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    };
-    assert_filled(&member.engine, 0..300);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        };
+        assert_filled(&member.engine, 0..keys);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
