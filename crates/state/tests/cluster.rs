@@ -270,10 +270,10 @@ fn a_checkpoint_contains_the_level_of_the_cluster() {
     assert_eq!(loaded.digest(), state.digest());
 
     let read = |level| load(&with_block(&state, &[&before[..], &[level]].concat())).map(|_| ());
-    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(7) else {
-        panic!("{:?}", read(7))
+    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(8) else {
+        panic!("{:?}", read(8))
     };
-    assert!(error.to_string().contains("level 7"), "{error}");
+    assert!(error.to_string().contains("level 8"), "{error}");
     let mut chunks = checkpoint(&state);
     chunks[0][17] = 7;
     let sum = crc32c::crc32c_append(crc32c::crc32c(&chunks[0][..5]), &chunks[0][9..]);
