@@ -15,7 +15,7 @@ use journal::{JournalError, Objects};
 use crate::object_blocks::{BLOCK_PREFIX, ObjectBlocks, damaged, not_decrypted, write_block};
 
 /// A member that finds a pack damaged stores an empty object with this after the pack's name. The
-/// leader would otherwise go on naming the pack, which it does not read again.
+/// leader would otherwise go on naming the pack until it next reads it.
 pub const REPORTED: &str = ".damaged";
 
 /// No block of a checkpoint is longer.
