@@ -109,6 +109,14 @@ async fn the_logs_of_a_pool_read_without_a_write_until_the_standby_is_promoted()
         tokio::join!(until_witnessed(&other, 2), until_witnessed(&reader, slot + 1));
     }
 
+    let (reads, witnessed) = (pool.stats().reads, reader.stats().witnessed());
+    let mut tails = 0;
+    while reader.stats().witnessed() == witnessed {
+        assert_eq!(reader.tail().await, Ok(Slot(11)));
+        tails += 1;
+    }
+    assert!(pool.stats().reads - reads >= tails, "the pool counts reads without a write too");
+
     let witnessed = reader.stats().witnessed();
     pair.promote();
     let answer = reader.tail().await;

@@ -122,6 +122,7 @@ async fn answer_by_witnesses(
     match lane.in_time(connection, witnesses.tails(connection, &batches)).await {
         Ok(None) => return reads,
         Ok(Some(results)) => {
+            lane.counters.reads.fetch_add(reads.len() as u64, Ordering::Relaxed);
             reads.into_iter().zip(results).for_each(|(read, result)| read.answer(Ok(result)));
         }
         Err(failure) => reads.into_iter().for_each(|read| read.reject(failure.clone())),

@@ -15,7 +15,7 @@ pub struct PoolStats {
     pub appends: u64,
     /// Read barriers that have passed.
     pub barriers: u64,
-    /// The batches of reads, each of one log, that they have covered.
+    /// The batches of reads, each of one log, that a barrier or the witnesses have covered.
     pub reads: u64,
 }
 
