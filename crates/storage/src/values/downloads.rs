@@ -197,7 +197,7 @@ struct Fetcher {
 }
 
 impl Fetcher {
-    /// Tries each file that is still to come. Continues if one has failed.
+    /// Tries each file that is still to come. Continues while one is awaited.
     fn round(&mut self) -> ControlFlow<()> {
         let is_wanted = || self.owner.strong_count() > 0;
 
@@ -212,14 +212,17 @@ impl Fetcher {
             return ControlFlow::Break(());
         }
 
-        let Some(error) = failure else {
-            // A list that stays names only files that are there.
+        // A lost file stays in the list until it is healed, so that it counts after a restart too.
+        let bytes = self.downloads.awaited_bytes();
+        if bytes == 0 {
+            // If the list stays, the state needs no file of it that is missing.
             drop(Place::await_in(&self.folder, &[]));
             return ControlFlow::Break(());
-        };
-        if Instant::now() >= self.next_log {
+        }
+        if let Some(error) = failure
+            && Instant::now() >= self.next_log
+        {
             self.next_log = Instant::now() + LOG_INTERVAL;
-            let bytes = self.downloads.awaited_bytes();
             tracing::warn!(error, bytes, "cannot fetch value files; reads of their values fail");
         }
         ControlFlow::Continue(())

@@ -219,6 +219,20 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_values_of_a_lost_pack_are_still_awaited_after_a_restart() {
+    let (site, leader) = Site::filled(300, Level::NEWEST).await;
+    leader.stop().await;
+    site.damage_a_pack().await;
+
+    for _ in 0..3 {
+        let member = site.start(2).await;
+        until("the damage", || member.engine.status().damage.damaged > 0).await;
+        until("it is no full copy", || member.engine.status().values.awaited > 0).await;
+        member.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_misses_a_pack_starts_once_the_leader_has_replaced_it() {
     // The smaller store has no value files.
     for keys in [20, 300] {
