@@ -121,6 +121,18 @@ mod tests {
         assert_eq!(Compression::None.encode(&content)[1..], content);
     }
 
+    /// A host compresses the entries of all its accounts on the same threads.
+    #[test]
+    fn what_a_thread_has_compressed_does_not_shape_its_next_result() {
+        let secret: Vec<u8> =
+            (0..200_u32).flat_map(|n| crc32c::crc32c(&n.to_be_bytes()).to_be_bytes()).collect();
+        let guess = secret.repeat(2);
+        let alone = std::thread::scope(|it| it.spawn(|| Compression::Zstd.encode(&guess)).join());
+
+        assert_eq!(Compression::Zstd.encode(&secret.repeat(3))[0], ZSTD);
+        assert_eq!(Compression::Zstd.encode(&guess), alone.unwrap());
+    }
+
     #[test]
     fn the_dictionary_is_the_one_that_stored_data_needs() {
         assert_eq!((DICTIONARY.len(), crc32c::crc32c(DICTIONARY)), (1878, 3_430_464_653));
