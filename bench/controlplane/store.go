@@ -48,10 +48,10 @@ func (p *plane) startMembers(ctx context.Context, binary, target string) {
 	switch target {
 	case "etcd":
 	case "postgres":
-		database := must.Get(postgres.Start(ctx, postgres.Options{TempDir: os.TempDir(), Nodes: 3}))
-		p.store.stopJournal = func() { database.Stop() }
-		must.Do(database.Create(ctx, "bench"))
-		members.Journal = database.URLOf("bench")
+		servers := postgres.ReplicaOptions{Names: []string{"n1", "n2", "n3"}, TempDir: os.TempDir()}
+		database := must.Get(postgres.StartReplicas(ctx, servers))
+		p.store.stopJournal = database.Stop
+		members.Journal = must.Get(database.Create(ctx, "bench"))
 	case "cosmos":
 		account := must.Get(cosmos.Start(cosmos.Options{Delay: cosmosDelay}, p.dir))
 		p.store.stopJournal = func() { account.Stop() }
