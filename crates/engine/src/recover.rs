@@ -169,6 +169,15 @@ pub(crate) async fn recover_member(
             Some(error) if !is_replaced => Err(error),
             _ => attempt().await,
         };
+
+        // What has just been fetched was damaged in the backend already.
+        if is_replaced
+            && let (Some(objects), Some(folder)) = (objects, folder)
+            && let Err(OpenError::Checkpoint(fault)) = &result
+            && let Some(error) = checkpoint::reject_fetched(objects, folder, &fault.cause).await
+        {
+            return Err(error);
+        }
     }
 
     let found = result?;
@@ -413,10 +422,11 @@ async fn fetch(
     encryption: &Encryption,
     values: &ValueFolder,
 ) -> Result<bool, OpenError> {
-    if let Some(slot) = listed
-        && checkpoint::fetch_at(objects, folder, slot, encryption, values).await?
-    {
-        return Ok(true);
+    if let Some(slot) = listed {
+        match checkpoint::fetch_at(objects, folder, slot, encryption, values).await {
+            Ok(false) | Err(OpenError::Journal(JournalError::Damaged(_))) => {}
+            fetched => return fetched,
+        }
     }
 
     // A checkpoint beyond the end is of lost entries. A busy leader may also replace all those

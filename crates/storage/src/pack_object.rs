@@ -14,8 +14,8 @@ use journal::{JournalError, Objects};
 
 use crate::object_blocks::{BLOCK_PREFIX, ObjectBlocks, damaged, not_decrypted, write_block};
 
-/// A member that finds a pack damaged stores an empty object with this after the pack's name. The
-/// leader would otherwise go on naming the pack until it next reads it.
+/// A member that finds a pack or a shared checkpoint damaged stores an empty object with this after
+/// its name. The leader would otherwise rely on it until it next reads it.
 pub const REPORTED: &str = ".damaged";
 
 /// No block of a checkpoint is longer.
@@ -82,9 +82,9 @@ fn context(name: &str, offset: u64) -> String {
     format!("{name} {offset}")
 }
 
-/// Tells the leader that a pack is damaged.
-pub(crate) async fn report_damage(objects: &dyn Objects, pack: &str) -> Result<(), JournalError> {
-    match objects.put(&format!("{pack}{REPORTED}"), stream::empty().boxed()).await {
+/// Tells the leader that the object `name` is damaged.
+pub(crate) async fn report_damage(objects: &dyn Objects, name: &str) -> Result<(), JournalError> {
+    match objects.put(&format!("{name}{REPORTED}"), stream::empty().boxed()).await {
         Ok(()) | Err(JournalError::Occupied(_)) => Ok(()),
         Err(error) => Err(error),
     }

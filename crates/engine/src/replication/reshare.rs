@@ -73,7 +73,7 @@ pub(crate) async fn keep_shared_checkpoint(
     }
 }
 
-/// True if a member has found a pack damaged.
+/// True if a member has found a pack or a checkpoint damaged.
 async fn has_damage_report(objects: &dyn Objects) -> bool {
     objects.names().await.is_ok_and(|names| names.iter().any(|name| name.ends_with(REPORTED)))
 }

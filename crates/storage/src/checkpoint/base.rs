@@ -21,7 +21,7 @@ use state::{Checkpoint, Revision, Superseded};
 use super::error::SaveError;
 use super::file::{self, Room};
 use super::parallel::write_at_once;
-use super::{reader, shared};
+use super::{fetching, reader, shared};
 use crate::disk_path::DiskPath;
 use crate::error::{OpenError, REPLACE};
 use crate::values::ValueFolder;
@@ -113,13 +113,13 @@ pub async fn install(
         // A leader deletes the base once it has shared a checkpoint of the timeline, which may
         // happen at any moment. So this looks for such a checkpoint before the download, and again
         // if the download fails. Only if there is still none is the base really missing.
-        let fetch_later = || shared::fetch(objects, checkpoints, slot.., encryption, values);
+        let fetch_later = || fetching::fetch(objects, checkpoints, slot.., encryption, values);
         if fetch_later().await? {
             return Ok(());
         }
 
         let name = shared::base_name(first);
-        match shared::download(objects, &name, &folder, number(first), &Room::default()).await {
+        match fetching::download(objects, &name, &folder, number(first), &Room::default()).await {
             Ok(true) => {}
             _ if fetch_later().await? => return Ok(()),
             Ok(false) => return Err(unusable(slot, &format!("the object {name} is missing"))),

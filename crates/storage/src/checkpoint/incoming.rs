@@ -82,6 +82,14 @@ impl Incoming {
         Ok(Some(Self::Bundle(Bundle { blocks, places })))
     }
 
+    /// As [`Self::into_packs`], but also verifies the checksum of a manifest, which needs no key.
+    pub(super) async fn into_checked_packs(mut self) -> Result<BTreeSet<String>, JournalError> {
+        if let Self::Packed(manifest) = &mut self {
+            manifest.blocks.block().await?;
+        }
+        Ok(self.into_packs())
+    }
+
     /// The names of the packs that the checkpoint needs.
     pub(super) fn into_packs(self) -> BTreeSet<String> {
         match self {

@@ -14,7 +14,7 @@ use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 use super::error::SaveError;
 use super::file::{self, Installed, Room, newest, slot_of};
 use super::packing::Packing;
-use super::shared;
+use super::{fetching, shared};
 use crate::disk_path::DiskPath;
 use crate::space::Retired;
 use crate::values::Named;
@@ -70,7 +70,7 @@ impl Scope {
             Self::Shared(objects, _) | Self::Local(objects) => objects,
             Self::Packed(packing) => &packing.objects,
         };
-        futures::executor::block_on(shared::can_rebuild(journal, &**objects)).unwrap_or(false)
+        futures::executor::block_on(fetching::can_rebuild(journal, &**objects)).unwrap_or(false)
     }
 }
 

@@ -18,7 +18,8 @@
 //! files to make room. A member that restarts before its next checkpoint then fetches a shared one.
 //!
 //! In a cluster, the journal belongs to all members, so one member's file justifies no trim. There
-//! the leader first uploads the state, and trims behind that (`shared`).
+//! the leader first uploads the state, and trims behind that (`shared`). A member that needs it
+//! downloads it (`fetching`).
 //!
 //! A *full* checkpoint holds every value. An *incremental* one names value files in place of the
 //! values that are in them, and so is of use only together with those files. A store without value
@@ -33,6 +34,7 @@
 mod applied;
 pub mod base;
 mod error;
+mod fetching;
 mod file;
 mod incoming;
 mod job;
@@ -57,6 +59,7 @@ pub use applied::read as read_applied;
 use compression::Compression;
 use encryption::Encryption;
 pub use error::SaveError;
+pub use fetching::{can_rebuild, discard_local, fetch, fetch_at, reject_fetched};
 pub use file::{
     PRESERVED, REVISION_TIMES, SPARE, list, newest, recycle_unfinished, remove_before, slot_of,
 };
@@ -70,8 +73,8 @@ pub use parity::protect;
 pub use publishing::{PackStore, Publication, Publisher};
 pub use reader::{Loaded, Repair, load, read, unforeseeable_hash, verified};
 pub use shared::{
-    can_rebuild, check_none_beyond_end, discard_local, fetch, fetch_at, has_used_base,
-    remove_beyond_end, replace, slots as shared_slots, unreachable, upload,
+    check_none_beyond_end, has_used_base, remove_beyond_end, replace, slots as shared_slots,
+    unreachable, upload,
 };
 use state::{IncrementalCheckpoint, Level, Revision, State};
 use tokio::sync::oneshot;

@@ -134,7 +134,12 @@ impl PackStore for Packing {
                 Ok::<_, JournalError>(download.next().await?.map(|block| (block, download)))
             }))
         };
-        stream::once(blocks).try_flatten().err_into()
+        let warn = |error: &JournalError| {
+            if matches!(error, JournalError::Damaged(_)) {
+                tracing::warn!(pack = place.name, "replacing a damaged pack in the backend");
+            }
+        };
+        stream::once(blocks).try_flatten().inspect_err(warn).err_into()
     }
 }
 

@@ -40,10 +40,13 @@ fn slot_of_notice(name: &str) -> Option<Slot> {
     name.strip_suffix(NOTICE)?.parse().ok().map(Slot)
 }
 
-/// The slot of the checkpoint to which a pack, a report of its damage or a notice belongs; `None`
+/// The slot of the checkpoint to which a pack, a report of damage or a notice belongs; `None`
 /// for other objects.
 pub(super) fn owner(name: &str) -> Option<Slot> {
-    slot_of_pack(name.trim_end_matches(REPORTED)).or_else(|| slot_of_notice(name))
+    match name.strip_suffix(REPORTED) {
+        Some(reported) => slot_of_pack(reported).or_else(|| slot_of(Path::new(reported))),
+        None => slot_of_pack(name).or_else(|| slot_of_notice(name)),
+    }
 }
 
 /// Announces the checkpoint at `slot`. Call it before choosing the packs that it names.
@@ -55,7 +58,7 @@ pub(super) async fn announce(objects: &dyn Objects, slot: Slot) -> Result<(), Jo
 }
 
 /// The packs that the shared checkpoint at `slot` names; `None` if it is gone.
-pub(super) async fn named_by(
+async fn named_by(
     objects: &dyn Objects,
     slot: Slot,
 ) -> Result<Option<BTreeSet<String>>, JournalError> {
@@ -72,9 +75,9 @@ pub(super) async fn exist(
     stream::iter(looks).buffered(CONCURRENT_LOOKS).try_all(future::ready).await
 }
 
-/// True if a member has found `pack` damaged. `names` are those of all objects.
-pub(super) fn is_reported(pack: &str, names: &[String]) -> bool {
-    names.iter().any(|name| name.strip_suffix(REPORTED) == Some(pack))
+/// True if a member has found `object` damaged. `names` are those of all objects.
+pub(super) fn is_reported(object: &str, names: &[String]) -> bool {
+    names.iter().any(|name| name.strip_suffix(REPORTED) == Some(object))
 }
 
 /// Deletes the packs that no checkpoint from `oldest` on names, and the notices up to `own`. The

@@ -11,7 +11,7 @@ use journal::{JournalError, Objects};
 use state::Revision;
 
 use super::file::TIMELINE;
-use super::{applied, shared};
+use super::{applied, fetching};
 use crate::disk_path::DiskPath;
 use crate::entries::object_names;
 use crate::error::OpenError;
@@ -59,7 +59,7 @@ pub fn obey(folder: &DiskPath, first: Revision) -> Result<(), OpenError> {
     // The record of the last applied entry goes too. It names an entry of the lost history, for
     // which recovery would refuse the journal again.
     let remove = || {
-        shared::clear(folder, &Reserve::default())?;
+        fetching::clear(folder, &Reserve::default())?;
         applied::remove(folder)?;
         folder.sync_dir()
     };

@@ -1,5 +1,5 @@
 //! Shared checkpoints. The leader stores them beside the journal. A member downloads the newest if
-//! the journal no longer reaches back to its own.
+//! the journal no longer reaches back to its own (`fetching`).
 //!
 //! What must hold is that a member with an empty disk can always rebuild the state: some shared
 //! checkpoint reaches the journal's first slot. So the leader's order is upload, trim, delete. The
@@ -11,10 +11,9 @@
 //! From level 7 on, the leader shares packed checkpoints (`packing`). Any other is a full one.
 //!
 //! The leader does not wait for any follower before it trims. One that was away for too long finds
-//! its next slot trimmed, and comes here.
+//! its next slot trimmed, and fetches a checkpoint.
 
-use std::io::{self, Read};
-use std::ops::RangeBounds;
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,20 +24,17 @@ use encryption::{CheckpointSealer, Encryption};
 use futures::channel::mpsc;
 use futures::executor::block_on;
 use futures::{StreamExt, TryStreamExt, future, stream};
-use journal::file::{Access, Reserve};
+use journal::file::Access;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
 use super::error::SaveError;
-use super::file::{self, Room, Unfinished, cannot_save, name_of, remove_before, slot_of};
-use super::incoming::Incoming;
+use super::file::{self, Room, name_of, slot_of};
 use super::packs::{self, KEPT};
-use super::unpacking::Unpacking;
 use crate::disk_path::DiskPath;
+use crate::entries;
 use crate::error::OpenError;
 use crate::object_blocks::write_block;
-use crate::values::{Place, ValueFolder};
-use crate::{entries, space};
 
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
@@ -298,161 +294,6 @@ pub async fn unreachable(objects: &dyn Objects, first: Slot, local: Slot) -> Ope
              restore the store into an empty journal"
         ),
     })
-}
-
-/// Downloads the newest checkpoint of the slots `within` into `folder`. Returns false if there is
-/// none. The value files that it names are then awaited (`values/place.rs`). `values` has the
-/// limits of the state that it is for.
-pub async fn fetch(
-    objects: &dyn Objects,
-    folder: &DiskPath,
-    within: impl RangeBounds<Slot>,
-    encryption: &Encryption,
-    values: &ValueFolder,
-) -> Result<bool, OpenError> {
-    let newest = slots(objects).await?.into_iter().rfind(|slot| within.contains(slot));
-    let Some(newest) = newest else { return Ok(false) };
-    fetch_at(objects, folder, newest, encryption, values).await
-}
-
-/// Downloads the checkpoint at `slot` into `folder`. Returns false if it is gone.
-#[boxed]
-pub async fn fetch_at(
-    objects: &dyn Objects,
-    folder: &DiskPath,
-    slot: Slot,
-    encryption: &Encryption,
-    values: &ValueFolder,
-) -> Result<bool, OpenError> {
-    let Some(incoming) = Incoming::begin(objects, slot).await? else { return Ok(false) };
-    tracing::info!(position = %slot, "fetching a shared checkpoint");
-
-    let failed = |error| cannot_save(folder, &error);
-    let reserve = values.reserve();
-    if reserve.is_disk_full() || reserve.looks_full() {
-        // The journal no longer reaches back to these files, and the download needs their space.
-        clear(folder, reserve).map_err(failed)?;
-    }
-
-    // The size is not known, so this asks for the largest piece if the disk is full.
-    let bytes = if reserve.is_disk_full() { reserve.held_bytes() } else { 0 };
-    let room = &Room { reserve: reserve.clone(), bytes };
-    let file = || Unfinished::create(folder, slot, room).map_err(failed);
-    match incoming {
-        Incoming::Full(pieces) => save(pieces, file()?, folder).await?,
-        Incoming::Bundle(bundle) => {
-            let file = file()?;
-            save(bundle.unpack(folder).await?, file, folder).await?;
-        }
-        Incoming::Packed(manifest) => {
-            let unpacking = Unpacking { objects, slot, folder, room, encryption, values };
-            if !unpacking.save(&manifest.read(encryption).await?).await? {
-                return Ok(false);
-            }
-        }
-    }
-
-    // Unless the disk is full, the member's own checkpoints stay until the download is durable.
-    remove_before(folder, slot, reserve).map_err(failed)?;
-    Ok(true)
-}
-
-/// Downloads the object `name` as the checkpoint of `slot`. Returns false if there is no such
-/// object.
-pub(super) async fn download(
-    objects: &dyn Objects,
-    name: &str,
-    folder: &DiskPath,
-    slot: Slot,
-    room: &Room,
-) -> Result<bool, OpenError> {
-    let Some(pieces) = objects.get(name).await? else { return Ok(false) };
-    let file =
-        Unfinished::create(folder, slot, room).map_err(|error| cannot_save(folder, &error))?;
-    save(pieces, file, folder).await.map(|()| true)
-}
-
-/// Stores a download like a checkpoint that was written here: it gets its name only when it is
-/// whole and synced. Its blocks are verified when it is loaded.
-async fn save(
-    mut pieces: Pieces,
-    mut file: Unfinished,
-    folder: &DiskPath,
-) -> Result<(), OpenError> {
-    let failed = |error| cannot_save(folder, &error);
-    while let Some(piece) = pieces.next().await {
-        file.copy(&piece?).map_err(failed)?;
-    }
-    file.install().map(drop).map_err(failed)
-}
-
-/// Removes a member's checkpoints and value files, so that it recovers from the shared ones.
-/// Returns false and keeps them if the journal and the shared checkpoints cannot rebuild the state.
-#[boxed]
-pub async fn discard_local(
-    folder: &DiskPath,
-    journal: &dyn Journal,
-    objects: &dyn Objects,
-) -> Result<bool, OpenError> {
-    if !can_rebuild(journal, objects).await? {
-        return Ok(false);
-    }
-
-    let failed = |error| OpenError::Io(format!("cannot clear {}: {error}", folder.display()));
-    clear(folder, &Reserve::default()).map_err(failed)?;
-    Ok(true)
-}
-
-/// Removes the checkpoints, and then the value files that they name. In the other order, an
-/// interruption would leave a checkpoint that cannot be loaded.
-///
-/// The folder is not synced in between, so a power loss can still leave one. That loses nothing:
-/// these files are removed because the cluster has the state, and the next start fetches it.
-pub(super) fn clear(folder: &DiskPath, reserve: &Reserve) -> io::Result<()> {
-    let listing = file::list(folder)?;
-    listing
-        .checkpoints
-        .iter()
-        .chain(&listing.values)
-        .try_for_each(|path| space::remove(reserve, path))?;
-    Place::await_in(folder, &[])
-}
-
-/// True if the journal and the objects beside it hold the whole state, with nothing else.
-///
-/// # Errors
-/// If the backend does not answer, or the newest checkpoint is damaged.
-#[boxed]
-pub async fn can_rebuild(
-    journal: &dyn Journal,
-    objects: &dyn Objects,
-) -> Result<bool, JournalError> {
-    // A listing may lag behind a deletion, so the object itself is asked for.
-    let newest = slots(objects).await?.pop();
-    if let Some(newest) = newest
-        && !is_whole(objects, newest).await?
-    {
-        return Ok(false);
-    }
-
-    match journal.read(newest.unwrap_or_default().next(), 1).await {
-        Err(JournalError::Trimmed { .. }) => Ok(false),
-        read => read.map(|_| true),
-    }
-}
-
-/// True if the checkpoint at `slot` and its packs can be opened, and none is known to be damaged.
-async fn is_whole(objects: &dyn Objects, slot: Slot) -> Result<bool, JournalError> {
-    if !objects.holds(&name_of(slot)).await? {
-        return Ok(false);
-    }
-    let Some(named) = packs::named_by(objects, slot).await? else { return Ok(false) };
-    if named.is_empty() {
-        return Ok(true);
-    }
-    let names = objects.names().await?;
-    let is_reported = named.iter().any(|pack| packs::is_reported(pack, &names));
-    Ok(!is_reported && packs::exist(objects, named).await?)
 }
 
 /// The slots of the shared checkpoints, oldest first.

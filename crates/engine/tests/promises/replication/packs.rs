@@ -119,13 +119,37 @@ impl Site {
     }
 
     async fn damage_a_pack(&self) {
+        self.edit(&self.packs().await[0].name, |bytes| bytes[100] ^= 1).await;
+    }
+
+    /// The names of the shared checkpoints, oldest first.
+    async fn checkpoints(&self) -> Vec<String> {
+        let mut names = self.cluster.objects.names().await.unwrap();
+        names.retain(|name| name.ends_with(".checkpoint"));
+        names.sort();
+        names
+    }
+
+    async fn edit(&self, name: &str, change: impl FnOnce(&mut [u8])) {
         let objects = &self.cluster.objects;
-        let name = self.packs().await.remove(0).name;
-        let pieces = objects.get(&name).await.unwrap().unwrap();
+        let pieces = objects.get(name).await.unwrap().unwrap();
         let mut bytes = pieces.try_collect::<Vec<_>>().await.unwrap().concat();
-        bytes[100] ^= 1;
-        objects.delete(&name).await.unwrap();
-        objects.put(&name, futures::stream::iter([Ok(bytes.into())]).boxed()).await.unwrap();
+        change(&mut bytes);
+        objects.delete(name).await.unwrap();
+        objects.put(name, futures::stream::iter([Ok(bytes.into())]).boxed()).await.unwrap();
+    }
+
+    /// Starts the second member again and again, as a supervisor would.
+    async fn start_once_replaced(&self) -> TestMember {
+        loop {
+            match self.cluster.try_start(2).await {
+                Ok(member) => return member,
+                Err(error) => {
+                    assert!(error.to_string().contains("keep the running members"), "{error}")
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 
     /// Starts the second member while it cannot read the packs.
@@ -239,17 +263,37 @@ async fn a_member_that_misses_a_pack_starts_once_the_leader_has_replaced_it() {
         let (site, _leader) = Site::filled(keys, Level::NEWEST).await;
         site.cluster.objects.delete(&site.packs().await[0].name).await.unwrap();
 
-        let member = loop {
-            match site.cluster.try_start(2).await {
-                Ok(member) => break member,
-                Err(error) => {
-                    assert!(error.to_string().contains("keep the running members"), "{error}")
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        };
+        let member = site.start_once_replaced().await;
         assert_filled(&member.engine, 0..keys);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_leader_replaces_checkpoints_that_a_member_finds_damaged() {
+    let in_the_list: fn(&mut [u8]) = |bytes| bytes[30] ^= 1;
+    let in_the_middle: fn(&mut [u8]) = |bytes| bytes[bytes.len() / 2] ^= 1;
+    let at_the_end: fn(&mut [u8]) = |bytes| bytes[bytes.len() - 1] ^= 1;
+    // The lower level shares full checkpoints.
+    for (level, damage) in
+        [(Level::NEWEST, in_the_list), (Level::NEWEST, at_the_end), (Level(4), in_the_middle)]
+    {
+        let (site, _leader) = Site::filled(20, level).await;
+        for name in site.checkpoints().await {
+            site.edit(&name, damage).await;
+        }
+        assert_filled(&site.start_once_replaced().await.engine, 0..20);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_checkpoint_before_a_damaged_one_does_without_any_other_member() {
+    let (site, leader) = Site::filled(20, Level::NEWEST).await;
+    leader.stop().await;
+    let newest = site.checkpoints().await.pop().unwrap();
+    site.edit(&newest, |bytes| bytes[bytes.len() - 1] ^= 1).await;
+
+    let member = site.start(2).await;
+    assert_filled(&member.engine, 0..20);
 }
 
 #[tokio::test(flavor = "multi_thread")]
