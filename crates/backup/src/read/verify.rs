@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use storage::values::ValueFolder;
 
 use super::replay::{Goal, OnRead, Progress, Replay};
-use crate::catalog::{Catalog, Timeline};
+use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Contents;
 use crate::error::Error;
 use crate::name::{Content, Name};
@@ -22,8 +22,7 @@ pub struct Report {
     pub catalog: Catalog,
     /// The objects that are there but damaged. The operator should move them away.
     pub damaged: BTreeSet<String>,
-    /// Why the latest state cannot be restored for want of an object, if so. A leader mends that
-    /// with a checkpoint.
+    /// Why the latest state cannot be restored, if so. A leader mends that with a checkpoint.
     pub lacking: Option<String>,
     /// The past that cannot be restored because objects are missing. Nothing brings it back, and it
     /// expires in time.
@@ -97,6 +96,10 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let remaining: BTreeSet<Name> = later.names().collect();
     damage.0.retain(|object| remaining.contains(&object.name));
 
+    // A listing is not atomic, so only what both of them lack is really missing.
+    let lacking = lacking(&catalog).and(lacking(&later));
+    let lacking = lacking.or_else(|| cut_off(&catalog, &damage).and(cut_off(&later, &damage)));
+
     // A pack that a checkpoint shares with earlier ones is missing like any other part.
     let lacks_pack = |object: &Unusable| {
         matches!(
@@ -106,12 +109,6 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     };
     let (incomplete, damaged): (Vec<_>, Vec<_>) = damage.0.into_iter().partition(lacks_pack);
     let damaged = damaged.iter().map(|object| object.error.to_string()).collect();
-    let newest = later.timeline(later.last_id()).map(|it| it.newest_checkpoint().name());
-    let newest = incomplete.iter().find(|object| Some(object.name) == newest);
-
-    // A listing is not atomic, so only what both of them lack is really missing.
-    let lacking = lacking(&catalog).and(lacking(&later));
-    let lacking = lacking.or_else(|| newest.map(|object| lacks_a_part(object.name)));
     let mut holes = &holes(&catalog) & &holes(&later);
     holes.extend(incomplete.iter().map(|object| lacks_a_part(object.name)));
     holes.retain(|hole| Some(hole) != lacking.as_ref());
@@ -167,6 +164,20 @@ fn lacking(catalog: &Catalog) -> Option<String> {
     };
     let chain = timeline.chain(timeline.newest_checkpoint().end.link.slot, timeline.head().link);
     chain.err().map(|gap| gap.to_string())
+}
+
+/// Says so if `damage` is on every way from a checkpoint to the end of the newest timeline.
+fn cut_off(catalog: &Catalog, damage: &Damage) -> Option<String> {
+    let timeline = catalog.timeline(catalog.last_id())?;
+    let is_usable = |name| damage.0.iter().all(|object| object.name != name);
+    let leads_to_end = |checkpoint: &Checkpoint| {
+        let steps = timeline.chain(checkpoint.end.link.slot, timeline.end().link);
+        is_usable(checkpoint.name())
+            && steps.is_ok_and(|steps| steps.iter().all(|step| is_usable(step.segment.name())))
+    };
+    let is_cut_off = !timeline.checkpoints().iter().rev().any(leads_to_end);
+    is_cut_off
+        .then(|| format!("no intact checkpoint leads to the end of timeline {}", timeline.id()))
 }
 
 fn lacks_a_part(checkpoint: Name) -> String {

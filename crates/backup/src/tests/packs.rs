@@ -84,13 +84,41 @@ fn a_shared_pack_that_is_lost_is_reported_and_written_again() {
         next_checkpoint(&world, &member).await;
         world.archive.delete(&world.names("pack-1").await[0]).await.unwrap();
         let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
-        assert!(report.lacking.unwrap().ends_with("lacks a part") && report.damaged.is_empty());
+        assert!(report.damaged.is_empty() && !report.holes.is_empty());
 
         pass(400).await;
         let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
         assert_eq!(report.lacking, None);
         assert!(world.select(Default::default()).await.unwrap().skipped.is_empty());
     });
+}
+
+#[test]
+fn verify_says_that_the_latest_state_is_lost_exactly_if_a_restore_fails() {
+    for is_deleted in [false, true] {
+        for is_older_one_whole in [false, true] {
+            simulate(async |mut world| {
+                let member = filled(&mut world).await;
+                next_checkpoint(&world, &member).await;
+                drop(member);
+                // The first checkpoint is of the empty store, and has no pack.
+                if !is_older_one_whole {
+                    world.archive.delete(&world.names("checkpoint").await[0]).await.unwrap();
+                }
+                for pack in world.names("pack-0").await {
+                    if is_deleted {
+                        world.archive.delete(&pack).await.unwrap();
+                    } else {
+                        world.edit(&pack, |bytes| bytes[99] ^= 1).await;
+                    }
+                }
+
+                let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+                assert_eq!(world.restore(Target::Latest).await.is_ok(), is_older_one_whole);
+                assert_eq!(report.lacking.is_none(), is_older_one_whole, "{report:?}");
+            });
+        }
+    }
 }
 
 #[test]

@@ -221,7 +221,15 @@ impl PackStore for Upload<'_> {
         stream::once(async {
             let name =
                 Name::parse(&place.name).ok_or_else(|| Error::Missing(place.name.clone()))?;
-            self.context.binding.store.read(name).await
+            self.context.binding.store.read(name).await.inspect_err(|error| {
+                if matches!(error, Error::Damaged(_)) {
+                    tracing::warn!(
+                        %error,
+                        "uploading a pack again; the earlier checkpoints that name it are lost, \
+                         and `meridian backup verify` shows what can still be restored"
+                    );
+                }
+            })
         })
     }
 }

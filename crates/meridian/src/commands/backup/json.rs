@@ -61,7 +61,7 @@ pub(super) struct Verification {
     listing: Listing,
     /// The objects that are there but damaged.
     damaged: BTreeSet<String>,
-    /// Why the latest state cannot be restored for want of an object, or null.
+    /// Why the latest state cannot be restored, or null.
     lacking: Option<String>,
     /// The parts of the past that cannot be restored.
     warnings: BTreeSet<String>,

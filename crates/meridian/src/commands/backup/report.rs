@@ -72,12 +72,15 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
     for problem in report.damaged.iter().chain(&report.lacking) {
         problems += &format!("\n  {problem}");
     }
+    if report.lacking.is_some() {
+        problems += "\nThe latest state cannot be restored.";
+    }
     if !report.damaged.is_empty() {
         problems += "\nMove damaged objects out of the archive: the leader then writes a new \
                      checkpoint if the latest state depends on them.";
     } else if report.lacking.is_some() {
-        problems += "\nThe latest state cannot be restored. A running leader writes a new \
-                     checkpoint within five minutes, and one that starts does so at once.";
+        problems += " A running leader writes a new checkpoint within five minutes, and one that \
+                     starts does so at once.";
     }
 
     let holes: String = report.holes.iter().map(|hole| format!("\nwarning: {hole}")).collect();
