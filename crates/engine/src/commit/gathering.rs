@@ -1,8 +1,8 @@
 //! Decides when the leader of a shared journal lets writes gather before it appends them. No I/O.
 //!
-//! An append costs the database and all members about as much as ten writes do. The nodes of a
-//! Kubernetes cluster write at their own pace, a few in each millisecond, so without a pause nearly
-//! each write would have an append to itself.
+//! An append costs the database and all members far more than a further write in it does. The nodes
+//! of a Kubernetes cluster write at their own pace, a few in each millisecond, so without a pause
+//! nearly each write would have an append to itself.
 //!
 //! A pause is worth its latency only if more writes keep coming. Clients that each wait for their
 //! response have soon sent all that they will, and are merely slowed down. So a pause begins only
