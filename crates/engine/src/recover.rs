@@ -121,6 +121,7 @@ pub(crate) async fn recover_member(
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
 
+    let is_new = objects.and(folder).is_some_and(|it| matches!(checkpoint::newest(it), Ok(None)));
     let listing = OptionFuture::from(objects.map(object_names));
     let (listed, mut result) = match folder.filter(|folder| has_files(folder)) {
         Some(folder) => {
@@ -171,7 +172,7 @@ pub(crate) async fn recover_member(
         };
 
         // What has just been fetched was damaged in the backend already.
-        if is_replaced
+        if (is_new || is_replaced)
             && let (Some(objects), Some(folder)) = (objects, folder)
             && let Err(OpenError::Checkpoint(fault)) = &result
             && let Some(error) = checkpoint::reject_fetched(objects, folder, &fault.cause).await
