@@ -214,11 +214,11 @@ fn a_host_that_freezes_before_its_commit_loses_its_logs() {
     let frozen = runtime().block_on(journals(&frozen_pool, &logs[..1])).remove(0);
     let taking_over = runtime().block_on(journals(&open(&address), &logs));
 
-    // The append must find a connection, so that it is the request which stops short.
     assert!(runtime().block_on(wins(&frozen, 1, 1)));
     let slot = 2;
-    proxy.set(Mode::CommitsHeld);
-    let stalled = frozen.append(Slot(slot), Nonce(1 << 100), Bytes::new());
+    let body = "the frozen host's entry";
+    proxy.set(Mode::CommitHeld(body));
+    let stalled = frozen.append(Slot(slot), Nonce(1 << 100), Bytes::from(body));
     let holders = "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'WITH given%' \
                    AND backend_xid IS NOT NULL AND wait_event = 'ClientRead'";
     until("the append holds its log", || count(holders) == 1);

@@ -8,6 +8,9 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
+/// The message that ends a request, and on which the server commits.
+const SYNC: &[u8] = b"S\0\0\0\x04";
+
 /// The behaviour of the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(dead_code, reason = "no test program uses all")]
@@ -18,9 +21,9 @@ pub(crate) enum Mode {
     ResponsesLost,
     /// Holds back requests on existing connections until the proxy is opened again.
     RequestsHeld,
-    /// Holds back the last five bytes of a request until the proxy is opened again. They are the
-    /// message `Sync`, on which the server commits.
-    CommitsHeld,
+    /// Holds back the [`SYNC`] of a request that contains this text, until the proxy is opened
+    /// again. Logins and other statements pass, so it does not matter what goes before it.
+    CommitHeld(&'static str),
     /// Holds back the requests of all connections, also of new ones, and closes none.
     Silent,
     /// Sends a query so many times before the first statement of each new connection, whose client
@@ -83,18 +86,25 @@ async fn questions(
             return;
         }
 
-        let held = if *mode.borrow() == Mode::CommitsHeld { count.min(5) } else { 0 };
-        let (now, later) = bytes[..count].split_at(count - held);
+        let held = held_commit(*mode.borrow(), &bytes[..count]);
+        let (now, later) = bytes[..count].split_at(held.unwrap_or(count));
         if to.write_all(now).await.is_err() {
             return;
         }
-        if held > 0 && mode.wait_for(|mode| *mode == Mode::Open).await.is_err() {
+        if held.is_some() && mode.wait_for(|mode| *mode == Mode::Open).await.is_err() {
             return;
         }
         if to.write_all(later).await.is_err() {
             return;
         }
     }
+}
+
+/// The position from which [`Mode::CommitHeld`] holds these bytes back.
+fn held_commit(mode: Mode, bytes: &[u8]) -> Option<usize> {
+    let Mode::CommitHeld(text) = mode else { return None };
+    let find = |part, from| (from..bytes.len()).find(|&at| bytes[at..].starts_with(part));
+    find(SYNC, find(text.as_bytes(), 0)?)
 }
 
 /// The `Query` messages of [`Mode::Leftovers`].
