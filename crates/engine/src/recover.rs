@@ -121,7 +121,7 @@ pub(crate) async fn recover_member(
     let attempt = || recover(journal, folder, objects, options.level, &options.encryption, &values);
     copies.inspect(|copies| copies.clear_scratch());
 
-    let is_new = objects.and(folder).is_some_and(|it| matches!(checkpoint::newest(it), Ok(None)));
+    let own_checkpoint = objects.and(folder).and_then(|folder| checkpoint::newest(folder).ok());
     let listing = OptionFuture::from(objects.map(object_names));
     let (listed, mut result) = match folder.filter(|folder| has_files(folder)) {
         Some(folder) => {
@@ -172,9 +172,10 @@ pub(crate) async fn recover_member(
         };
 
         // What has just been fetched was damaged in the backend already.
-        if (is_new || is_replaced)
-            && let (Some(objects), Some(folder)) = (objects, folder)
+        if let (Some(objects), Some(folder)) = (objects, folder)
             && let Err(OpenError::Checkpoint(fault)) = &result
+            && let (Some(own), Ok(newest)) = (own_checkpoint, checkpoint::newest(folder))
+            && (is_replaced || newest.as_deref() != own.as_deref())
             && let Some(error) = checkpoint::reject_fetched(objects, folder, &fault.cause).await
         {
             return Err(error);

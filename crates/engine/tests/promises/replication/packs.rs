@@ -286,6 +286,23 @@ async fn an_idle_leader_replaces_checkpoints_that_a_member_finds_damaged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_with_old_files_blames_the_backend_for_damage_that_is_reported_already() {
+    let (site, leader) = Site::filled(20, Level(4)).await;
+    site.start(2).await.stop().await;
+    fill(&leader.engine, 20..40).await;
+    site.share(&leader).await;
+    leader.stop().await;
+    for name in site.checkpoints().await {
+        site.edit(&name, |bytes| bytes[bytes.len() / 2] ^= 1).await;
+        let report = format!("{name}.damaged");
+        site.cluster.objects.put(&report, futures::stream::empty().boxed()).await.unwrap();
+    }
+
+    let error = site.cluster.try_start(2).await.err().expect("a refusal").to_string();
+    assert!(error.contains("keep the running members"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_checkpoint_before_a_damaged_one_does_without_any_other_member() {
     let (site, leader) = Site::filled(20, Level::NEWEST).await;
     leader.stop().await;
