@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A backlog of this size waits no longer, because its append adds little to its cost. A flood
-/// thus keeps the database and the members busy at the same time.
-pub(super) const ENOUGH_BYTES: usize = 32 << 10;
+/// The backlog that ends the shortest pause; see [`Gathering::enough_bytes`].
+const ENOUGH_BYTES: usize = 32 << 10;
+/// The most that one append adds to the backend's time, so that a stall does not make it slow.
+const MAX_RISE: Duration = Duration::from_micros(100);
 
 /// A pause begins when an append is sent, and lasts as long as so many appends, within these
 /// bounds. A slow backend is also one that charges for each request.
@@ -47,7 +48,7 @@ enum Phase {
 #[derive(Debug, Default)]
 pub(crate) struct Gathering {
     phase: Phase,
-    /// The time that the last append has taken.
+    /// The time that the backend takes for an append, judged by the quickest of the recent ones.
     append_time: Duration,
     /// No pause begins before this time.
     next_try: Option<Instant>,
@@ -64,6 +65,13 @@ impl Gathering {
         }
     }
 
+    /// A backlog of this size waits no longer, because its append adds little to its cost. A flood
+    /// thus keeps the database and the members busy at the same time. An append to a slow backend
+    /// costs more, so the size grows with the pause.
+    pub(super) fn enough_bytes(&self) -> usize {
+        ENOUGH_BYTES * self.pause().as_millis() as usize / MIN_PAUSE.as_millis() as usize
+    }
+
     /// Notes an append with so many requests of clients.
     pub(crate) fn appended(&mut self, now: Instant, requests: u64) {
         let may_pause = requests > 1 && self.next_try.is_none_or(|next| now >= next);
@@ -72,8 +80,8 @@ impl Gathering {
     }
 
     /// Notes the time that an append has taken.
-    pub(crate) const fn committed(&mut self, append_time: Duration) {
-        self.append_time = append_time;
+    pub(crate) fn committed(&mut self, append_time: Duration) {
+        self.append_time = append_time.min(self.append_time + MAX_RISE);
     }
 
     /// Goes on from the deadline, at which so many commands are `waiting`.
@@ -146,13 +154,26 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_backend_gets_longer_pauses_up_to_a_limit() {
-        for (append, first_part) in [(1, 9), (8, 18), (500, 27)] {
+    fn a_slow_backend_gets_longer_pauses_and_larger_entries_up_to_a_limit() {
+        for (append, first_part, kibibytes) in [(1, 9, 32), (8, 18, 64), (500, 27, 96)] {
             let now = Instant::now();
             let mut gathering = Gathering::default();
-            gathering.committed(MILLISECOND * append);
+            for _ in 0..200 {
+                gathering.committed(MILLISECOND * append);
+            }
+
             gathering.appended(now, 2);
             assert_eq!(gathering.deadline(), Some(now + MILLISECOND * first_part));
+            assert_eq!(gathering.enough_bytes(), kibibytes << 10);
+        }
+    }
+
+    #[test]
+    fn a_stall_of_a_quick_backend_does_not_lengthen_the_pause() {
+        let mut gathering = Gathering::default();
+        for append in [1, 1, 500, 40].repeat(100) {
+            gathering.committed(MILLISECOND * append);
+            assert_eq!(gathering.pause(), MIN_PAUSE);
         }
     }
 

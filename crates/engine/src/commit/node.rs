@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::applier::{Applier, EntryTimes};
 use super::backlog::{Backlog, Batch};
 use super::deletions::KeptDeletions;
-use super::gathering::{ENOUGH_BYTES, Gathering};
+use super::gathering::Gathering;
 use super::inbox::{Load, Query};
 use super::outages::{JournalAnswers, Outages};
 use super::pipeline::{InFlight, Pipeline};
@@ -136,7 +136,7 @@ impl Node {
 
     /// True while the backlog waits for more commands, although it could be appended.
     pub(crate) fn gathers(&self) -> bool {
-        self.gathering.deadline().is_some() && self.backlog.bytes() < ENOUGH_BYTES
+        self.gathering.deadline().is_some() && self.backlog.bytes() < self.gathering.enough_bytes()
     }
 
     /// Ends the present step of the gathering, whose deadline has come.
@@ -152,7 +152,7 @@ impl Node {
             return 0;
         }
         let for_second = if self.pipeline.is_empty() { 0 } else { self.shared.options.eager_bytes };
-        let for_gathering = if self.gathers() { ENOUGH_BYTES } else { 0 };
+        let for_gathering = if self.gathers() { self.gathering.enough_bytes() } else { 0 };
         for_second.max(for_gathering).saturating_sub(self.backlog.bytes())
     }
 
