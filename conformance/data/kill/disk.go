@@ -66,10 +66,11 @@ func Disk(ctx context.Context) error {
 	}
 	fmt.Println("nothing was lost, changed or invented")
 	// Finally, a server that does not sync loses acknowledged writes with the power, which the check must detect.
-	if err := failAll(ctx, common, "ext4", diskFaults[len(diskFaults)-1:], 4, "--unsafe-no-fsync"); err == nil {
+	loss := failAll(ctx, common, "ext4", diskFaults[len(diskFaults)-1:], 4, "--unsafe-no-fsync")
+	if loss == nil {
 		return errors.New("a loss of power is not seen with --unsafe-no-fsync")
 	}
-	fmt.Println("a server with --unsafe-no-fsync loses writes, which is seen")
+	fmt.Printf("a server with --unsafe-no-fsync fails, as it must: %.300v\n", loss)
 	return nil
 }
 
@@ -254,6 +255,7 @@ func (d *disk) readOnly() {
 
 // cutOff simulates a lost device: all I/O fails.
 func (d *disk) cutOff() {
+	d.load.Unreadable.Store(true)
 	d.volume.cutOff()
 	d.endsAndComesBack("Input/output error", "Input/output error")
 }
@@ -268,6 +270,7 @@ func (d *disk) endsAndComesBack(why, checked string) {
 	}
 	d.checkSays(checked)
 	d.volume.repair()
+	d.load.Unreadable.Store(false)
 	d.checkSays("no damage")
 	must.Do(d.member.Restart())
 	d.writesAgain()

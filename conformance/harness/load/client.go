@@ -40,9 +40,11 @@ type Load struct {
 	*Record
 	session *Session
 	// From is the revision at which the episode began.
-	From   int64
-	values string
-	conns  []*grpc.ClientConn
+	From int64
+	// Unreadable is set while a member's disk fails every read. Requests that need a value from there may then say so.
+	Unreadable atomic.Bool
+	values     string
+	conns      []*grpc.ClientConn
 	// clients end first; watchers go on until they have seen all.
 	clients, watchers         sync.WaitGroup
 	stopClients, stopWatchers context.CancelFunc
@@ -169,8 +171,15 @@ func (c *client) undecided(ctx context.Context, err error) {
 	case codes.Unavailable, codes.Unknown, codes.DeadlineExceeded, codes.Canceled, codes.ResourceExhausted:
 		process.Pause(ctx, retryPause)
 	default:
-		c.fault("an answer that nothing explains, through %s: %v", c.through, err)
+		if !c.Unreadable.Load() || !isUnreadableValue(err) {
+			c.fault("an answer that nothing explains, through %s: %v", c.through, err)
+		}
 	}
+}
+
+// isUnreadableValue is true of the errors that a value which cannot be read causes. A response that has begun is broken off.
+func isUnreadableValue(err error) bool {
+	return status.Code(err) == codes.DataLoss || strings.Contains(err.Error(), "unexpected EOF")
 }
 
 func (c *client) operation(k kind, key string) *operation {
@@ -389,7 +398,9 @@ func (c *client) watchFrom(ctx context.Context, from int64) error {
 			return err
 		}
 		if reply.Canceled {
-			c.fault("the watch from %d through %s was canceled: %v", from, c.through, reply)
+			if !c.Unreadable.Load() || reply.CompactRevision != 0 {
+				c.fault("the watch from %d through %s was canceled: %v", from, c.through, reply)
+			}
 			process.Pause(ctx, 100*time.Millisecond)
 			return nil
 		}
