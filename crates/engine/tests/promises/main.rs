@@ -20,6 +20,7 @@ mod space;
 mod support;
 mod unknown;
 mod values;
+mod warnings;
 
 #[path = "../../../journal/tests/crash/disk.rs"]
 #[allow(dead_code, reason = "shared with the tests of the journal")]

@@ -89,11 +89,21 @@ impl Packing {
             }
             _ => Vec::new(),
         };
-        packs.retain(|pack| !packs::is_reported(&pack.place.name, &names));
+        for pack in packs.extract_if(.., |pack| packs::is_reported(&pack.place.name, &names)) {
+            warn_of_damage(&pack.place);
+        }
+
         let wanted = packs.iter().map(|pack| pack.place.name.clone()).collect();
-        let all_exist = packs::exist(&*self.objects, wanted).await.unwrap_or(false);
-        Ok(if all_exist { packs } else { Vec::new() })
+        let all_exist = packs::exist(&*self.objects, wanted).await;
+        if all_exist == Ok(false) {
+            tracing::warn!(position = %newest, "replacing a shared checkpoint that lacks a pack");
+        }
+        Ok(if all_exist == Ok(true) { packs } else { Vec::new() })
     }
+}
+
+fn warn_of_damage(place: &PackPlace) {
+    tracing::warn!(pack = place.name, "replacing a damaged pack in the backend");
 }
 
 impl PackStore for Packing {
@@ -136,7 +146,7 @@ impl PackStore for Packing {
         };
         let warn = |error: &JournalError| {
             if matches!(error, JournalError::Damaged(_)) {
-                tracing::warn!(pack = place.name, "replacing a damaged pack in the backend");
+                warn_of_damage(place);
             }
         };
         stream::once(blocks).try_flatten().inspect_err(warn).err_into()

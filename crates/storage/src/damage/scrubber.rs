@@ -209,8 +209,10 @@ impl Scrubber {
             tracing::warn!(
                 values = self.found.len(),
                 error,
-                remedy = "make the copy reachable and leave room for it; if a single server has \
-                          no copy, stop it and run `meridian salvage DATA-DIR --yes`",
+                remedy = "make the copy reachable and leave room for it; if a pack in the backend \
+                          is damaged, keep all members running until the leader has replaced it; \
+                          if a single server has no copy, stop it and run `meridian salvage \
+                          DATA-DIR --yes`",
                 "cannot fetch a good copy of damaged values"
             );
         }

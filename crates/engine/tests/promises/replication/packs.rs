@@ -20,6 +20,7 @@ use crate::support::{get, memory, put, until};
 use crate::values::{
     assert_filled, checkpoint, compact, damage_first_value, fill, small_memory, value_files,
 };
+use crate::warnings::Warnings;
 
 /// One member's way to the objects.
 #[derive(Default)]
@@ -231,7 +232,9 @@ async fn values_whose_pack_is_deleted_before_they_arrive_are_healed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
+    let warnings = Warnings::record();
     let (site, _leader) = Site::filled(300, Level::NEWEST).await;
+    let pack = site.packs().await.remove(0).name;
     site.damage_a_pack().await;
 
     let member = site.start(2).await;
@@ -240,6 +243,7 @@ async fn a_pack_that_a_member_finds_damaged_is_uploaded_again() {
     until("it is healed", || member.engine.status().damage.damaged == 0).await;
     until("it is a full copy", || member.engine.status().values.awaited == 0).await;
     assert_filled(&member.engine, 0..300);
+    assert!(warnings.include(&["replacing a damaged pack", &pack]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -258,13 +262,21 @@ async fn the_values_of_a_lost_pack_are_still_awaited_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_misses_a_pack_starts_once_the_leader_has_replaced_it() {
+    let warnings = Warnings::record();
     // The smaller store has no value files.
     for keys in [20, 300] {
         let (site, _leader) = Site::filled(keys, Level::NEWEST).await;
-        site.cluster.objects.delete(&site.packs().await[0].name).await.unwrap();
+        let packs = site.packs().await;
+        for pack in &packs {
+            site.cluster.objects.delete(&pack.name).await.unwrap();
+        }
 
         let member = site.start_once_replaced().await;
         assert_filled(&member.engine, 0..keys);
+
+        // The leader names a pack that the member has reported.
+        let is_named = packs.iter().any(|pack| warnings.include(&["replacing", &pack.name]));
+        assert!(is_named || warnings.include(&["lacks a pack"]));
     }
 }
 
