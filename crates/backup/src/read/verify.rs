@@ -25,7 +25,7 @@ pub struct Report {
     /// Why the latest state cannot be restored, if so. A leader mends that with a checkpoint.
     pub lacking: Option<String>,
     /// The past that cannot be restored because objects are missing. Nothing brings it back, and it
-    /// expires in time.
+    /// expires in time. So does damage that no restore meets, which is listed here too.
     pub holes: BTreeSet<String>,
 }
 
@@ -86,7 +86,13 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let unread = Vec::from_iter(unread);
     let wanted = unread.iter().map(|&name| Wanted { name, bytes: catalog.size(&name) }).collect();
     let mut rest = stream::iter(unread).zip(store.read_all(wanted));
+    let mut harmless = Vec::new();
     while let Some((name, payload)) = rest.next().await {
+        // An operator who moved this empty object away would lose a sound checkpoint.
+        if let (Content::Checkpoint { .. }, Err(Error::Damaged(why))) = (name.content, &payload) {
+            harmless.push(format!("{why}; leave it in place, because only its name counts"));
+            continue;
+        }
         done += damage.check(name, payload)?.map_or(0, |_| catalog.size(&name));
         progress(done, total);
     }
@@ -111,6 +117,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     let damaged = damaged.iter().map(|object| object.error.to_string()).collect();
     let mut holes = &holes(&catalog) & &holes(&later);
     holes.extend(incomplete.iter().map(|object| lacks_a_part(object.name)));
+    holes.extend(harmless);
     holes.retain(|hole| Some(hole) != lacking.as_ref());
     Ok(Report { catalog, damaged, lacking, holes })
 }

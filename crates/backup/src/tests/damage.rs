@@ -18,6 +18,9 @@ fn every_flipped_byte_is_found() {
                 assert!(world.problems().await.contains(&object.name));
                 let refused = matches!(world.restore(Target::Latest).await, Err(Error::Damaged(_)));
                 assert_eq!(refused, !object.name.contains("checkpoint"), "{} at {at}", object.name);
+                let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+                assert_eq!(refused, report.lacking.is_some(), "{}", object.name);
+                assert_eq!(refused, !report.damaged.is_empty(), "{}", object.name);
                 world.edit(&object.name, |bytes| bytes[at] ^= 1).await;
             }
         }
