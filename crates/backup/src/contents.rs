@@ -25,6 +25,18 @@ pub(crate) fn may_name(user: Point, owner: Point) -> bool {
     user.timeline == owner.timeline && age.is_some_and(|age| age < MAX_PACK_AGE)
 }
 
+/// Reads and checks every object that `checkpoint` needs, one at a time.
+pub(crate) async fn check(store: &Store, checkpoint: &Checkpoint) -> Result<(), Error> {
+    let others: Vec<Name> = match Contents::read(store, checkpoint).await? {
+        Contents::Full { .. } => checkpoint.part_names().skip(1).collect(),
+        Contents::Packed(manifest) => manifest.objects.iter().map(|object| object.name).collect(),
+    };
+    for name in others {
+        store.read(name).await?;
+    }
+    Ok(())
+}
+
 /// The form of a checkpoint.
 pub(crate) enum Contents {
     Full { first_part: Bytes },

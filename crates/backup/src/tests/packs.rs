@@ -1,5 +1,7 @@
 //! A checkpoint costs what has changed, and keeps the packs that it shares with earlier ones.
 
+use std::time::Duration;
+
 use compression::Compression;
 use journal::Objects;
 use state::{Command, Level};
@@ -118,6 +120,30 @@ fn verify_says_that_the_latest_state_is_lost_exactly_if_a_restore_fails() {
                 assert_eq!(report.lacking.is_none(), is_older_one_whole, "{report:?}");
             });
         }
+    }
+}
+
+#[test]
+fn older_checkpoints_do_not_expire_in_favour_of_a_damaged_one() {
+    for (level, kind) in [(Level::NEWEST, "pack-0"), (Level(5), "part-1")] {
+        simulate(async |mut world| {
+            world.options.level = level;
+            world.options.proof_interval = None;
+            world.options.retention = Retention::Age(Duration::from_secs(600));
+            let member = filled(&mut world).await;
+            let damaged = newest(&world).await.end;
+            world.edit(world.names(kind).await.last().unwrap(), |bytes| bytes[99] ^= 1).await;
+
+            pass(500).await;
+            let retained = member.write("a", 1).await;
+            let latest = member.write("b", 1).await;
+            pass(500).await;
+            assert_eq!(world.restore(Target::Revision(retained.0)).await, Ok(retained));
+            assert_eq!(world.restore(Target::Latest).await, Ok(latest));
+
+            pass(1000).await;
+            assert!(world.catalog().await.names().all(|name| name.end > damaged), "it expires");
+        });
     }
 }
 

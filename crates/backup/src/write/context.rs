@@ -272,6 +272,15 @@ impl Context {
         self.changed.send_replace(());
     }
 
+    /// Records that the newest checkpoint cannot be restored.
+    pub(super) fn set_lost(&self, error: &Error) {
+        tracing::warn!(
+            %error,
+            "the newest checkpoint in the archive is unusable; writing a new one"
+        );
+        self.set_broken(Point::default());
+    }
+
     /// Records a new checkpoint, after which the head depends on nothing that is known to be lost.
     pub(super) fn note_checkpoint(&self) {
         let mut standing = self.standing.lock();

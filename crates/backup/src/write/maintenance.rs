@@ -11,6 +11,7 @@ use super::context::Context;
 use super::expiry::Ages;
 use super::lineage;
 use super::packs::PackUses;
+use super::replacement::ReplacementCheck;
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
 use crate::envelope::Version;
@@ -78,6 +79,7 @@ pub(super) struct Maintenance<'a> {
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
     pack_uses: PackUses,
+    replacement: ReplacementCheck,
     /// `None` until its manifest has been read.
     newest: Option<Newest>,
 }
@@ -101,7 +103,15 @@ impl<'a> Maintenance<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
         let opened_at = Slot(context.engine.status().applied.0);
         let pack_uses = PackUses::default();
-        Self { context, opened_at, running: None, keeps_replaced: false, pack_uses, newest: None }
+        Self {
+            context,
+            opened_at,
+            running: None,
+            keeps_replaced: false,
+            pack_uses,
+            replacement: ReplacementCheck::default(),
+            newest: None,
+        }
     }
 
     /// Maintains the archive. Returns when the current timeline cannot be continued.
@@ -196,7 +206,7 @@ impl<'a> Maintenance<'a> {
                     size: manifest.packed.size(),
                 }),
                 Ok(None) => Some(Newest { end, packs: None, stored: bytes, size: bytes }),
-                Err(error @ Error::Damaged(_)) => return set_lost(self.context, &error),
+                Err(error @ Error::Damaged(_)) => return self.context.set_lost(&error),
                 // The next round tries again, and the restore test reports what does not pass.
                 Err(_) => None,
             };
@@ -204,7 +214,7 @@ impl<'a> Maintenance<'a> {
 
         let mut packs = self.newest.iter().flat_map(|newest| newest.packs.iter().flatten());
         if let Some(pack) = packs.find(|pack| !catalog.has(pack)) {
-            set_lost(self.context, &Error::Missing(pack.to_string()));
+            self.context.set_lost(&Error::Missing(pack.to_string()));
         }
     }
 
@@ -256,6 +266,9 @@ impl<'a> Maintenance<'a> {
         let running = self.running.get_or_insert(RunningTime { noted, since: now });
         let ages = Ages::new(catalog, own, running.at(now));
         let mut expired = ages.expired(options.retention);
+        if !self.replacement.allows(self.context, own, &expired).await {
+            expired.clear();
+        }
         self.pack_uses.spare(store, catalog, &mut expired).await;
         let deleted = store.delete_history(expired).await;
 
@@ -293,11 +306,6 @@ pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
         tracing::warn!(%error, "objects were removed from the archive; writing a new checkpoint");
         context.set_broken(timeline.reach(newest));
     }
-}
-
-fn set_lost(context: &Context, error: &Error) {
-    tracing::warn!(%error, "the newest checkpoint in the archive is unusable; writing a new one");
-    context.set_broken(Point::default());
 }
 
 /// Notes a current timeline other than `own`. An account leaves those of another service to its

@@ -41,6 +41,7 @@ mod lineage;
 mod maintenance;
 mod packs;
 mod prover;
+mod replacement;
 mod stats;
 mod turns;
 
