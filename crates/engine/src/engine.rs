@@ -70,6 +70,20 @@ impl Engine {
         self.serializable_view()
     }
 
+    /// Checks that this member itself can read the journal. A linearizable read does not show
+    /// that, because a far member has it confirmed by the leader.
+    ///
+    /// # Errors
+    /// As [`Engine::linearizable_view`].
+    pub async fn check_journal(&self) -> Result<(), EngineError> {
+        self.shared.check_not_halted()?;
+        if let Some(driver) = self.driver.get() {
+            driver.catch_up_unaided().await?;
+        }
+        self.shared.check_not_superseded()?;
+        self.shared.check_not_diverged()
+    }
+
     /// Describes the applied entries that the journal has lost, if it has lost any.
     #[must_use]
     pub fn diverged(&self) -> Option<&str> {

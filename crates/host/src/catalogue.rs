@@ -89,6 +89,11 @@ impl Catalogue {
         Ok(self.refresh())
     }
 
+    /// Checks that this host reaches the catalogue's journal without the help of another.
+    pub(crate) async fn check_journal(&self) -> Result<(), CatalogueError> {
+        Ok(self.engine()?.check_journal().await?)
+    }
+
     /// Makes the changes that `plan` returns, all or none, and returns its other result. `plan` is
     /// called again if a record that it writes has changed meanwhile.
     ///

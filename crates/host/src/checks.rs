@@ -21,7 +21,8 @@ const LONGEST_READ_LIMIT: Duration = Duration::from_secs(5);
 /// The same for a write to the disk.
 const DISK_LIMIT: Duration = Duration::from_secs(3);
 
-/// True if this host must not register as up, although it may be able to write that.
+/// True if this host must not register as up, although it may be able to write that. A far host
+/// reads and changes the catalogue through its leader, even without the database.
 pub(crate) fn stays_down(context: &Context) -> bool {
     let contents = context.catalogue.contents();
     let is_down =
@@ -29,13 +30,12 @@ pub(crate) fn stays_down(context: &Context) -> bool {
 
     // A full disk still serves reads and deletes, which is better than nothing.
     let mut others = contents.hosts.values().filter(|host| host.is_running() && !host.is_observer);
-    is_down && context.health.has_weak_disk() && others.any(|it| !context.neighbours.is_ailing(it))
+    is_down && context.health.is_unfit() && others.any(|it| !context.neighbours.is_ailing(it))
 }
 
 /// Runs the checks, for as long as another host could take over.
 pub(crate) async fn keep_checking(context: &Context) -> Infallible {
-    let read =
-        async || context.catalogue.fresh().await.map(drop).map_err(|error| error.to_string());
+    let read = async || context.catalogue.check_journal().await.map_err(|error| error.to_string());
     let read_limit = || {
         let round_trip = context.journal_distance().unwrap_or_default();
         (READ_LIMIT + READ_ROUND_TRIPS * round_trip).min(LONGEST_READ_LIMIT)

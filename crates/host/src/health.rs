@@ -116,11 +116,10 @@ impl Health {
         checks.of(ailment).is_beyond_doubt() && checks.database.state == State::Passing
     }
 
-    /// True while the disk fails, and for a while afterwards.
-    pub(crate) fn has_weak_disk(&self) -> bool {
+    /// True while a check fails, and for a while after that of the disk has.
+    pub(crate) fn is_unfit(&self) -> bool {
         let disk = self.checks.borrow().disk;
-        disk.state == State::Failing
-            || disk.last_failure.is_some_and(|at| at.elapsed() < CONVALESCENCE)
+        self.ailment().is_some() || disk.last_failure.is_some_and(|at| at.elapsed() < CONVALESCENCE)
     }
 
     /// Notes what another host says of this one.

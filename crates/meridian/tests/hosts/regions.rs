@@ -18,17 +18,16 @@ use crate::support::soon;
 /// Enough to be far, also beside a host that a busy machine has slowed.
 const DISTANCE: Duration = Duration::from_millis(50);
 
-/// The `--journal` of a host whose requests to `bucket` arrive late.
-async fn far_from(bucket: &Bucket) -> String {
+/// The `--journal` of a host whose requests for `bucket` arrive late at `target`.
+pub(super) async fn far_from(bucket: &Bucket, target: SocketAddr) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let target = bucket.address();
     tokio::spawn(async move {
         while let Ok((caller, _)) = listener.accept().await {
             tokio::spawn(delay_requests(caller, target));
         }
     });
-    bucket.journal_flag().replace(&target.to_string(), &address.to_string())
+    bucket.journal_flag().replace(&bucket.address().to_string(), &address.to_string())
 }
 
 async fn delay_requests(mut caller: TcpStream, target: SocketAddr) -> std::io::Result<()> {
@@ -95,7 +94,8 @@ async fn a_region_takes_over_its_clients_when_it_is_added_and_gives_them_back() 
 async fn a_far_host_gets_only_the_accounts_of_its_region_and_leads_none() {
     let bucket = Bucket::start().await;
     let east = Host::start_on(&bucket, &["--name=e", "--region=east"]);
-    let west = Host::start(&[&far_from(&bucket).await, "--name=w", "--region=west"]);
+    let west =
+        Host::start(&[&far_from(&bucket, bucket.address()).await, "--name=w", "--region=west"]);
 
     // All 20 land on one of two hosts once in a million times by chance.
     let documents: Vec<_> = (0..20).map(|number| json!({ "name": format!("a{number}") })).collect();

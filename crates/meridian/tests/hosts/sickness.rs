@@ -13,6 +13,7 @@ use wire::etcdserverpb as pb;
 
 use super::isolation::watch_everything;
 use super::members::members;
+use super::regions::far_from;
 use super::support::{Credentials, Host, REGION, Setup, get, page};
 use crate::flags::bucket::Bucket;
 use crate::support::soon;
@@ -104,6 +105,28 @@ async fn a_host_without_the_database_forwards_its_clients_until_that_is_back() {
 
     relay.cut(false);
     well.until(&name, |account| account["placement"] == json!(["sick"])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_far_host_without_the_database_stays_down_although_it_reaches_the_others() {
+    let bucket = Bucket::start().await;
+    let relay = Relay::to(bucket.address()).await;
+    let near = start(&bucket, "near");
+    let far = Host::start(&[&far_from(&bucket, relay.address).await, REGION, "--name=far"]);
+    let listed = async || near.call("GET", "/v1/hosts", Value::Null).await["hosts"][0].clone();
+    soon(async { while listed().await["journal_distance_seconds"].is_null() {} }).await;
+    let credentials = near.create("shop").await;
+    far.connect(&credentials).await.put("order", "paid").await;
+
+    relay.cut(true);
+    far.process.says(&["this one only forwards clients"]);
+    for _ in 0..10 {
+        far.connect(&credentials).await.put("order", "sent").await;
+        assert_eq!(listed().await["presence"], "down");
+    }
+
+    relay.cut(false);
+    soon(async { while listed().await["presence"] != "up" {} }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -56,6 +56,16 @@ async fn a_far_read_sees_the_put_that_was_just_acknowledged_at_home() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_far_member_without_the_journal_still_reads_but_fails_its_check() {
+    let regions = Regions::settled(ROUND_TRIPS[0], &[HOME, FAR]).await;
+    regions.engine(2).check_journal().await.unwrap();
+
+    regions.atlas.cut(party(2), Party::Journal);
+    regions.engine(2).linearizable_view().await.unwrap();
+    regions.engine(2).check_journal().await.unwrap_err();
+}
+
 /// The far member still has its connection to the old leader, which knows nothing of the put.
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_replaced_confirms_no_stale_read() {
