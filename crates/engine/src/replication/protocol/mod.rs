@@ -248,6 +248,8 @@ impl Protocol {
             step.config.election_timeout += TIMEOUT_ROUND_TRIPS * distance;
         }
 
+        let changes_followers =
+            matches!(event, Event::FollowerIntroduced { .. } | Event::FollowerDisconnected { .. });
         self.watch_journal(&mut step, &event);
         self.handle_in_any_role(&mut step, &event);
         let Self { role, catch_up, leases, geography, .. } = self;
@@ -263,6 +265,11 @@ impl Protocol {
             }
         }
         self.judge_leadership(&mut step);
+
+        // A move of the journal decides by the overview which members have to answer.
+        if changes_followers {
+            self.publish_overview(&mut step);
+        }
 
         // The loop is ready again right after a refusal. Without this pause a claim would be
         // offered to a full journal in a busy loop.
@@ -389,9 +396,13 @@ impl Protocol {
         }
 
         if step.now >= self.next_overview {
-            self.next_overview = step.now + 2 * SLOW_TICK - TICK;
-            step.push(Action::PublishOverview(self.overview(step.now, step.applied())));
+            self.publish_overview(step);
         }
+    }
+
+    fn publish_overview(&mut self, step: &mut Step<'_>) {
+        self.next_overview = step.now + 2 * SLOW_TICK - TICK;
+        step.push(Action::PublishOverview(self.overview(step.now, step.applied())));
     }
 
     /// Reacts to an entry that the state machine has applied. Only here does a role change.

@@ -242,8 +242,9 @@ impl Move<'_> {
         let Some(objects) = self.source.objects() else { return Ok(()) };
         marks::write(&**objects, marks::NEXT, self.address.to_owned().into()).await?;
 
+        let answers = self.ask_members(PREPARE_TIMEOUT).await;
         let overview = self.member.engine.cluster().overview();
-        for (id, member, answer) in self.ask_members(PREPARE_TIMEOUT).await {
+        for (id, member, answer) in answers {
             let name = format!("member {id} ({})", member.name);
             let is_connected = overview.iter().any(|it| it.member == id && it.is_connected);
             match answer {

@@ -130,3 +130,14 @@ async fn a_far_member_that_was_cut_off_does_not_depose_an_idle_leader() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_leaders_overview_shows_at_once_that_a_follower_has_stopped() {
+    let mut regions = Regions::settled(ROUND_TRIPS[0], &[HOME, HOME, HOME]).await;
+    for (stopped, left) in [(3, 2), (2, 1)] {
+        regions.terminate(stopped).await;
+        sleep(HOME_PUT).await;
+        let overview = regions.engine(1).cluster().overview();
+        assert_eq!(overview.iter().filter(|it| it.is_connected).count(), left);
+    }
+}
