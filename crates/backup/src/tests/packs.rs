@@ -6,7 +6,7 @@ use compression::Compression;
 use journal::Objects;
 use state::{Command, Level};
 
-use super::support::{Member, World, pass, simulate};
+use super::support::{Fault, Member, World, pass, simulate};
 use crate::{Checkpoint, Retention, Target, store};
 
 const KEYS: usize = 2000;
@@ -143,6 +143,33 @@ fn older_checkpoints_do_not_expire_in_favour_of_a_damaged_one() {
 
             pass(1000).await;
             assert!(world.catalog().await.names().all(|name| name.end > damaged), "it expires");
+        });
+    }
+}
+
+#[test]
+fn the_newest_checkpoint_stands_in_for_a_cold_one_but_not_after_a_passing_failure() {
+    for is_cold in [false, true] {
+        simulate(async |mut world| {
+            world.options.proof_interval = None;
+            world.options.retention = Retention::Age(Duration::from_secs(600));
+            let member = filled(&mut world).await;
+            let damaged = newest(&world).await;
+            world.edit(world.names("pack-0").await.last().unwrap(), |bytes| bytes[99] ^= 1).await;
+
+            pass(500).await;
+            if is_cold {
+                world.fail(Fault::ColdStorage);
+            }
+            next_checkpoint(&world, &member).await;
+            if !is_cold {
+                world.fail(Fault::OneFailureOf(damaged.first_part()));
+            }
+            pass(500).await;
+
+            let catalog = world.catalog().await;
+            let oldest = catalog.timelines().next_back().unwrap().checkpoints()[0];
+            assert_eq!(oldest.end >= damaged.end, is_cold, "older ones have expired");
         });
     }
 }

@@ -22,6 +22,7 @@ use storage::{OpenError, Threads};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
+use crate::name::Name;
 use crate::owner::{self, Owner};
 use crate::{
     Archiver, Binding, Catalog, Clearance, Ends, Error, HeldJournal, Heritage, Options, Refusal,
@@ -77,6 +78,8 @@ pub(super) enum Fault {
     OutageAfter(usize),
     /// An outage begins after so many uploads.
     OutageAfterUploads(usize),
+    /// The next download of this object fails.
+    OneFailureOf(Name),
     RefusedDeletes,
     /// Downloads share a link of so many bytes a second.
     SlowLink(u64),
@@ -161,6 +164,10 @@ impl Objects for FaultyObjects {
         match &mut *self.fault.lock() {
             Fault::Outage | Fault::OutageAfter(0) => return failure(),
             Fault::OutageAfter(left) => *left -= 1,
+            fault if Name::parse(&name).map(Fault::OneFailureOf) == Some(*fault) => {
+                *fault = Fault::None;
+                return failure();
+            }
             Fault::ColdStorage if !self.fresh.lock().contains(&name) => return failure(),
             &mut Fault::SlowLink(rate) => {
                 return async move { self.download(&name, rate).await }.boxed();

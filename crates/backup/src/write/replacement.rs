@@ -57,11 +57,14 @@ async fn is_replacement_whole(
 
     // An old checkpoint may be in cold storage, or under a key that the member no longer has.
     // Nothing would ever expire then, so the newest has to do.
-    if replacement.end != newest.end
-        && matches!(checked, Err(Error::Unavailable(_) | Error::Refused(_)))
-    {
-        replacement = newest;
-        checked = contents::check(store, newest).await;
+    if replacement.end != newest.end && is_unreadable(&checked) {
+        let of_newest = contents::check(store, newest).await;
+        // The first attempt may have met an outage that has ended since.
+        checked = contents::check(store, replacement).await;
+        if is_unreadable(&checked) {
+            replacement = newest;
+            checked = of_newest;
+        }
     }
 
     // The result says nothing if the volume was replaced meanwhile.
@@ -75,4 +78,9 @@ async fn is_replacement_whole(
         context.set_lost(error);
     }
     Ok(false)
+}
+
+/// True if a check has shown neither that the checkpoint is whole nor that it is damaged.
+fn is_unreadable(checked: &Result<(), Error>) -> bool {
+    matches!(checked, Err(Error::Unavailable(_) | Error::Refused(_)))
 }
