@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use basics::Retention;
 use journal::Slot;
+use storage::checkpoint::Collector;
 use tokio::time::{Instant, sleep};
 
 use super::checkpoint::{self, Pinned};
 use super::context::Context;
 use super::expiry::Ages;
-use super::lineage;
-use super::packs::PackUses;
 use super::replacement::ReplacementCheck;
+use super::{lineage, packs};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
 use crate::envelope::Version;
@@ -78,7 +78,7 @@ pub(super) struct Maintenance<'a> {
     running: Option<RunningTime>,
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
-    pack_uses: PackUses,
+    collector: Collector<Point, Name>,
     replacement: ReplacementCheck,
     /// `None` until its manifest has been read.
     newest: Option<Newest>,
@@ -102,13 +102,13 @@ impl RunningTime {
 impl<'a> Maintenance<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
         let opened_at = Slot(context.engine.status().applied.0);
-        let pack_uses = PackUses::default();
+        let collector = Collector::default();
         Self {
             context,
             opened_at,
             running: None,
             keeps_replaced: false,
-            pack_uses,
+            collector,
             replacement: ReplacementCheck::default(),
             newest: None,
         }
@@ -269,7 +269,7 @@ impl<'a> Maintenance<'a> {
         if !self.replacement.allows(self.context, own, &expired).await {
             expired.clear();
         }
-        self.pack_uses.spare(store, catalog, &mut expired).await;
+        packs::spare(&mut self.collector, store, catalog, &mut expired).await;
         let deleted = store.delete_history(expired).await;
 
         // A note that is not written now delays the expiry by a round, and one that is not deleted

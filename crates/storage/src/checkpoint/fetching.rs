@@ -233,7 +233,7 @@ async fn is_whole(
         Err(error) => return Err(error),
     };
     let is_reported = named.iter().any(|pack| packs::is_reported(pack, names));
-    Ok(!is_reported && packs::exist(objects, named).await?)
+    Ok(!is_reported && packs::first_missing(objects, named).await?.is_none())
 }
 
 /// The packs that the checkpoint at `slot` names; `None` if it is gone.

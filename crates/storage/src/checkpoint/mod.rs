@@ -25,7 +25,8 @@
 //! values that are in them, and so is of use only together with those files. A store without value
 //! files gets full checkpoints, others incremental ones. `schedule` decides which of those are
 //! shared. They then go to the backend in a third form, as *packed* checkpoints: `publishing`
-//! makes those for the backend and the archive, and `packing` and `unpacking` move the backend's.
+//! makes those for the backend and the archive, and `collecting` finds the packs that may go in
+//! both. `packing` and `unpacking` move the backend's.
 //!
 //! This file decides when a checkpoint is due, and `job` carries it out. `file` and `parallel`
 //! write the format, `reader` loads it and `parity` mends it. `base`, `repaired` and `salvaged`
@@ -33,6 +34,7 @@
 
 mod applied;
 pub mod base;
+mod collecting;
 mod error;
 mod fetching;
 mod file;
@@ -56,6 +58,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub use applied::read as read_applied;
+pub use collecting::{Collector, Manifests};
 use compression::Compression;
 use encryption::Encryption;
 pub use error::SaveError;

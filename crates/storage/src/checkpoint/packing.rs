@@ -94,11 +94,11 @@ impl Packing {
         }
 
         let wanted = packs.iter().map(|pack| pack.place.name.clone()).collect();
-        let all_exist = packs::exist(&*self.objects, wanted).await;
-        if all_exist == Ok(false) {
-            tracing::warn!(position = %newest, "replacing a shared checkpoint that lacks a pack");
+        let missing = packs::first_missing(&*self.objects, wanted).await;
+        if let Ok(Some(pack)) = &missing {
+            tracing::warn!(pack, "replacing a shared checkpoint that lacks a pack");
         }
-        Ok(if all_exist == Ok(true) { packs } else { Vec::new() })
+        Ok(if missing == Ok(None) { packs } else { Vec::new() })
     }
 }
 

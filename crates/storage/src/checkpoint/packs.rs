@@ -15,6 +15,7 @@ use std::path::Path;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use journal::{JournalError, Objects, Slot};
 
+use super::collecting::{Collector, Manifests};
 use super::file::slot_of;
 use super::incoming::Incoming;
 use crate::pack_object::REPORTED;
@@ -57,22 +58,32 @@ pub(super) async fn announce(objects: &dyn Objects, slot: Slot) -> Result<(), Jo
     }
 }
 
-/// The packs that the shared checkpoint at `slot` names; `None` if it is gone.
-async fn named_by(
-    objects: &dyn Objects,
-    slot: Slot,
-) -> Result<Option<BTreeSet<String>>, JournalError> {
-    Ok(Incoming::begin(objects, slot).await?.map(Incoming::into_packs))
+/// The manifests of the shared checkpoints.
+struct SharedManifests<'a>(&'a dyn Objects);
+
+impl Manifests for SharedManifests<'_> {
+    type Checkpoint = Slot;
+    type Pack = String;
+    type Error = JournalError;
+
+    fn may_name(&self, _: Slot, pack: &String) -> bool {
+        pack.ends_with(PACK)
+    }
+
+    async fn packs_of(&self, checkpoint: Slot) -> Result<Vec<String>, JournalError> {
+        let incoming = Incoming::begin(self.0, checkpoint).await?;
+        Ok(incoming.into_iter().flat_map(Incoming::into_packs).collect())
+    }
 }
 
-/// True if the backend holds all `packs`.
-pub(super) async fn exist(
+/// The first of the `packs` that the backend does not hold.
+pub(super) async fn first_missing(
     objects: &dyn Objects,
     packs: BTreeSet<String>,
-) -> Result<bool, JournalError> {
-    let looks: Vec<_> =
-        packs.into_iter().map(|pack| async move { objects.holds(&pack).await }).collect();
-    stream::iter(looks).buffered(CONCURRENT_LOOKS).try_all(future::ready).await
+) -> Result<Option<String>, JournalError> {
+    let look = |pack: String| async move { Ok((!objects.holds(&pack).await?).then_some(pack)) };
+    let looks: Vec<_> = packs.into_iter().map(look).collect();
+    stream::iter(looks).buffered(CONCURRENT_LOOKS).try_filter_map(future::ok).try_next().await
 }
 
 /// True if a member has found `object` damaged. `names` are those of all objects.
@@ -97,14 +108,17 @@ pub(super) async fn remove_unused(
 
     // The listing may not show the new checkpoint yet.
     let kept: BTreeSet<_> = checkpoints.filter(|slot| *slot >= oldest).chain([own]).collect();
-    let mut named = BTreeSet::new();
-    for slot in kept {
-        named.extend(named_by(objects, slot).await?.unwrap_or_default());
-    }
 
-    let is_named = |name: &str| named.contains(name.trim_end_matches(REPORTED));
-    for name in names.iter().filter(|name| owner(name).is_some() && !is_named(name)) {
-        objects.delete(name).await?;
+    // A report of damage stays as long as its pack.
+    let subject = |name: &String| name.trim_end_matches(REPORTED).to_owned();
+    let owned: Vec<&String> = names.iter().filter(|name| owner(name).is_some()).collect();
+    let mut unused = owned.iter().copied().map(subject).collect();
+    Collector::default().retain_unused(&SharedManifests(objects), &kept, &mut unused).await?;
+
+    for name in owned {
+        if unused.contains(&subject(name)) {
+            objects.delete(name).await?;
+        }
     }
     Ok(())
 }

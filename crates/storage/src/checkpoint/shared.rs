@@ -170,8 +170,12 @@ pub(super) async fn share(
 
     // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
     // go now, they go with the next.
-    if let Err(error) = packs::remove_unused(objects, &names, oldest, slot).await {
-        tracing::warn!(%error, "cannot delete the packs of older shared checkpoints");
+    match packs::remove_unused(objects, &names, oldest, slot).await {
+        Ok(()) => {}
+        Err(JournalError::Damaged(_)) => {
+            tracing::warn!("unused packs stay until a damaged shared checkpoint has gone too");
+        }
+        Err(error) => tracing::warn!(%error, "cannot delete the packs of older shared checkpoints"),
     }
     for old in kept.into_iter().filter(|slot| *slot < oldest) {
         objects.delete(&name_of(old)).await?;

@@ -273,10 +273,7 @@ async fn a_member_that_misses_a_pack_starts_once_the_leader_has_replaced_it() {
 
         let member = site.start_once_replaced().await;
         assert_filled(&member.engine, 0..keys);
-
-        // The leader names a pack that the member has reported.
-        let is_named = packs.iter().any(|pack| warnings.include(&["replacing", &pack.name]));
-        assert!(is_named || warnings.include(&["lacks a pack"]));
+        assert!(packs.iter().any(|pack| warnings.include(&["replacing", &pack.name])));
     }
 }
 
