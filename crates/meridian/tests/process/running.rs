@@ -77,8 +77,9 @@ impl Process {
 
     /// Consumes the log up to the next line that contains all `words`.
     pub(crate) fn says(&self, words: &[&str]) -> String {
+        let started = Instant::now();
         loop {
-            let line = self.lines.recv_timeout(TIMEOUT);
+            let line = self.lines.recv_timeout((3 * TIMEOUT).saturating_sub(started.elapsed()));
             let line = line.unwrap_or_else(|_| panic!("no log line contains {words:?}"));
             if words.iter().all(|word| line.contains(word)) {
                 return line;
