@@ -43,7 +43,8 @@ func (a *Answers) Verdict() error {
 	var failures []error
 	for _, refusal := range slices.Sorted(maps.Keys(a.refusals)) {
 		isEtcds := strings.Contains(refusal, "etcdserver: ") || strings.HasPrefix(refusal, errWatcherRefused.Error())
-		if !isEtcds && !a.way.anyRefusal {
+		isOwn := a.way.ownRefusal != "" && strings.Contains(refusal, a.way.ownRefusal)
+		if !isEtcds && !isOwn && !a.way.anyRefusal {
 			failures = append(failures, fmt.Errorf("%s got an error that is not etcd's: %s", a.way.Name, refusal))
 		}
 	}

@@ -15,6 +15,8 @@ type Way struct {
 	grow func(ctx context.Context, g *growth)
 	// anyRefusal is set where etcd has no error for the purpose.
 	anyRefusal bool
+	// ownRefusal is a part of the answer at a limit that etcd does not have.
+	ownRefusal string
 }
 
 func (w Way) String() string { return w.Name }
@@ -25,7 +27,7 @@ var Ways = []Way{
 	{Name: "long-keys", grow: longKeys},
 	{Name: "large-values", grow: largeValues},
 	{Name: "history", grow: history},
-	{Name: "large-requests", grow: largeRequests},
+	{Name: "large-requests", grow: largeRequests, ownRefusal: "too_much_unread_data"},
 	{Name: "transactions", grow: transactions},
 	{Name: "leases", grow: leases},
 	{Name: "roles", grow: roles},
@@ -41,7 +43,7 @@ var Ways = []Way{
 	{Name: "campaigns", grow: campaigns},
 	{Name: "observers", grow: observers},
 	{Name: "unread-ranges", grow: unreadRanges},
-	{Name: "unread-snapshots", grow: unreadSnapshots},
+	{Name: "unread-snapshots", grow: unreadSnapshots, ownRefusal: "snapshots are in progress"},
 	// A connection can only be closed.
 	{Name: "connections", grow: connections, anyRefusal: true},
 	// Over HTTP/1, each of its requests needs a connection.
