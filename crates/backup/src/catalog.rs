@@ -422,6 +422,22 @@ impl Catalog {
         self.names().filter(is_loose).collect()
     }
 
+    /// Fails if what is left of a checkpoint shows that `timeline` went on beyond its present end.
+    pub(crate) fn check_end(&self, timeline: &Timeline) -> Result<(), Error> {
+        let end = timeline.end();
+        let is_beyond =
+            |lost: &Point| lost.timeline == end.timeline && lost.revision > end.revision;
+        match self.incomplete_checkpoints().map(|name| name.end).filter(is_beyond).last() {
+            None => Ok(()),
+            Some(lost) => Err(Error::Damaged(format!(
+                "timeline {} has lost its checkpoint of revision {}, and no entries lead there; {}",
+                end.timeline,
+                lost.revision,
+                last_good(end.revision)
+            ))),
+        }
+    }
+
     /// The finished checkpoints that have lost a part.
     pub(crate) fn incomplete_checkpoints(&self) -> impl Iterator<Item = Name> + '_ {
         let checkpoints =

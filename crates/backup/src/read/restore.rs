@@ -195,6 +195,11 @@ async fn follow(
     let timeline = route.timeline;
     let goal = if reach == Reach::History { Goal::History } else { route.goal() };
     let mut skipped = Vec::new();
+    match catalog.check_end(timeline) {
+        Err(lost) if reach == Reach::Intact => skipped.push(lost),
+        Err(lost) if matches!(goal, Goal::Last) => return Err(lost),
+        _ => {}
+    }
 
     // An older checkpoint and more entries lead to the same state, so a damaged checkpoint only
     // costs time, unless the damage is in a pack that all of them share. Nothing can stand in for a

@@ -170,7 +170,7 @@ fn lacking(catalog: &Catalog) -> Option<String> {
         return Some(format!("timeline {id} has no complete checkpoint"));
     };
     let chain = timeline.chain(timeline.newest_checkpoint().end.link.slot, timeline.head().link);
-    chain.err().map(|gap| gap.to_string())
+    chain.and(catalog.check_end(timeline)).err().map(|gap| gap.to_string())
 }
 
 /// Says so if `damage` is on every way from a checkpoint to the end of the newest timeline.

@@ -59,6 +59,33 @@ fn an_older_checkpoint_replaces_a_damaged_one() {
 }
 
 #[test]
+fn an_earlier_state_does_not_pass_for_the_latest_beside_the_remains_of_a_later_checkpoint() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 1000;
+        let member = world.start().await;
+        let early = member.write("a", 1).await;
+        let kept = world.catalog().await;
+        member.write("b", 12).await;
+        drop(member);
+
+        for name in world.catalog().await.names().filter(|name| !kept.has(name)) {
+            if !name.to_string().contains("checkpoint") {
+                world.archive.delete(&name.to_string()).await.unwrap();
+            }
+        }
+        let refusal = world.restore(Target::Latest).await.unwrap_err().to_string();
+        assert!(refusal.contains(&format!("--revision {} restores", early.0)), "{refusal}");
+        assert_eq!(world.restore(Target::Revision(early.0)).await, Ok(early));
+        let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+        assert_eq!(report.lacking, Some(refusal));
+
+        let member = world.start().await;
+        pass(10).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+    });
+}
+
+#[test]
 fn an_emptied_archive_is_filled_again() {
     simulate(async |world| {
         let member = world.start().await;

@@ -347,6 +347,7 @@ async fn verify_passes_after_its_remedy() {
     stop(process);
     fs::write(&segment, "damage").unwrap();
     site.refuses("backup verify URL", "Move damaged objects out");
+    site.refuses("backup verify URL", "If the store is lost, leave them");
     site.refuses("restore URL --data-dir new", "--revision 1 restores");
     site.run("restore URL --data-dir new --revision 1").unwrap();
 

@@ -76,8 +76,9 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
         problems += "\nThe latest state cannot be restored.";
     }
     if !report.damaged.is_empty() {
-        problems += "\nMove damaged objects out of the archive: the leader then writes a new \
-                     checkpoint if the latest state depends on them.";
+        problems += "\nMove damaged objects out of the archive if its store still exists: the \
+                     leader then writes a new checkpoint if the latest state depends on them. If \
+                     the store is lost, leave them, because they tell a restore what it lacks.";
     } else if report.lacking.is_some() {
         problems += " A running leader writes a new checkpoint within five minutes, and one that \
                      starts does so at once.";
@@ -91,8 +92,7 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
     let outcome = if holes.is_empty() {
         "no damage"
     } else {
-        "the latest state can be restored, and the missing part of the past expires with the \
-         retention"
+        "the latest state can be restored, and what the warnings name expires with the retention"
     };
     let bytes = report.catalog.bytes();
     Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines(&report.catalog)))
