@@ -1,8 +1,8 @@
-//! The reasons why a state that was chosen by a time may not be the one that was current then.
+//! The reasons why a restored state may not be the one that was current at the requested time.
 
 use std::fmt;
 
-use state::Timestamp;
+use state::{Revision, Timestamp};
 
 use crate::name::TimelineId;
 use crate::timestamp::format;
@@ -28,6 +28,11 @@ pub enum Doubt {
     EndsInFuture {
         /// The time of its last object.
         end: Timestamp,
+    },
+    /// The timeline has an unfinished checkpoint beyond its end.
+    LaterRevision {
+        /// The revision of that checkpoint.
+        revision: Revision,
     },
     /// A timeline that had begun later was passed over, because it had ended and the chosen one
     /// went on.
@@ -62,6 +67,11 @@ impl fmt::Display for Doubt {
                 "the timeline ends at {}, which is in the future, so the leader's clock or this \
                  machine's is wrong: {CHECK}",
                 format(end)
+            ),
+            Self::LaterRevision { revision } => write!(
+                f,
+                "an unfinished checkpoint shows that the store had reached revision {revision}, so \
+                 its last writes are not in this state"
             ),
             Self::LaterTimeline { timeline, end } => write!(
                 f,

@@ -197,7 +197,7 @@ async fn follow(
     let mut skipped = Vec::new();
     match catalog.check_end(timeline) {
         Err(lost) if reach == Reach::Intact => skipped.push(lost),
-        Err(lost) if matches!(goal, Goal::Last) => return Err(lost),
+        Err(lost) if route.leads_to_end() => return Err(lost),
         _ => {}
     }
 
@@ -251,6 +251,9 @@ async fn follow(
         let mut doubts = route.doubts.clone();
         doubts
             .extend(hidden_step.map(|step| Doubt::ClockWentBack { from: step.from, to: step.to }));
+        if route.leads_to_end() {
+            doubts.extend(unfinished_after(catalog, timeline.id(), state.revision()));
+        }
         return Ok(Some(Restored {
             timeline: timeline.id(),
             time,
@@ -266,6 +269,14 @@ async fn follow(
 
     // No checkpoint could be loaded. The error of the newest is the one to report.
     skipped.into_iter().next().map_or(Ok(None), Err)
+}
+
+/// Tells of an unfinished checkpoint beyond the revision `reached`. A crash can leave one, so it is
+/// no damage.
+fn unfinished_after(catalog: &Catalog, timeline: TimelineId, reached: Revision) -> Option<Doubt> {
+    let mut ends = catalog.loose_parts().into_iter().map(|name| name.end);
+    let later = ends.rfind(|end| end.timeline == timeline && end.revision > reached)?;
+    Some(Doubt::LaterRevision { revision: later.revision })
 }
 
 /// The last entry to which segments lead from `start`. If a gap follows, that is added to

@@ -68,6 +68,12 @@ impl Route<'_> {
         }
     }
 
+    /// True if the target is the end of the timeline, or a time after that.
+    pub(super) fn leads_to_end(&self) -> bool {
+        matches!(self.place, Place::End)
+            || self.doubts.iter().any(|doubt| matches!(doubt, Doubt::PastEnd { .. }))
+    }
+
     /// True if a replay from a checkpoint at `start` can arrive at the target.
     pub(super) fn may_start_at(&self, start: Point) -> bool {
         match self.place {

@@ -3,7 +3,8 @@
 use journal::Objects;
 
 use super::support::{Fault, World, contents, pass, simulate};
-use crate::{Error, Selection, Target};
+use crate::name::Content;
+use crate::{Doubt, Error, Selection, Target};
 
 #[test]
 fn every_flipped_byte_is_found() {
@@ -69,7 +70,7 @@ fn an_earlier_state_does_not_pass_for_the_latest_beside_the_remains_of_a_later_c
         drop(member);
 
         for name in world.catalog().await.names().filter(|name| !kept.has(name)) {
-            if !name.to_string().contains("checkpoint") {
+            if matches!(name.content, Content::Part(_) | Content::Segment { .. }) {
                 world.archive.delete(&name.to_string()).await.unwrap();
             }
         }
@@ -78,6 +79,14 @@ fn an_earlier_state_does_not_pass_for_the_latest_beside_the_remains_of_a_later_c
         assert_eq!(world.restore(Target::Revision(early.0)).await, Ok(early));
         let report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
         assert_eq!(report.lacking, Some(refusal));
+        assert!(world.restore(Target::Time(world.now())).await.is_err());
+
+        // Packs alone may also be from an upload that a crash has ended.
+        for name in world.catalog().await.incomplete_checkpoints() {
+            world.archive.delete(&name.to_string()).await.unwrap();
+        }
+        let doubts = world.select(Selection::default()).await.unwrap().doubts;
+        assert!(matches!(doubts[..], [Doubt::LaterRevision { .. }]), "{doubts:?}");
 
         let member = world.start().await;
         pass(10).await;

@@ -355,6 +355,9 @@ async fn verify_passes_after_its_remedy() {
     site.refuses("backup verify URL", "one that starts does so at once");
     site.spawn("data", &[]).says(&["archived a checkpoint"]);
     assert!(site.run("backup verify URL").unwrap().contains("warning: timeline 1 lacks"));
+
+    fs::write(&segment, "damage").unwrap();
+    site.refuses("backup verify URL", "The latest state can still be restored");
 }
 
 #[tokio::test]

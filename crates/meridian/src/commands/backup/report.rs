@@ -74,9 +74,11 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
     }
     if report.lacking.is_some() {
         problems += "\nThe latest state cannot be restored.";
+    } else if !report.damaged.is_empty() {
+        problems += "\nThe latest state can still be restored, without --revision.";
     }
     if !report.damaged.is_empty() {
-        problems += "\nMove damaged objects out of the archive if its store still exists: the \
+        problems += "\nMove damaged objects out of the archive while its store is running: the \
                      leader then writes a new checkpoint if the latest state depends on them. If \
                      the store is lost, leave them, because they tell a restore what it lacks.";
     } else if report.lacking.is_some() {
