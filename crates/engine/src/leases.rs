@@ -178,6 +178,9 @@ impl Leases<'_> {
             return Ok(found.map(|it| LeaseStatus { ttl: remaining.unwrap_or(it.ttl), ..it }));
         };
 
+        let current_epoch = || self.shared.status.lock().epoch;
+        let epoch = current_epoch();
+
         // Each of the two takes a round trip, so they overlap. A lease that does not exist needs no
         // answer from the leader.
         let remaining = driver.lease_request(LeaseRequest::Remaining(id));
@@ -189,9 +192,11 @@ impl Leases<'_> {
         let Some(found) = found else { return Ok(None) };
 
         // The state says that the lease exists. If the leader cannot say for how long, the granted
-        // time is reported.
+        // time is reported. One that has been replaced knows nothing of the latest renewals.
         match response? {
-            LeaseResponse::Seconds(Some(ttl)) => Ok(Some(LeaseStatus { ttl, ..found })),
+            LeaseResponse::Seconds(Some(ttl)) if current_epoch() == epoch => {
+                Ok(Some(LeaseStatus { ttl, ..found }))
+            }
             _ => Ok(Some(found)),
         }
     }

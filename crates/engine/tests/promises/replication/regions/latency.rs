@@ -66,6 +66,26 @@ async fn a_far_member_without_the_journal_still_reads_but_fails_its_check() {
     regions.engine(2).check_journal().await.unwrap_err();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_replaced_reports_no_stale_time_to_live() {
+    let regions = Regions::settled(ROUND_TRIPS[0], &[HOME, HOME]).await;
+    let id = LeaseId(7);
+    regions.engine(1).commit(Command::LeaseGrant { id, ttl: 60 }).await.unwrap();
+    sleep(Duration::from_secs(30)).await;
+
+    regions.atlas.cut(party(1), party(2));
+    regions.atlas.cut(party(1), Party::Journal);
+    regions.engine(2).commit(put("key", "new")).await.unwrap();
+    assert_eq!(regions.engine(2).leases().keep_alive(id).await, Ok(60));
+
+    let heal = async {
+        sleep(Duration::from_millis(100)).await;
+        regions.atlas.heal();
+    };
+    let (status, ()) = tokio::join!(regions.engine(1).leases().time_to_live(id, false), heal);
+    assert!(status.unwrap().unwrap().ttl >= 59);
+}
+
 /// The far member still has its connection to the old leader, which knows nothing of the put.
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_replaced_confirms_no_stale_read() {
