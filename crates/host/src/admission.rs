@@ -33,7 +33,8 @@ const FIRST_HOLD: Duration = Duration::from_secs(45);
 const LONGEST_HOLD: Duration = Duration::from_secs(60 * 60);
 /// The time in which a host that has crashed is marked down.
 const VERDICT_TIME: Duration = Duration::from_secs(6);
-/// A process that follows one which has crashed puts its loads on trial for this long.
+/// When a host is back from a crash, all hosts put their loads on trial for this long. Its accounts
+/// may be placed on any of them by then.
 const AFTER_CRASH: Duration = Duration::from_secs(2 * 60);
 /// A load goes on without its note if the catalogue takes longer, because a host whose database is
 /// full must still serve.
@@ -139,10 +140,15 @@ impl<'a> Admission<'a> {
     }
 
     fn follows_crash(&self, account: &Account) -> bool {
-        let contents = self.context.catalogue.contents();
+        let Context { catalogue, parts, .. } = self.context;
+        let contents = catalogue.contents();
         let former = placement::hosts_before_crashes(&contents, account);
+        // A host serves even if it could not register, and then still finds its predecessor's load.
+        let own_load = contents.loads.get(self.context.name());
+
         former.iter().any(|host| placement::has_crashed(&contents, host))
-            || self.context.crash_noticed.get().is_some_and(|at| at.elapsed() < AFTER_CRASH)
+            || own_load.is_some_and(|load| load.process != parts.identity.process)
+            || catalogue.crash_ended_at().is_some_and(|at| at.elapsed() < AFTER_CRASH)
     }
 
     /// True if an account of this size is a large one, and would leave little for others.

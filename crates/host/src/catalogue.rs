@@ -40,6 +40,7 @@ pub struct Catalogue {
     /// for each new account.
     hosts: watch::Sender<Hosts>,
     hosts_changed_at: Mutex<Option<Instant>>,
+    crash_ended_at: Mutex<Option<Instant>>,
     /// Its level requires them. That stays known while its member starts again.
     has_introductions: AtomicBool,
 }
@@ -165,6 +166,11 @@ impl Catalogue {
         self.hosts_changed_at.lock().unwrap_or_else(Instant::now)
     }
 
+    /// When this or another host was last seen to come back from a crash.
+    pub(crate) fn crash_ended_at(&self) -> Option<Instant> {
+        *self.crash_ended_at.lock()
+    }
+
     pub(crate) fn door(&self) -> Option<Door> {
         self.member.lock().clone()
     }
@@ -217,6 +223,10 @@ impl Catalogue {
     }
 
     fn publish(&self, contents: Contents) {
+        if is_back_from_crash(&self.contents(), &contents) {
+            *self.crash_ended_at.lock() = Some(Instant::now());
+        }
+
         let hosts = contents.hosts.clone();
         // The contents go first, because whoever is woken for the hosts reads them.
         self.contents.send_replace(Arc::new(contents));
@@ -225,6 +235,13 @@ impl Catalogue {
             self.hosts.send_replace(hosts);
         }
     }
+}
+
+/// True if a host has replaced the load of its former process. One that stops in order leaves none.
+fn is_back_from_crash(before: &Contents, after: &Contents) -> bool {
+    before.loads.iter().any(|(name, former)| {
+        after.loads.get(name).is_some_and(|load| load.process != former.process)
+    })
 }
 
 /// True if `view` is of a service's catalogue, which has the keys of its CAs.
@@ -325,5 +342,29 @@ fn with_prefix(prefix: &str) -> KeyRange {
 impl From<EngineError> for CatalogueError {
     fn from(error: EngineError) -> Self {
         Self::Unavailable(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use account::HostLoad;
+
+    use super::*;
+
+    fn sees_crash(processes: &[Option<u64>]) -> bool {
+        let catalogue = Catalogue::default();
+        for process in processes {
+            let load = process.map(|process| HostLoad { process, ..HostLoad::default() });
+            let mut contents = Contents::default();
+            contents.apply(&Change::Load("other".to_owned(), load));
+            catalogue.publish(contents);
+        }
+        catalogue.crash_ended_at().is_some()
+    }
+
+    #[test]
+    fn the_crash_of_another_host_is_remembered_when_that_is_back() {
+        assert!(sees_crash(&[Some(1), Some(2), Some(2)]));
+        assert!(!sees_crash(&[Some(1), Some(1), None, Some(2)]));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use account::{Account, AccountId, Contents, Host, Phase, Presence, allotment, placement};
@@ -13,7 +13,6 @@ use fairness::Scheduler;
 use parking_lot::Mutex;
 use peers::Network;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::time::Instant;
 
 use crate::catalogue::Catalogue;
 use crate::health::Health;
@@ -111,8 +110,6 @@ pub(crate) struct Context {
     pub(crate) last_measurements: Mutex<BTreeMap<AccountId, Measurement>>,
     /// Notified for each new one of those.
     pub(crate) has_measured: Notify,
-    /// When this process found that the one before it had not stopped in order.
-    pub(crate) crash_noticed: OnceLock<Instant>,
 }
 
 impl Context {
@@ -131,7 +128,6 @@ impl Context {
             budgets: Mutex::default(),
             last_measurements: Mutex::default(),
             has_measured: Notify::new(),
-            crash_noticed: OnceLock::new(),
             link_shares: Shares::new(parts.incoming_links),
             is_alone: watch::Sender::new(!parts.is_shared),
             parts,

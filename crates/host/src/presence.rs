@@ -60,9 +60,6 @@ pub(crate) async fn publish(context: &Context, presence: Presence) -> Result<(),
         if presence == Presence::Down {
             changes.push(Change::Load(own.name.clone(), None));
         } else if load.is_none_or(|load| load.process != own.process) {
-            if load.is_some() {
-                context.crash_noticed.get_or_init(Instant::now);
-            }
             changes.push(Change::Load(own.name.clone(), Some(usage::memory_load(context))));
         }
         if listed.is_none_or(|listed| **listed != own) {
