@@ -27,6 +27,9 @@ pub struct Report {
     /// The past that cannot be restored because objects are missing. Nothing brings it back, and it
     /// expires in time. So does damage that no restore meets, which is listed here too.
     pub holes: BTreeSet<String>,
+    /// The revisions at the end of a timeline that the store had, and no entries lead to. An upload
+    /// that is under way looks the same as one that is lost.
+    pub outstanding: BTreeSet<String>,
 }
 
 /// The objects that were found to be unusable.
@@ -119,7 +122,8 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
     holes.extend(incomplete.iter().map(|object| lacks_a_part(object.name)));
     holes.extend(harmless);
     holes.retain(|hole| Some(hole) != lacking.as_ref());
-    Ok(Report { catalog, damaged, lacking, holes })
+    let outstanding = &outstanding(&catalog) & &outstanding(&later);
+    Ok(Report { catalog, damaged, lacking, holes, outstanding })
 }
 
 /// Replays from each checkpoint to the next, and compares the result with that one.
@@ -185,6 +189,21 @@ fn cut_off(catalog: &Catalog, damage: &Damage) -> Option<String> {
     let is_cut_off = !timeline.checkpoints().iter().rev().any(leads_to_end);
     is_cut_off
         .then(|| format!("no intact checkpoint leads to the end of timeline {}", timeline.id()))
+}
+
+/// Describes each timeline that has a checkpoint, finished or not, beyond its last entry.
+fn outstanding(catalog: &Catalog) -> BTreeSet<String> {
+    let describe = |timeline: &Timeline| {
+        let id = timeline.id();
+        let head = timeline.head().revision;
+        let ends = catalog.names().map(|name| name.end).filter(|end| end.timeline == id);
+        let reached = ends.map(|end| end.revision).max().filter(|reached| *reached > head)?;
+        Some(format!(
+            "the entries of timeline {id} end at revision {head}, but a checkpoint shows that the \
+             store had reached {reached}"
+        ))
+    };
+    catalog.timelines().filter_map(describe).collect()
 }
 
 fn lacks_a_part(checkpoint: Name) -> String {

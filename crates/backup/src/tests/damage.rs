@@ -95,6 +95,31 @@ fn an_earlier_state_does_not_pass_for_the_latest_beside_the_remains_of_a_later_c
 }
 
 #[test]
+fn missing_entries_before_the_newest_checkpoint_are_reported() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 1000;
+        let member = world.start().await;
+        let early = member.write("a", 1).await;
+        let kept = world.catalog().await;
+        member.write("b", 12).await;
+        drop(member);
+
+        let verify = async || crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+        assert!(verify().await.outstanding.is_empty());
+
+        for kind in ["segment", "checkpoint"] {
+            for name in world.catalog().await.names().filter(|name| !kept.has(name)) {
+                if name.to_string().contains(kind) {
+                    world.archive.delete(&name.to_string()).await.unwrap();
+                }
+            }
+            let warning = verify().await.outstanding.pop_first().expect(kind);
+            assert!(warning.contains(&format!("end at revision {},", early.0)), "{warning}");
+        }
+    });
+}
+
+#[test]
 fn an_emptied_archive_is_filled_again() {
     simulate(async |world| {
         let member = world.start().await;

@@ -69,8 +69,9 @@ pub(super) struct Verification {
 
 impl Verification {
     pub(super) fn of(report: Report, now: Timestamp) -> Self {
-        let Report { catalog, damaged, lacking, holes } = report;
-        Self { listing: Listing::of(&catalog, now), damaged, lacking, warnings: holes }
+        let Report { catalog, damaged, lacking, holes, outstanding } = report;
+        let warnings = &holes | &outstanding;
+        Self { listing: Listing::of(&catalog, now), damaged, lacking, warnings }
     }
 }
 

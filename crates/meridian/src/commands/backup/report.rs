@@ -86,16 +86,24 @@ pub(super) fn verdict(report: &Report) -> Result<String, Error> {
                      starts does so at once.";
     }
 
-    let holes: String = report.holes.iter().map(|hole| format!("\nwarning: {hole}")).collect();
+    let mut warnings: String = report.holes.iter().map(|it| format!("\nwarning: {it}")).collect();
+    for end in &report.outstanding {
+        warnings += &format!(
+            "\nwarning: {end}. If the store is still on that timeline, its leader archives the \
+             rest; otherwise those entries are lost"
+        );
+    }
     if !problems.is_empty() {
-        return Err(Error::Damaged(format!("the archive is damaged:{problems}{holes}")));
+        return Err(Error::Damaged(format!("the archive is damaged:{problems}{warnings}")));
     }
 
-    let outcome = if holes.is_empty() {
+    let outcome = if !report.outstanding.is_empty() {
+        "no damage in what is there, but the last entries are missing"
+    } else if report.holes.is_empty() {
         "no damage"
     } else {
         "the latest state can be restored, and what the warnings name expires with the retention"
     };
     let bytes = report.catalog.bytes();
-    Ok(format!("{}{holes}\nverified {bytes} bytes: {outcome}", timelines(&report.catalog)))
+    Ok(format!("{}{warnings}\nverified {bytes} bytes: {outcome}", timelines(&report.catalog)))
 }
