@@ -63,9 +63,9 @@ fn check_placement(contents: &Contents, account: &Account, out: &mut About<'_>) 
             out.add(
                 Critical,
                 Check::NoHost,
-                format!("No host runs in its regions ({regions}), so its clients are not served."),
-                "Start a host with one of them as its --region, or change `regions` in the \
-                 account's document.",
+                format!("No host is up in its regions ({regions}), so its clients are not served."),
+                "If they have a host, follow the finding about it. Otherwise start one with such a \
+                 --region, or change `regions` in the account's document.",
             );
         }
     }

@@ -84,7 +84,7 @@ checks! {
 
     ["Accounts"]
     NoHost "no-host"
-        "No host runs in the regions of an account."
+        "No host is up in the regions of an account."
         "Start a host with one of them as its `--region`, or change `regions`."
     EmptyRegion "empty-region"
         "One of the regions of an account has no host for it."
