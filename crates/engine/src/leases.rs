@@ -171,18 +171,35 @@ impl Leases<'_> {
         id: LeaseId,
         with_keys: bool,
     ) -> Result<Option<LeaseStatus>, EngineError> {
-        let found = self.find(id, with_keys);
         let Some(driver) = self.driver.get() else {
-            let found = found.await?;
+            let found = self.find(id, with_keys).await?;
             let remaining = self.shared.leases.remaining(id, self.shared.clock.monotonic());
             return Ok(found.map(|it| LeaseStatus { ttl: remaining.unwrap_or(it.ttl), ..it }));
         };
 
+        // A leader that has been replaced knows nothing of the latest renewals, so its successor is
+        // asked in turn.
         let current_epoch = || self.shared.status.lock().epoch;
-        let epoch = current_epoch();
+        loop {
+            let epoch = current_epoch();
+            let status = self.status_at_leader(&driver, id, with_keys).await?;
+            if current_epoch() == epoch {
+                return Ok(status);
+            }
+        }
+    }
 
+    /// A lease with the time that the leader gives it. This catches up with the journal, and so
+    /// with any later epoch.
+    async fn status_at_leader(
+        self,
+        driver: &DriverHandle,
+        id: LeaseId,
+        with_keys: bool,
+    ) -> Result<Option<LeaseStatus>, EngineError> {
         // Each of the two takes a round trip, so they overlap. A lease that does not exist needs no
         // answer from the leader.
+        let found = self.find(id, with_keys);
         let remaining = driver.lease_request(LeaseRequest::Remaining(id));
         let (found, response) = match select(pin!(found), pin!(remaining)).await {
             Either::Left((Ok(Some(found)), remaining)) => (Some(found), remaining.await),
@@ -192,11 +209,9 @@ impl Leases<'_> {
         let Some(found) = found else { return Ok(None) };
 
         // The state says that the lease exists. If the leader cannot say for how long, the granted
-        // time is reported. One that has been replaced knows nothing of the latest renewals.
+        // time is reported.
         match response? {
-            LeaseResponse::Seconds(Some(ttl)) if current_epoch() == epoch => {
-                Ok(Some(LeaseStatus { ttl, ..found }))
-            }
+            LeaseResponse::Seconds(Some(ttl)) => Ok(Some(LeaseStatus { ttl, ..found })),
             _ => Ok(Some(found)),
         }
     }

@@ -77,13 +77,15 @@ async fn a_leader_that_was_replaced_reports_no_stale_time_to_live() {
     regions.atlas.cut(party(1), Party::Journal);
     regions.engine(2).commit(put("key", "new")).await.unwrap();
     assert_eq!(regions.engine(2).leases().keep_alive(id).await, Ok(60));
+    sleep(Duration::from_secs(3)).await;
 
     let heal = async {
         sleep(Duration::from_millis(100)).await;
         regions.atlas.heal();
     };
     let (status, ()) = tokio::join!(regions.engine(1).leases().time_to_live(id, false), heal);
-    assert!(status.unwrap().unwrap().ttl >= 59);
+    let ttl = status.unwrap().unwrap().ttl;
+    assert!((54..=57).contains(&ttl), "{ttl}");
 }
 
 /// The far member still has its connection to the old leader, which knows nothing of the put.
