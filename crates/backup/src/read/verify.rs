@@ -198,10 +198,18 @@ fn outstanding(catalog: &Catalog) -> BTreeSet<String> {
         let head = timeline.head().revision;
         let ends = catalog.names().map(|name| name.end).filter(|end| end.timeline == id);
         let reached = ends.map(|end| end.revision).max().filter(|reached| *reached > head)?;
-        Some(format!(
-            "the entries of timeline {id} end at revision {head}, but a checkpoint shows that the \
-             store had reached {reached}"
-        ))
+        let end = timeline.end().revision;
+        Some(if reached > end {
+            format!(
+                "a restore of timeline {id} would end at revision {end}, but an unfinished \
+                 checkpoint shows that the store had reached {reached}"
+            )
+        } else {
+            format!(
+                "timeline {id} has a checkpoint of its latest state, at revision {end}, but the \
+                 entries before that end at revision {head}"
+            )
+        })
     };
     catalog.timelines().filter_map(describe).collect()
 }

@@ -114,7 +114,8 @@ fn missing_entries_before_the_newest_checkpoint_are_reported() {
                 }
             }
             let warning = verify().await.outstanding.pop_first().expect(kind);
-            assert!(warning.contains(&format!("end at revision {},", early.0)), "{warning}");
+            assert!(warning.contains(&format!("end at revision {}", early.0)), "{warning}");
+            assert_eq!(warning.contains("unfinished"), kind == "checkpoint", "{warning}");
         }
     });
 }
