@@ -64,7 +64,7 @@ fn check_placement(contents: &Contents, account: &Account, out: &mut About<'_>) 
                 Critical,
                 Check::NoHost,
                 format!("No host is up in its regions ({regions}), so its clients are not served."),
-                "If they have a host, follow the finding about it. Otherwise start one with such a \
+                "Bring back a host that `meridian host list` shows there, start one with such a \
                  --region, or change `regions` in the account's document.",
             );
         }

@@ -55,14 +55,14 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
         (Presence::Down, _) if host.ailment == Some(Ailment::Database) => out.add(
             Warning,
             Check::HostDown,
-            "It cannot reach the database, so the other hosts serve its accounts now.",
+            "It cannot reach the database, so it serves no accounts now.",
             "Fix its network or its credentials; its log has the error. If it still runs, it \
              takes its accounts back by itself.",
         ),
         (Presence::Down, _) if host.ailment == Some(Ailment::Disk) => out.add(
             Warning,
             Check::HostDown,
-            "The other hosts serve its accounts now, because its disk is full, fails or hangs.",
+            "It serves no accounts now, because its disk is full, fails or hangs.",
             "Make room in its --data-dir, and it takes its accounts back by itself. The directory \
              is a cache, so the host can also be started with an empty one on another disk.",
         ),
@@ -70,7 +70,7 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
             // Whoever has drained a host means to stop it.
             if host.is_drained { Notice } else { Warning },
             Check::HostDown,
-            "It has stopped, or has not answered the other hosts, which serve its accounts now.",
+            "It has stopped, or has not answered the other hosts, so it serves no accounts now.",
             "Start it. If it is gone for good, run `meridian host forget NAME`.",
         ),
         (Presence::Leaving, _) => {}
