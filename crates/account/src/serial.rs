@@ -34,7 +34,7 @@ impl Serial {
         stamp(account, rand::random())
     }
 
-    /// True if [`Serial::issue`] has made it for `account`.
+    /// True if `Serial::issue` has made it for `account`.
     #[must_use]
     pub fn is_issued_for(&self, account: AccountId) -> bool {
         let first_digit = 2 * (1 + size_of::<u64>());

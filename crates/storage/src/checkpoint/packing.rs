@@ -1,4 +1,4 @@
-//! Shares a state as a packed checkpoint: first the [packs](super::packs) that are not beside the
+//! Shares a state as a packed checkpoint: first the [packs] that are not beside the
 //! journal yet, and then the object with the manifest.
 
 use std::sync::Arc;

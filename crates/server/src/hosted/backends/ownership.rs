@@ -214,7 +214,7 @@ async fn write(objects: &dyn Objects, name: &str, text: String) -> Result<String
     outcome(objects, name, text, written).await
 }
 
-/// As [`write`], but never replaces a content.
+/// As [`write()`], but never replaces a content.
 async fn create(objects: &dyn Objects, name: &str, text: String) -> Result<String, StartError> {
     let written = objects.put(name, stream::iter([Ok(text.clone().into())]).boxed()).await;
     outcome(objects, name, text, written).await
