@@ -151,6 +151,31 @@ async fn upload_with_an_uncertain_record_keeps_its_chunks() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_loser_of_a_name_is_told_so_although_a_response_was_lost() {
+    let container = Container::new(1);
+    let loser = open(&container).await;
+    let winner = open(&container).await;
+    let (into, rest) = futures::channel::mpsc::unbounded();
+    let winning = async {
+        into.unbounded_send(Ok(Bytes::from("late"))).unwrap();
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        winner.put("one", pieces(&[7])).await.unwrap();
+
+        // The loser's chunk, and its object record, which is delayed.
+        container.script_of(Purpose::Objects, [Fault::None, Fault::Late(1000)]);
+        drop(into);
+    };
+    let (put, ()) = futures::join!(loser.put("one", rest.boxed()), winning);
+    assert!(matches!(put, Err(JournalError::Occupied(_))), "{put:?}");
+    assert_eq!(read(&loser, "one").await, Ok(Some(vec![0; 7])));
+
+    // The delayed record still finds its chunk.
+    winner.delete("one").await.unwrap();
+    container.deliver();
+    assert_eq!(read(&winner, "one").await, Ok(Some(b"late".to_vec())));
+}
+
+#[tokio::test(start_paused = true)]
 async fn altered_or_missing_chunks_fail_the_read() {
     let container = Container::new(1);
     let journal = open(&container).await;

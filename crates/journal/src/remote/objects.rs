@@ -63,6 +63,20 @@ struct Uploaded {
     checksum: u32,
 }
 
+/// Why an upload has not become an object.
+struct Unnamed {
+    why: JournalError,
+    /// An object may name the upload all the same, now or later, so its chunks must stay.
+    is_in_doubt: bool,
+}
+
+impl From<JournalError> for Unnamed {
+    fn from(why: JournalError) -> Self {
+        let is_refused = matches!(why, JournalError::Occupied(_) | JournalError::Full(_));
+        Self { why, is_in_doubt: !is_refused }
+    }
+}
+
 fn unix_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
@@ -92,7 +106,9 @@ pub(super) async fn put(
             let pieces = stream::iter([Ok(first)]).chain(pieces).boxed();
             put_chunks(background, name, upload, pieces).await?;
         }
-        None => create(background, name, upload, &Uploaded::default()).await?,
+        None => {
+            create(background, name, upload, &Uploaded::default()).await.map_err(|it| it.why)?
+        }
     }
 
     // An earlier attempt that was never acknowledged may have written a part of the object, so
@@ -127,14 +143,13 @@ async fn put_chunks(
     };
 
     match named.await {
-        // These two mean that no object names the upload, now or later. If the cleanup fails, a
-        // later sweep repeats it.
-        Err(why @ (JournalError::Occupied(_) | JournalError::Full(_))) => {
-            drop(clear(background, upload).await);
+        Err(Unnamed { why, is_in_doubt }) => {
+            // A later sweep settles a doubt, and repeats a cleanup that fails.
+            if !is_in_doubt {
+                drop(clear(background, upload).await);
+            }
             Err(why)
         }
-        // The object may exist after all, so its chunks stay. A sweep finds out.
-        Err(why) => Err(why),
         Ok(()) => {
             let done = background.request(|session| session.delete_record(Key::Upload(upload)));
             done.await.map_err(Failure::into_journal)
@@ -224,7 +239,7 @@ async fn create(
     name: String,
     upload: Nonce,
     uploaded: &Uploaded,
-) -> Result<(), JournalError> {
+) -> Result<(), Unnamed> {
     let &Uploaded { size, chunks, checksum } = uploaded;
     let note = Note::Object { size, chunks, checksum: Some(checksum) };
     let record = Record { key: Key::Object(name.clone()), upload, note, version: None };
@@ -249,20 +264,20 @@ async fn create(
         Ok(true) => return Ok(()),
         Ok(false) => {}
         // The record may still be created, so its chunks must stay.
-        Err(failure) if uncertain => return Err(unavailable(failure.to_string())),
-        Err(failure) => return Err(failure.into_journal()),
+        Err(failure) if uncertain => return Err(unavailable(failure.to_string()).into()),
+        Err(failure) => return Err(failure.into_journal().into()),
     }
 
-    // The name is taken, perhaps by an earlier attempt of this upload. If an attempt may still
-    // land, the error must not be `Occupied`, on which the caller deletes the chunks.
+    // The name is taken, perhaps by an earlier attempt of this upload. An attempt without a
+    // response can also land later, once the other object has been deleted.
     let held = background.request(|session| session.record(Key::Object(name.clone()))).await;
-    match held.map_err(Failure::into_journal)? {
-        Some(held) if held.upload == upload => Ok(()),
-        _ if uncertain => Err(unavailable(format!(
-            "there is an object {name:?} already, or it was put and deleted again"
-        ))),
-        _ => Err(taken(&name)),
-    }
+    let why = match held {
+        Ok(Some(held)) if held.upload == upload => return Ok(()),
+        Ok(None) if uncertain => unavailable(format!("object {name:?} was put and deleted again")),
+        Ok(_) => taken(&name),
+        Err(failure) => return Err(Unnamed { why: failure.into_journal(), is_in_doubt: true }),
+    };
+    Err(Unnamed { why, is_in_doubt: uncertain })
 }
 
 /// Deletes an upload's chunks. Its record goes last, so that a sweep can finish after a failure.
