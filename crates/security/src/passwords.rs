@@ -28,6 +28,16 @@ const NICE: i32 = 5;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(String);
 
+impl Password {
+    /// Checks that it is short enough to be hashed.
+    ///
+    /// # Errors
+    /// It exceeds 72 bytes, as in etcd.
+    pub const fn check_length(&self) -> Result<(), Status> {
+        if self.0.len() > MAX_BYTES { Err(TOO_LONG) } else { Ok(()) }
+    }
+}
+
 impl From<String> for Password {
     fn from(text: String) -> Self {
         Self(text)
@@ -81,9 +91,7 @@ impl Passwords {
     /// # Errors
     /// The password exceeds 72 bytes, as in etcd, or the queue is full.
     pub async fn hash(&self, caller: Option<IpAddr>, password: Password) -> Result<String, Status> {
-        if password.0.len() > MAX_BYTES {
-            return Err(TOO_LONG);
-        }
+        password.check_length()?;
         let cost = self.cost;
         self.work(caller, move || {
             let mut salt = [0; 16];

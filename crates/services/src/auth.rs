@@ -248,7 +248,6 @@ async fn user_add(
     request: pb::AuthUserAddRequest,
 ) -> Result<pb::AuthUserAddResponse, Status> {
     let pb::AuthUserAddRequest { name, password, options, .. } = request;
-    authorize::may_administer(server, context)?;
     let no_password = options.is_some_and(|options| options.no_password);
     let password = if no_password {
         PasswordHash::default()
@@ -267,8 +266,8 @@ async fn user_change_password(
     request: pb::AuthUserChangePasswordRequest,
 ) -> Result<pb::AuthUserChangePasswordResponse, Status> {
     let pb::AuthUserChangePasswordRequest { name, password, hashed_password } = request;
-    authorize::may_administer(server, context)?;
     let password = if password.is_empty() {
+        authorize::may_administer(server, context)?;
         let auth = server.engine.auth();
         let has_password = auth.user(&name).is_some_and(|user| !user.has_no_password());
         match BASE64.decode(hashed_password) {
@@ -283,13 +282,19 @@ async fn user_change_password(
     Ok(pb::AuthUserChangePasswordResponse { header })
 }
 
+/// etcd hashes before it asks who calls, so the length is the first thing that it refuses. The
+/// order of the errors is the same here, but only an administrator gets the work done.
 async fn hash_password(
     server: &ServerState,
     context: &Context,
     password: String,
 ) -> Result<PasswordHash, Status> {
+    let password = Password::from(password);
+    password.check_length()?;
+    authorize::may_administer(server, context)?;
+
     let caller = context.peer.address.map(|address| address.ip());
-    let hash = server.authentication.passwords.hash(caller, password.into()).await?;
+    let hash = server.authentication.passwords.hash(caller, password).await?;
     Ok(PasswordHash(hash.into()))
 }
 

@@ -240,8 +240,13 @@ async fn passwords() {
     let unknown = "auth: authentication failed, password was given for no password user";
     let nonsense = change_password(&mut fixture.root, "alice", "", "%%%").await;
     refused(nonsense, Code::Unknown, unknown);
-    let long = change_password(&mut fixture.root, "alice", &"x".repeat(73), "").await;
-    refused(long, Code::Unknown, "bcrypt: password length exceeds 72 bytes");
+    for caller in [&mut fixture.root, &mut fixture.anonymous, &mut alice] {
+        let password = "x".repeat(73);
+        let too_long = "bcrypt: password length exceeds 72 bytes";
+        refused(change_password(caller, "alice", &password, "").await, Code::Unknown, too_long);
+        let bob = pb::AuthUserAddRequest { name: "bob".to_owned(), password, ..Default::default() };
+        refused(add(caller, bob).await, Code::Unknown, too_long);
+    }
     let options = Some(authpb::UserAddOptions { no_password: true });
     let name = "carl".to_owned();
     let carl = pb::AuthUserAddRequest { name, options, ..Default::default() };
