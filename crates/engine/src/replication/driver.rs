@@ -500,7 +500,7 @@ impl Driver {
                 Err(error) => tracing::warn!(%error, "cannot compute the digest"),
             }
         };
-        if let Err(error) = self.spawner.run("digest", Box::new(work)) {
+        if let Err(error) = self.spawner.run_yielding("digest", Box::new(work)) {
             tracing::warn!(%error, "cannot start the digest thread");
         }
     }

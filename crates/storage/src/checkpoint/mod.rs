@@ -438,9 +438,13 @@ impl Checkpointer {
         self.removes = job.replaced.len();
         self.began_full = self.keeper.reserve().is_disk_full();
         self.job = Some(result);
+
+        // The trim of a file may start the journal's own threads, which must keep their priority.
+        let is_on_file = matches!(job.scope, Scope::Alone);
+        let run = if is_on_file { Spawner::run } else { Spawner::run_yielding };
         let work = move || drop(done.send(job.run()));
         // A failed spawn drops `done`, which fails the job.
-        if let Err(error) = self.spawner.run("checkpoint", Box::new(work)) {
+        if let Err(error) = run(&*self.spawner, "checkpoint", Box::new(work)) {
             tracing::error!(%error, "cannot start the checkpoint thread");
         }
     }
