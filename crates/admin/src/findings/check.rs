@@ -85,7 +85,7 @@ checks! {
     ["Accounts"]
     NoHost "no-host"
         "No host is up in the regions of an account."
-        "Start a host with one of them as its `--region`, or change `regions`."
+        "Bring a host there back, start a new one with such a `--region`, or change `regions`."
     EmptyRegion "empty-region"
         "One of the regions of an account has no host for it."
         "Start or undrain a host with that `--region`, or remove the region from `regions`."
