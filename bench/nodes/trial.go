@@ -57,6 +57,7 @@ type Trial struct {
 	// These include the warm-up.
 	running, written, received atomic.Int64
 	aborted                    bool
+	trace                      trace
 	// ended gets the result of the goroutine that sends the load.
 	ended chan error
 }
@@ -70,6 +71,9 @@ func (t *Trial) Holds() bool {
 func (t *Trial) String() string {
 	text := fmt.Sprintf("%d nodes for %v: p99 of writes %.1f ms, of events %.1f ms, of reads %.1f ms", t.Nodes,
 		t.Lasted.Round(time.Second), t.Writes.Percentile(99), t.Events.Percentile(99), t.Reads.Percentile(99))
+	if t.Writes.slow.Load() > 0 {
+		text += "; " + t.trace.String()
+	}
 	if failure := t.Failure.Load(); failure != nil {
 		text += fmt.Sprintf(" (%v)", *failure)
 	}
@@ -231,6 +235,7 @@ func (t *Trial) reports() *series {
 	var writesBefore, eventsBefore, readsBefore int64
 	return &series{every: time.Second, send: func(number int, _ time.Time) {
 		writes, events, reads := t.Writes.slow.Load(), t.Events.slow.Load(), t.Reads.slow.Load()
+		t.trace.add(writes)
 		if writes > writesBefore || events > eventsBefore || reads > readsBefore {
 			log.Printf("    second %d: %d writes, %d events and %d reads took %v or more", number-int(t.WarmUp.Seconds()),
 				writes-writesBefore, events-eventsBefore, reads-readsBefore, Limit)
