@@ -72,7 +72,7 @@ func (s *site) useOwnManifest() {
 	n.Run("mv " + manifest + " etcd.yaml")
 	n.awaitEnd("meridian")
 	n.Run("rmdir /var/lib/etcd/data; mv -T /var/lib/etcd /var/lib/meridian; mv etcd.yaml " + manifest)
-	n.awaitOutput("holds no store, but")
+	n.awaitOutput("holds no store of Meridian, but")
 	const remedy = "mv /var/lib/meridian/* /var/lib/etcd/"
 	require(strings.Contains(n.Read(manifest), remedy), "the manifest lacks the remedy")
 	n.Run(remedy)
