@@ -132,8 +132,9 @@ impl Database {
         Ok(link)
     }
 
-    /// Connects, and sends the caller's `question` together with the last check.
-    async fn connect_and_ask<T, F: Future<Output = T>>(
+    /// Connects, and sends the caller's `question` together with the last check. The question must
+    /// limit its time.
+    pub(crate) async fn connect_and_ask<T, F: Future<Output = T>>(
         &self,
         role: Role,
         question: impl FnOnce(Arc<Client>) -> F,
@@ -249,16 +250,16 @@ impl Database {
         (failure.kind == FailureKind::Pooler).then_some(failure)
     }
 
-    /// The first connection, as soon as the server can be reached. `question` must limit its time.
-    pub(crate) async fn connect_with_retry<T, F: Future<Output = T>>(
+    /// Repeats `attempt` after transient failures, for up to [`Options::open_timeout`].
+    pub(crate) async fn open_with_retry<T, F: Future<Output = SqlResult<T>>>(
         &self,
-        question: impl Fn(Arc<Client>) -> F,
-    ) -> SqlResult<Connected<T>> {
+        attempt: impl Fn() -> F,
+    ) -> SqlResult<T> {
         let began = Instant::now();
         let mut logged = String::new();
         loop {
-            let failure = match self.connect_and_ask(Role::Read, &question).await {
-                Ok(connected) => return Ok(connected),
+            let failure = match attempt().await {
+                Ok(opened) => return Ok(opened),
                 Err(failure) => failure,
             };
             if !failure.is_transient() || began.elapsed() + PAUSE > self.options.open_timeout {

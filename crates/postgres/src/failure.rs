@@ -19,7 +19,7 @@ pub enum FailureKind {
     Rights,
     /// There is no such database.
     Database,
-    /// The tables are not ours, or of a newer version.
+    /// The tables are not ours, of a newer version, or damaged.
     Schema,
     /// The log belongs to another cluster.
     Cluster,

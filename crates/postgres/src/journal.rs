@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use address::postgres::Address;
 use boxed::boxed;
-use journal::remote::{Backend, Client, Remote};
+use journal::JournalError;
+use journal::remote::{Backend, Client, Remote, Role};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
@@ -53,14 +54,19 @@ impl PostgresJournal {
     #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options));
+        let log = Arc::new(Log::new(&database.options.log, Arc::clone(&database.stats))?);
+        database.open_with_retry(|| Self::try_open(Arc::clone(&database), Arc::clone(&log))).await
+    }
+
+    /// Each step can be repeated, wherever an earlier attempt has lost its connection.
+    async fn try_open(database: Arc<Database>, log: Arc<Log>) -> Result<Self, Failure> {
         let options = &database.options;
-        let log = Arc::new(Log::new(&options.log, Arc::clone(&database.stats))?);
         let question = |client: Arc<tokio_postgres::Client>| async move {
             let is_prepared = schema::is_prepared(&client, &options.log, &options.cluster);
             timeout(options.deadline, is_prepared).await.unwrap_or(false)
         };
         let Connected { mut link, mut second, answer: is_prepared } =
-            database.connect_with_retry(question).await?;
+            database.connect_and_ask(Role::Read, question).await?;
 
         if !is_prepared {
             let client = link.client();
@@ -97,7 +103,11 @@ impl PostgresJournal {
         };
         let stats = Arc::clone(&log.stats.client);
         let client = Client::open(backend, stats, options).await.map_err(|error| {
-            Failure::new(FailureKind::Unreachable, format!("the log cannot be read: {error}"))
+            let kind = match error {
+                JournalError::Damaged(_) => FailureKind::Schema,
+                _ => FailureKind::Unreachable,
+            };
+            Failure::new(kind, format!("the log cannot be read: {error}"))
         })?;
         database.continuity.follow(Arc::clone(&log.seen));
         Ok(Self { database, log, client, monitor: None })

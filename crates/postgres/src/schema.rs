@@ -27,6 +27,7 @@ pub(crate) mod kind {
     pub(crate) const ORIGIN: i64 = 3;
 }
 
+/// In the order of their creation. The last must need none of the [`SETTINGS`].
 const TABLES: [&str; 5] = [
     "CREATE TABLE IF NOT EXISTS meridian_log (log TEXT NOT NULL, version BIGINT NOT NULL, \
      cluster TEXT NOT NULL, trim_to BIGINT NOT NULL, PRIMARY KEY (log))",
@@ -37,11 +38,11 @@ const TABLES: [&str; 5] = [
     "CREATE TABLE IF NOT EXISTS meridian_part (log TEXT NOT NULL, slot BIGINT NOT NULL, \
      nonce BYTEA NOT NULL, part BIGINT NOT NULL, data BYTEA NOT NULL, \
      PRIMARY KEY (log, slot, nonce, part))",
+    "CREATE TABLE IF NOT EXISTS meridian_chunk (log TEXT NOT NULL, upload BYTEA NOT NULL, \
+     part BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (log, upload, part))",
     "CREATE TABLE IF NOT EXISTS meridian_object (log TEXT NOT NULL, name TEXT NOT NULL, \
      upload BYTEA NOT NULL, started BIGINT NOT NULL, size BIGINT NOT NULL, parts BIGINT NOT NULL, \
      PRIMARY KEY (log, name))",
-    "CREATE TABLE IF NOT EXISTS meridian_chunk (log TEXT NOT NULL, upload BYTEA NOT NULL, \
-     part BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (log, upload, part))",
 ];
 
 /// Best-effort storage settings for PostgreSQL: small bodies stay inline and uncompressed, dead
@@ -203,40 +204,44 @@ async fn refuse_if_lost(client: &Client) -> Result<(), Failure> {
     ))
 }
 
+/// The settings go before the last table, so that an interrupted creation is repeated with them.
 async fn create(client: &Client, dialect: Dialect) -> Result<(), Failure> {
     tracing::info!("creating the journal's tables in the database");
-    for table in TABLES {
-        // Another member may be creating the table concurrently.
-        for attempt in 0.. {
-            match client.batch_execute(table).await.map_err(Failure::from) {
-                Ok(()) => break,
-                Err(failure)
-                    if attempt < 20
-                        && matches!(
-                            failure.kind,
-                            FailureKind::Duplicate | FailureKind::Schema | FailureKind::Ambiguous
-                        ) =>
-                {
-                    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-                }
-                Err(mut failure) => {
-                    failure.text = format!("cannot create the tables: {}", failure.text);
-                    if failure.kind == FailureKind::Rights {
-                        failure.text += "; to let it make them, ALTER DATABASE ... OWNER TO the \
-                                         role, or GRANT CREATE ON SCHEMA public TO it";
-                    }
-                    return Err(failure);
-                }
+    let [tables @ .., last] = TABLES;
+    for table in tables {
+        create_table(client, table).await?;
+    }
+
+    if dialect == Dialect::Postgres {
+        for setting in SETTINGS {
+            match client.batch_execute(setting).await.map_err(Failure::from) {
+                Ok(()) => {}
+                Err(failure) if client.is_closed() => return Err(failure),
+                Err(why) => tracing::warn!(setting, %why, "the database rejected a table setting"),
             }
         }
     }
-    if dialect == Dialect::Postgres {
-        for setting in SETTINGS {
-            if let Err(error) = client.batch_execute(setting).await {
-                let why = Failure::from(error).text;
-                tracing::warn!(setting, why, "the database rejected a table setting");
+    create_table(client, last).await
+}
+
+async fn create_table(client: &Client, table: &str) -> Result<(), Failure> {
+    let mut attempts = 0;
+    while let Err(mut failure) = client.batch_execute(table).await.map_err(Failure::from) {
+        // Another member may be creating the table concurrently.
+        let may_be_race = matches!(
+            failure.kind,
+            FailureKind::Duplicate | FailureKind::Schema | FailureKind::Ambiguous
+        );
+        attempts += 1;
+        if !may_be_race || attempts > 20 || client.is_closed() {
+            failure.text = format!("cannot create the tables: {}", failure.text);
+            if failure.kind == FailureKind::Rights {
+                failure.text += "; to let it make them, ALTER DATABASE ... OWNER TO the role, or \
+                                 GRANT CREATE ON SCHEMA public TO it";
             }
+            return Err(failure);
         }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
     Ok(())
 }

@@ -38,6 +38,7 @@ use address::postgres::Address;
 use basics::Backoff;
 use boxed::boxed;
 use futures::future::ready;
+use journal::remote::Role;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::types::Type;
 
@@ -84,7 +85,12 @@ impl Pool {
     #[boxed]
     pub async fn open(address: Address, options: Options) -> Result<Self, Failure> {
         let database = Arc::new(Database::new(address, options));
-        let Connected { link, second, .. } = database.connect_with_retry(|_| ready(())).await?;
+        database.open_with_retry(|| Self::try_open(&database)).await
+    }
+
+    async fn try_open(database: &Arc<Database>) -> Result<Self, Failure> {
+        let Connected { link, second, .. } =
+            database.connect_and_ask(Role::Read, |_| ready(())).await?;
         if link.dialect != Dialect::Postgres {
             let why = "the server is only compatible with PostgreSQL, and the shared commits of a \
                        host need PostgreSQL itself: use that, or run single servers";
@@ -95,7 +101,7 @@ impl Pool {
 
         // The first lanes need no connections of their own.
         database.lookout.keep(second.into_iter().chain([link]));
-        Ok(Self { lanes: Arc::new(Lanes::start(&database)) })
+        Ok(Self { lanes: Arc::new(Lanes::start(database)) })
     }
 
     /// Opens or creates a log, and waits for the server as [`Pool::open`] does. Only `log`,

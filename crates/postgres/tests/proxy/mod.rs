@@ -19,6 +19,8 @@ pub(crate) enum Mode {
     Open,
     /// Forwards requests, and closes the connection instead of forwarding a response.
     ResponsesLost,
+    /// Closes the connection of the first request with this text, and is open from then on.
+    CutAt(&'static str),
     /// Holds back requests on existing connections until the proxy is opened again.
     RequestsHeld,
     /// Holds back the [`SYNC`] of a request that contains this text, until the proxy is opened
@@ -52,24 +54,26 @@ impl Proxy {
                 // Holding affects only connections that already existed.
                 let fresh = *for_all.borrow() == Mode::RequestsHeld;
                 let mode = for_all.subscribe();
-                tokio::spawn(questions(from_client, to_server, mode.clone(), fresh));
+                tokio::spawn(questions(from_client, to_server, Arc::clone(&for_all), fresh));
                 tokio::spawn(answers(from_server, to_client, mode));
             }
         });
         Self { port, mode }
     }
 
-    pub(crate) fn set(&self, mode: Mode) {
-        self.mode.send_replace(mode);
+    /// Returns the mode that it had.
+    pub(crate) fn set(&self, mode: Mode) -> Mode {
+        self.mode.send_replace(mode)
     }
 }
 
 async fn questions(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    mut mode: watch::Receiver<Mode>,
+    switch: Arc<watch::Sender<Mode>>,
     fresh: bool,
 ) {
+    let mut mode = switch.subscribe();
     // The first request is the login.
     let mut insertions = [Vec::new(), leftovers(*mode.borrow())].into_iter();
     let mut bytes = vec![0; 65536];
@@ -83,6 +87,12 @@ async fn questions(
         }
 
         if mode.wait_for(|mode| *mode != Mode::Silent).await.is_err() {
+            return;
+        }
+
+        let has = |text: &str| bytes[..count].windows(text.len()).any(|it| it == text.as_bytes());
+        if matches!(*mode.borrow(), Mode::CutAt(text) if has(text)) {
+            switch.send_replace(Mode::Open);
             return;
         }
 
