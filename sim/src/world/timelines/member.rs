@@ -258,7 +258,11 @@ impl Member {
             endpoint.label,
             engine.view().revision()
         ));
-        context.ledger.note_view(&engine.view(), &format!("the start of {}", endpoint.label));
+        let view = engine.view();
+        if !lacks_values(engine, &view) {
+            context.ledger.note_view(&view, &format!("the start of {}", endpoint.label));
+        }
+        drop(view);
         context.network.listen(&endpoint);
 
         let stop = async {
