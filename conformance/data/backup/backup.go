@@ -113,7 +113,8 @@ func (r *run) resume(url string, want moment) {
 	first := must.Get(process.Start(process.Spec{Binary: r.binary, Args: arguments, Log: server.LogPath()}))
 	defer first.Kill()
 	must.Do(process.Await(r.ctx, time.Minute, "a download", func(context.Context) (bool, string) {
-		return len(must.Get(filepath.Glob(server.Data()+"/downloads/0*"))) > 0, ""
+		// The name of an unfinished file ends with a tilde.
+		return len(must.Get(filepath.Glob(server.Data()+"/downloads/0*[^~]"))) > 0, ""
 	}, first))
 	first.Kill()
 	r.store.SetFaults(objectstore.Faults{})
