@@ -14,7 +14,8 @@ pub(super) const RETURN_WITHIN: Nanos = 10 * SECOND;
 pub(super) fn check_leader(world: &mut World) {
     let geography = world.net.0.lock().links.geography.clone();
     let members = || world.members.iter().filter(|member| !member.is_removed());
-    let Some(leader) = members().find(|member| member.leads()) else {
+    // A removal that has timed out counts as done, but may have had no effect.
+    let Some(leader) = members().chain(&world.members).find(|member| member.leads()) else {
         return world.findings.push("no member leads, though all faults are over".to_owned());
     };
     if geography.is_beside_journal(leader.node) {
