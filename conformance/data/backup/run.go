@@ -110,19 +110,32 @@ func (r *run) watch(server *cluster.Server, from int64) func() {
 	}
 }
 
+func archiveMetric(server *cluster.Server, name string) (value float64) {
+	response := must.Get(http.Get("http://" + server.Endpoint + "/metrics"))
+	defer response.Body.Close()
+	_, rest, _ := strings.Cut(string(must.Get(io.ReadAll(response.Body))), "\nmeridian_archive_"+name+" ")
+	must.Get(fmt.Sscan(rest, &value))
+	return value
+}
+
 func (r *run) awaitMetric(server *cluster.Server, name string, reached func(float64) bool) {
 	must.Do(process.Await(r.ctx, time.Minute, "meridian_archive_"+name, func(context.Context) (bool, string) {
-		response := must.Get(http.Get("http://" + server.Endpoint + "/metrics"))
-		defer response.Body.Close()
-		_, rest, _ := strings.Cut(string(must.Get(io.ReadAll(response.Body))), "\nmeridian_archive_"+name+" ")
-		var value float64
-		must.Get(fmt.Sscan(rest, &value))
+		value := archiveMetric(server, name)
 		return reached(value), fmt.Sprint(value, "\n", server.LogTail(3))
 	}, server.Process()))
 }
 
 func (r *run) archived(leader *cluster.Server, state moment) {
 	r.awaitMetric(leader, "revision", func(revision float64) bool { return int64(revision) >= state.revision })
+}
+
+// archivedByLeader asks whichever member leads at the moment. On a busy machine, the lead can move by itself.
+func (r *run) archivedByLeader(members *cluster.Cluster, state moment) {
+	must.Do(process.Await(r.ctx, time.Minute, "the leader's meridian_archive_revision", func(context.Context) (bool, string) {
+		leader := must.Get(members.Leader(r.ctx))
+		revision := int64(archiveMetric(leader.Server, "revision"))
+		return revision >= state.revision, fmt.Sprint(revision, "\n", leader.LogTail(3))
+	}))
 }
 
 // timelines verifies the archive and checks the number of its timelines.
