@@ -4,7 +4,16 @@
 use std::process::Command;
 use std::time::Duration;
 
-use sim::world::{Counts, Deployment, Plan, Report, run};
+use parking_lot::Mutex;
+use sim::world::{Counts, Deployment, Plan, Report};
+
+/// A run is repeatable only while it has the process to itself. A thread that waits for a lock of
+/// the process gives up its turn, also if another run holds that lock.
+fn run(plan: Plan) -> Report {
+    static ALONE: Mutex<()> = Mutex::new(());
+    let _alone = ALONE.lock();
+    sim::world::run(plan)
+}
 
 fn plan(seed: u64) -> Plan {
     Plan { length: Duration::from_secs(15), ..Plan::of(seed) }
