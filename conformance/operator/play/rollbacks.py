@@ -13,6 +13,8 @@ from .site import Site
 TO_DO = "to do just this: "
 TO_FINISH = "finish it with: "
 TO_UNDO = "to undo it: "
+# How a host and a member say that an earlier rollback has not ended.
+UNDER_WAY = re.compile("wait until it has ended|is under way; wait for it")
 
 
 def command(site: Site, store: str) -> list[str]:
@@ -43,10 +45,10 @@ def paste(site: Site, store: str, line: str) -> Process:
     assert site.archive
 
     def run(more: Sequence[str]) -> Process:
-        # A host goes on with a rollback whose command was killed, and says to wait for its end.
+        # If a command was killed, a host finishes its rollback, and a member its current step.
         for _ in site.bench.patience.attempts("the earlier rollback has ended"):
             process = commands.run_printed(site, " ".join([line, "--yes", *more]))
-            if process.code == 0 or "wait until it has ended" not in process.output():
+            if process.code == 0 or not UNDER_WAY.search(process.output()):
                 break
         return process
 
