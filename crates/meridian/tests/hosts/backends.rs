@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::commands::{refuses, says};
+use super::commands::{meridian, refuses, says};
 use super::diagnosis::fetch;
 use super::support::{Host, REGION, Setup, get};
 use super::writer::Writer;
@@ -166,7 +166,10 @@ async fn the_outage_of_a_backend_stops_only_its_accounts_even_if_it_has_the_cata
                 assert_eq!(get(&mut client, "key").await.as_deref(), Some(*name));
             }
         }
-        says(&hosts[0], "host backends", &format!("{backend}, from two: "));
+        // The list leaves out a host that answers late.
+        let report = format!("{backend}, from two: ");
+        let lists_it = || meridian(&hosts[0], "host backends").unwrap().contains(&report);
+        eventually("the other host's report of the outage", lists_it).await;
         let diagnosis = hosts[0].call("GET", "/v1/diagnosis", Value::Null).await.to_string();
         assert!(
             diagnosis.contains(&format!("The backend {backend} does not answer")),
