@@ -4,6 +4,7 @@
 //! the exchange takes. The round trips come from here.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ pub(crate) struct Neighbours {
 struct Neighbour {
     round_trips: VecDeque<Duration>,
     last_answer: Option<Instant>,
-    /// It has not answered the last probe.
-    is_lost: bool,
+    /// The error of the last probe, if it has not answered that.
+    why_lost: Option<String>,
     /// It has shown through the catalogue that it runs, and still has not answered.
     is_cut_off: bool,
     /// The host through which it answers, while it does not directly.
@@ -79,7 +80,7 @@ impl Neighbours {
     pub(crate) fn note_answer(&self, host: &Host, round_trip: Duration, is_ailing: bool) {
         self.edit_quietly(host, |neighbour| {
             neighbour.last_answer = Some(Instant::now());
-            neighbour.is_lost = false;
+            neighbour.why_lost = None;
             neighbour.is_cut_off = false;
             neighbour.is_ailing = is_ailing;
             neighbour.round_trips.push_front(round_trip);
@@ -91,9 +92,10 @@ impl Neighbours {
         self.hosts.borrow().get(&host.name)?.last_answer
     }
 
-    pub(crate) fn note_no_answer(&self, host: &Host) {
+    pub(crate) fn note_no_answer(&self, host: &Host, error: &io::Error) {
         self.hosts.send_if_modified(|hosts| {
-            !std::mem::replace(&mut hosts.entry(host.name.clone()).or_default().is_lost, true)
+            let neighbour = hosts.entry(host.name.clone()).or_default();
+            neighbour.why_lost.replace(error.to_string()).is_none()
         });
     }
 
@@ -145,12 +147,17 @@ impl Neighbours {
 
     /// True if `host` has answered the last probe, and needs no bypass.
     pub(crate) fn answers_directly(&self, host: &Host) -> bool {
-        self.hosts.borrow().get(&host.name).is_some_and(|it| !it.is_lost && it.bypass.is_none())
+        let hosts = self.hosts.borrow();
+        hosts.get(&host.name).is_some_and(|it| it.why_lost.is_none() && it.bypass.is_none())
     }
 
     /// True if `host` has not answered the last probe.
     pub(crate) fn is_lost(&self, host: &Host) -> bool {
-        self.hosts.borrow().get(&host.name).is_some_and(|it| it.is_lost)
+        self.hosts.borrow().get(&host.name).is_some_and(|it| it.why_lost.is_some())
+    }
+
+    pub(crate) fn why_lost(&self, host: &Host) -> Option<String> {
+        self.hosts.borrow().get(&host.name)?.why_lost.clone()
     }
 
     /// Completes when `host` is lost. It waits for news first, because the caller has just reached

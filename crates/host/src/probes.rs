@@ -66,7 +66,9 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
     let mut tasks = JoinSet::new();
     let mut watches: BTreeMap<u64, Watch> = BTreeMap::new();
     loop {
-        let mut others = hosts.borrow_and_update().clone();
+        hosts.mark_unchanged();
+        let contents = context.catalogue.contents();
+        let mut others = contents.hosts.clone();
         others.remove(context.name());
         watches.retain(|process, _| others.values().any(|host| host.process == *process));
         context.neighbours.retain(|name| others.contains_key(name));
@@ -75,6 +77,9 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
         for host in others.into_values() {
             let watch = watches.entry(host.process).or_default();
             if host.presence == Presence::Down {
+                if watch.prober.is_some() {
+                    log_departure(context, &contents, &host);
+                }
                 watch.stop();
             } else if watch.prober.is_none() {
                 let answer_time = watch.resume();
@@ -84,6 +89,21 @@ pub(crate) async fn watch_others(context: &Arc<Context>) -> Infallible {
         }
 
         drop(hosts.changed().await);
+    }
+}
+
+/// Says why `host` is down. This goes by the catalogue, because the prober that writes a verdict
+/// may never learn of its success: the verdict itself ends it, and a late answer interrupts it.
+fn log_departure(context: &Context, contents: &Contents, host: &Host) {
+    if let Some(ailment) = host.ailment {
+        tracing::warn!(host = host.name, ?ailment, "a host cannot serve, and is down");
+    } else if contents.load_of(host).is_some() {
+        let error = context.neighbours.why_lost(host);
+        let error = error.as_deref().unwrap_or("it has not answered another host, or too late");
+        tracing::warn!(host = host.name, error, "a host is down");
+    } else {
+        // A host that stops in order removes its load.
+        tracing::info!(host = host.name, "a host has stopped");
     }
 }
 
@@ -236,7 +256,7 @@ impl Prober {
                     Err(late) => late.into(),
                 },
             };
-            self.context.neighbours.note_no_answer(&self.host);
+            self.context.neighbours.note_no_answer(&self.host, &error);
 
             // A process that ends closes its links and its listener one after the other, so the
             // refusal may take a few attempts.
@@ -249,7 +269,7 @@ impl Prober {
             let is_far = self.context.is_far(&self.context.catalogue.contents(), &self.host);
             if has_just_answered && !is_far {
                 let runs = |listed: &Arc<Host>| listed.presence != Presence::Down;
-                self.declare(Presence::Down, runs, &error).await;
+                self.declare(Presence::Down, runs).await;
                 sleep(PROBE_INTERVAL).await;
                 continue;
             }
@@ -373,16 +393,15 @@ impl Prober {
                 && (ailment == Ailment::Database || is_replaceable(contents, listed))
         };
         let set = set_presence(&self.context, &self.host, Presence::Down, Some(ailment), allows);
-        if timeout(VERDICT_TIMEOUT, set).await == Ok(Ok(true)) {
-            tracing::warn!(host = self.host.name, ?ailment, "a host cannot serve, and is down");
-        }
+        drop(timeout(VERDICT_TIMEOUT, set).await);
     }
 
     /// Returns false if the catalogue is unavailable, so that the host could not be asked.
     async fn suspect(&self, error: &io::Error) -> bool {
         let is_up = |listed: &Arc<Host>| listed.presence == Presence::Up;
-        if !self.declare(Presence::Suspected, is_up, error).await {
-            return false;
+        let Some(is_new) = self.declare(Presence::Suspected, is_up).await else { return false };
+        if is_new {
+            tracing::warn!(host = self.host.name, %error, "cannot reach a host");
         }
         let asked = self.context.catalogue.contents().hosts.get(&self.host.name).cloned();
         let Some(asked) = asked else { return true };
@@ -398,19 +417,18 @@ impl Prober {
                 Arc::ptr_eq(listed, &asked)
                     && matches!(listed.presence, Presence::Suspected | Presence::Leaving)
             };
-            self.declare(Presence::Down, is_silent, error).await;
+            self.declare(Presence::Down, is_silent).await;
         }
         true
     }
 
-    /// As [`set_presence`], for the watched process, and with a line in the log. Returns false if
-    /// the catalogue has not answered in time.
+    /// As [`set_presence`], for the watched process. Returns `None` if the catalogue has not
+    /// answered in time. The verdict would be out of date later, so the next probe decides.
     async fn declare(
         &self,
         presence: Presence,
         allows: impl Fn(&Arc<Host>) -> bool + Send + Sync,
-        error: &io::Error,
-    ) -> bool {
+    ) -> Option<bool> {
         // If the others have set this host down, it is the one that was cut off.
         let allows = |contents: &Contents, listed: &Arc<Host>| {
             let own = contents.hosts.get(self.context.name());
@@ -418,16 +436,7 @@ impl Prober {
         };
 
         let set = set_presence(&self.context, &self.host, presence, None, allows);
-        match timeout(VERDICT_TIMEOUT, set).await {
-            Ok(Ok(false)) => {}
-            Ok(Ok(true)) if presence == Presence::Down => {
-                tracing::warn!(host = self.host.name, %error, "a host is down");
-            }
-            Ok(Ok(true)) => tracing::warn!(host = self.host.name, %error, "cannot reach a host"),
-            // The verdict would be out of date when the catalogue is back. The next probe decides.
-            Ok(Err(_)) | Err(_) => return false,
-        }
-        true
+        timeout(VERDICT_TIMEOUT, set).await.ok()?.ok()
     }
 
     /// Exchanges a byte at each interval, and returns the error that ends that.

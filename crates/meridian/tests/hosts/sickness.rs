@@ -225,3 +225,18 @@ async fn the_list_of_members_has_the_url_of_every_host() {
     assert_eq!(listed.len(), 1);
     assert_eq!(listed[0].client_ur_ls, urls);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_host_logs_that_another_is_down_or_has_stopped() {
+    let bucket = Bucket::start().await;
+    let [frozen, stopped, last] = ["--name=frozen", "--name=stopped", "--name=last"]
+        .map(|name| Host::start_on(&bucket, &[name, REGION]));
+
+    frozen.process.signal("STOP");
+    for host in [&stopped, &last] {
+        host.process.says(&["a host is down", "frozen", "error"]);
+    }
+
+    stopped.stop("TERM");
+    last.process.says(&["a host has stopped"]);
+}
