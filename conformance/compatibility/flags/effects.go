@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -161,13 +162,14 @@ func (j judge) profile() error {
 		return err
 	}
 	top, err := process.Run(ctx, "go", "tool", "pprof", "-top", "-nodecount=5000", path)
-	words := []string{"Type: cpu", "engine::", "grpc::"}
+	// Which layers of a connection keep frames of their own is up to the optimiser.
+	patterns := []string{"Type: cpu", "engine::", "grpc::|http2::|server::serve::"}
 	if j.itself() {
-		words = []string{"Type: cpu", "etcdserver."}
+		patterns = []string{"Type: cpu", `etcdserver\.`}
 	}
-	for _, word := range words {
-		if err == nil && !strings.Contains(top, word) {
-			j.Wrong("no %q in the profile\n%.2000s", word, top)
+	for _, pattern := range patterns {
+		if err == nil && !regexp.MustCompile(pattern).MatchString(top) {
+			j.Wrong("no %q in the profile\n%.2000s", pattern, top)
 		}
 	}
 	return err
