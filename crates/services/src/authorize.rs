@@ -156,6 +156,13 @@ pub fn identity(
     Ok(identify(server, auth, token(&context.metadata), common_name)?)
 }
 
+/// True if this member would refuse the caller's token, which a later entry may have stored.
+pub(super) fn lacks_token(server: &ServerState, context: &Context) -> bool {
+    let Some(token) = token(&context.metadata) else { return false };
+    let (tokens, auth) = (&server.authentication.tokens, server.engine.auth());
+    auth.is_enabled() && tokens.are_stored() && tokens.identify(token_text(token), &auth).is_none()
+}
+
 pub(super) fn credentials(server: &ServerState, context: &Context) -> StreamCredentials {
     let token = token(&context.metadata).cloned();
     StreamCredentials { token, common_name: certificate_user(server, context).cloned() }

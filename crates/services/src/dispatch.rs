@@ -255,6 +255,13 @@ impl Services {
         authorize::may_administer(self, context)
     }
 
+    /// Catches up, because a client may log in at one member and call another at once. This comes
+    /// before the audit, which names the caller. If it fails, the token is refused as unknown.
+    #[boxed]
+    async fn learn_of_logins(&self) {
+        drop(self.engine.linearizable_view().await);
+    }
+
     async fn handle_unary(
         &self,
         method: Method,
@@ -341,6 +348,19 @@ impl Services {
             }
             other => Err(other.misrouted()),
         }
+    }
+
+    fn audit_bidirectional(
+        &self,
+        method: Method,
+        context: &Context,
+        requests: Requests,
+    ) -> Result<Messages, Status> {
+        let handler = |requests| self.handle_bidirectional(method, context, requests);
+        self.audience.tell_stream(match &self.auditor {
+            Some(auditor) => auditor.bidirectional(method, context, requests, handler),
+            None => handler(requests),
+        })
     }
 
     fn handle_bidirectional(
@@ -594,6 +614,9 @@ impl Service for Services {
         context: Context,
         message: Bytes,
     ) -> Result<Payload, Status> {
+        if authorize::lacks_token(self, &context) {
+            self.learn_of_logins().await;
+        }
         let Some(auditor) = &self.auditor else {
             let result = self.handle_unary(method, &context, message).await;
             return result.map_err(|status| self.audience.tell(status));
@@ -609,6 +632,9 @@ impl Service for Services {
         context: Context,
         message: Bytes,
     ) -> Result<Messages, Status> {
+        if authorize::lacks_token(self, &context) {
+            self.learn_of_logins().await;
+        }
         let Some(auditor) = &self.auditor else {
             let opened = self.handle_server_stream(method, &context, message).await;
             return self.audience.tell_stream(opened);
@@ -624,10 +650,15 @@ impl Service for Services {
         context: Context,
         requests: Requests,
     ) -> Result<Messages, Status> {
-        let handler = |requests| self.handle_bidirectional(method, &context, requests);
-        self.audience.tell_stream(match &self.auditor {
-            Some(auditor) => auditor.bidirectional(method, &context, requests, handler),
-            None => handler(requests),
-        })
+        if !authorize::lacks_token(self, &context) {
+            return self.audit_bidirectional(method, &context, requests);
+        }
+
+        let services = self.clone();
+        let opening = async move {
+            services.learn_of_logins().await;
+            services.audit_bidirectional(method, &context, requests)
+        };
+        Ok(Box::pin(stream::once(opening).try_flatten()))
     }
 }

@@ -236,6 +236,29 @@ async fn a_member_that_is_behind_judges_a_login_by_the_newest_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_behind_takes_a_token_that_another_has_just_issued() {
+    let journal = Arc::new(MemoryJournal::default());
+    let home = found_far_from_the_others(&journal).await;
+    let far = join(&Way::to(&journal, 100), "r2", "east", true).await;
+    let (mut here, mut there) = (home.client().await, far.client().await);
+    soon(there.put("connected", "")).await;
+    enable_authentication(&mut here, "secret").await;
+    log_in(&mut there, "secret").await.unwrap();
+    let mut with_new_token = async || there.with_token(&log_in(&mut here, "secret").await.unwrap());
+
+    soon(grant(&mut with_new_token().await, 1)).await;
+
+    let mut client = with_new_token().await;
+    let (requests, mut responses) =
+        client.talk::<_, pb::LeaseKeepAliveResponse>("/etcdserverpb.Lease/LeaseKeepAlive").await;
+    requests.send(pb::LeaseKeepAliveRequest { id: 1 }).await.unwrap();
+    assert_eq!(soon(responses.message()).await.unwrap().unwrap().ttl, 1000);
+
+    let forged = soon(there.with_token("abcdefghijklmnop.5").range(everything())).await;
+    refused(forged, Code::Unauthenticated, "etcdserver: invalid auth token");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_observer_is_an_ordinary_member_that_cannot_be_left_to_lead() {
     let journal = Arc::new(MemoryJournal::default());
     let home = found(&journal).await;
