@@ -154,6 +154,20 @@ func (a Admin) List(ctx context.Context) ([]Status, error) {
 	return list.Accounts, err
 }
 
+// AllUp fails unless this host lists every host as up.
+func (a Admin) AllUp(ctx context.Context) error {
+	var list struct {
+		Hosts []struct{ Name, Presence string }
+	}
+	err := a.call(ctx, http.MethodGet, "/v1/hosts", nil, &list)
+	for _, host := range list.Hosts {
+		if host.Presence != "up" {
+			return fmt.Errorf("%s is %s", host.Name, host.Presence)
+		}
+	}
+	return err
+}
+
 // Metric is the value of an account's series on this host.
 func (a Admin) Metric(ctx context.Context, name, account string) (float64, error) {
 	page, err := a.send(ctx, http.MethodGet, "/metrics", nil)

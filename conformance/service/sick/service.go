@@ -104,11 +104,11 @@ func (s *Service) callerOf(accepted net.Conn) string {
 	return s.owners[socket]
 }
 
-// Settle waits until all hosts are ready, and each of the named accounts runs where it belongs. It returns those.
+// Settle waits until all hosts are ready and up, and each of the named accounts runs where it belongs. It returns those.
 func (s *Service) Settle(ctx context.Context, names []string) (accounts []hosts.Status, err error) {
 	err = process.Await(ctx, 30*time.Second, "the service to settle", func(ctx context.Context) (bool, string) {
 		for _, h := range s.Hosts {
-			if err := h.Admin.Ready(ctx); err != nil {
+			if err := errors.Join(h.Admin.Ready(ctx), h.Admin.AllUp(ctx)); err != nil {
 				return false, fmt.Sprint(h.Name, ": ", err)
 			}
 		}
