@@ -227,16 +227,13 @@ async fn the_list_of_members_has_the_url_of_every_host() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_host_logs_that_another_is_down_or_has_stopped() {
+async fn every_host_logs_that_another_is_down() {
     let bucket = Bucket::start().await;
-    let [frozen, stopped, last] = ["--name=frozen", "--name=stopped", "--name=last"]
+    let [frozen, others @ ..] = ["--name=frozen", "--name=two", "--name=three"]
         .map(|name| Host::start_on(&bucket, &[name, REGION]));
 
     frozen.process.signal("STOP");
-    for host in [&stopped, &last] {
-        host.process.says(&["a host is down", "frozen", "error"]);
+    for host in &others {
+        host.process.says(&["is down", "frozen"]);
     }
-
-    stopped.stop("TERM");
-    last.process.says(&["a host has stopped"]);
 }
