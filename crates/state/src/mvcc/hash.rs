@@ -1,9 +1,12 @@
 //! The hash of all keys, equal to the result of etcd's `HashKV` after the same requests.
 //!
 //! It is the CRC-32C of the name of etcd's bucket and of each record as etcd stores it, in revision
-//! order. It does not depend on how far a compaction has got. One difference remains: for a
+//! order. It does not depend on how far a compaction has got. Two differences remain. For a
 //! revision at which etcd has compacted since it started, etcd repeats the hash from before that
 //! compaction. Here the current state counts, as in an etcd that was restarted.
+//!
+//! And etcd takes a store for empty if the hashed revision has deleted and put again every key that
+//! is left. This hash cannot follow it there, because it is part of the digests that are stored.
 
 use basics::varint;
 
