@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use account::{Presence, placement};
+use account::{Ailment, Presence, placement};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::context::{Context, Stage};
@@ -85,6 +85,8 @@ struct Distances {
     others: Vec<Option<u32>>,
     /// This host's member leads the catalogue.
     leads: bool,
+    /// The journal does not answer this host, so the figures are from the moment before that.
+    are_outdated: bool,
 }
 
 impl Distances {
@@ -109,6 +111,7 @@ impl Distances {
             own: by_name.get(context.name()).copied(),
             others: others.map(|host| by_name.get(host.name.as_str()).copied()).collect(),
             leads: status.leader == status.member,
+            are_outdated: context.health.ailment() == Some(Ailment::Database),
         }
     }
 
@@ -160,7 +163,7 @@ impl Damper {
         }
 
         let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
-        if measured.abs_diff(self.published) < least_change {
+        if distances.are_outdated || measured.abs_diff(self.published) < least_change {
             self.change = None;
             return self.published;
         }
@@ -189,7 +192,8 @@ mod tests {
         let mut now = Instant::now();
         for (own, others) in measurements {
             now += INTERVAL;
-            let distances = Distances { own: Some(*own), others: others.to_vec(), leads: false };
+            let distances =
+                Distances { own: Some(*own), others: others.to_vec(), ..Distances::default() };
             damper.follow(&distances, delay, now);
         }
         damper.published
@@ -216,6 +220,22 @@ mod tests {
     fn a_host_that_waits_for_its_processor_is_not_far() {
         assert_eq!(after_delay(0, Duration::from_millis(30), &[(71, HOME); 30]), 0);
         assert_eq!(after_delay(0, Duration::from_millis(2), &[(71, HOME); 30]), 70);
+    }
+
+    #[test]
+    fn a_busy_moment_before_an_outage_has_not_lasted_as_long_as_that() {
+        let mut damper = Damper::new(0);
+        let mut now = Instant::now();
+        for (seconds, are_outdated, expected) in
+            [(2, false, 0), (30, true, 0), (10, false, 0), (1, false, 70)]
+        {
+            let distances =
+                Distances { own: Some(71), others: HOME.to_vec(), leads: false, are_outdated };
+            for _ in 0..seconds {
+                now += INTERVAL;
+                assert_eq!(damper.follow(&distances, Duration::ZERO, now), expected);
+            }
+        }
     }
 
     #[test]
