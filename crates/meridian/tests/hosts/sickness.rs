@@ -102,6 +102,7 @@ async fn a_host_without_the_database_forwards_its_clients_until_that_is_back() {
     is_served_again(&sick, &credentials, || relay.cut(true)).await;
     well.until(&name, |account| account["placement"] == json!(["well"])).await;
     assert!(findings(&well).await.contains("cannot reach the database"));
+    well.process.says(&["a host cannot serve, and is down", "sick"]);
 
     relay.cut(false);
     well.until(&name, |account| account["placement"] == json!(["sick"])).await;
@@ -236,4 +237,14 @@ async fn every_host_logs_that_another_is_down() {
     for host in &others {
         host.process.says(&["is down", "frozen"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_orderly_stop_is_logged_as_such() {
+    let bucket = Bucket::start().await;
+    let [stopped, other] = ["--name=one", "--name=two"]
+        .map(|name| Host::start_on(&bucket, &[name, REGION, "--log-level=info"]));
+
+    stopped.stop("TERM");
+    other.process.says(&["a host has stopped", "one"]);
 }
