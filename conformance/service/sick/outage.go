@@ -65,14 +65,16 @@ func (r *run) expectUnmoved(before []hosts.Status) {
 	must.Do(r.ctx.Err())
 }
 
-// findMove names an account that is placed or runs on a host on which it was not.
+// findMove names an account that is placed or runs on a host on which it was not. One that is leaving does neither: a host
+// removes the folder that an earlier fault has left behind as soon as it has the database again.
 func findMove(before, now []hosts.Status) error {
 	for _, was := range before {
 		at := slices.IndexFunc(now, func(status hosts.Status) bool { return status.Name == was.Name })
 		if at < 0 {
 			continue
 		}
-		for _, host := range slices.Concat(now[at].Placement, now[at].Hosts()) {
+		running := slices.DeleteFunc(now[at].Hosts(), func(host string) bool { return now[at].Members[host].State == "leaving" })
+		for _, host := range slices.Concat(now[at].Placement, running) {
 			if !slices.Contains(was.Placement, host) {
 				return fmt.Errorf("%s has moved from %v to %s: %v", was.Name, was.Placement, host, now[at])
 			}
