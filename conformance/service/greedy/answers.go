@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +26,9 @@ type Answers struct {
 // errWatcherRefused stands for a response that cancels a watcher, which is etcd's form of a refusal whatever its reason says.
 var errWatcherRefused = errors.New("watcher cancelled")
 
+// lostConnection matches what gRPC says of a connection that is closed for its budget, and of a new one that is refused.
+var lostConnection = regexp.MustCompile("too_much_unread_data|error reading server preface")
+
 func (a *Answers) note(ctx context.Context, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -39,12 +43,13 @@ func (a *Answers) note(ctx context.Context, err error) {
 }
 
 // Verdict fails if the tenant got an error that is not etcd's own, or if it never got as far as to ask.
-func (a *Answers) Verdict() error {
+func (a *Answers) Verdict(plan Plan) error {
 	var failures []error
 	for _, refusal := range slices.Sorted(maps.Keys(a.refusals)) {
 		isEtcds := strings.Contains(refusal, "etcdserver: ") || strings.HasPrefix(refusal, errWatcherRefused.Error())
 		isOwn := a.way.ownRefusal != "" && strings.Contains(refusal, a.way.ownRefusal)
-		if !isEtcds && !isOwn && !a.way.anyRefusal {
+		isOverdrawn := plan.overdraws() && lostConnection.MatchString(refusal)
+		if !isEtcds && !isOwn && !isOverdrawn && !a.way.anyRefusal {
 			failures = append(failures, fmt.Errorf("%s got an error that is not etcd's: %s", a.way.Name, refusal))
 		}
 	}

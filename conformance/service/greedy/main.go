@@ -121,7 +121,7 @@ func (r *run) grow(players []*player) {
 		fmt.Printf("  %s was told\n", p.Name)
 		for _, answers := range p.told {
 			fmt.Print(answers)
-			failures = append(failures, answers.Verdict())
+			failures = append(failures, answers.Verdict(p.plan))
 		}
 	}
 	must.Do(errors.Join(failures...))

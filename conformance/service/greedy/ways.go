@@ -17,6 +17,8 @@ type Way struct {
 	anyRefusal bool
 	// ownRefusal is a part of the answer at a limit that etcd does not have.
 	ownRefusal string
+	// overdraws is set where the buffers of a connection can take the account past its budget for clients.
+	overdraws bool
 }
 
 func (w Way) String() string { return w.Name }
@@ -27,7 +29,7 @@ var Ways = []Way{
 	{Name: "long-keys", grow: longKeys},
 	{Name: "large-values", grow: largeValues},
 	{Name: "history", grow: history},
-	{Name: "large-requests", grow: largeRequests, ownRefusal: "too_much_unread_data"},
+	{Name: "large-requests", grow: largeRequests, overdraws: true},
 	{Name: "transactions", grow: transactions},
 	{Name: "leases", grow: leases},
 	{Name: "roles", grow: roles},
@@ -42,12 +44,12 @@ var Ways = []Way{
 	{Name: "locks", grow: locks},
 	{Name: "campaigns", grow: campaigns},
 	{Name: "observers", grow: observers},
-	{Name: "unread-ranges", grow: unreadRanges},
+	{Name: "unread-ranges", grow: unreadRanges, overdraws: true},
 	{Name: "unread-snapshots", grow: unreadSnapshots, ownRefusal: "snapshots are in progress"},
 	// A connection can only be closed.
 	{Name: "connections", grow: connections, anyRefusal: true},
 	// Over HTTP/1, each of its requests needs a connection.
-	{Name: "gateway", grow: gateway, anyRefusal: true},
+	{Name: "gateway", grow: gateway, anyRefusal: true, overdraws: true},
 }
 
 // Deck deals ways in a random order, and none a second time before all were dealt.
@@ -67,6 +69,11 @@ type Plan struct {
 }
 
 func (p Plan) String() string { return options.Names(p.ways) }
+
+// overdraws tells whether the tenant may lose connections. They share one budget, so that may strike any of its ways.
+func (p Plan) overdraws() bool {
+	return slices.ContainsFunc(p.ways, func(way Way) bool { return way.overdraws })
+}
 
 // Deal divides so many ways among so many tenants. Each gets at least one.
 func (d *Deck) Deal(tenants, ways int) []Plan {
