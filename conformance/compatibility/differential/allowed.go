@@ -72,6 +72,8 @@ var allowed = []allowance{
 	{"hash remembered from a compaction", "etcd answers HashKV at one of its last ten compaction revisions from memory: the " +
 		"hash as of the compaction before it, even if the revision is compacted by now; after a restart, " +
 		"or before the compaction's background part ends, it answers otherwise", rememberedHash},
+	{"hash of a store of recreated keys", "etcd takes a compacted store for empty if the hashed revision has deleted and put " +
+		"again every key that is left, and then hashes superseded records too", hashOfRecreatedKeys},
 	{"a stream with a sort target and no order", "etcd sorts each chunk by the target and goes on behind the chunk's last key, " +
 		"so that its stream skips keys and miscounts; the keys in their order, all of them, are right",
 		func(_ *Pair, step Step, want, got *Outcome) bool {
@@ -172,6 +174,29 @@ func rememberedHash(p *Pair, step Step, want, got *Outcome) bool {
 		differ = become(&b.Hash, a.Hash) || differ
 	}
 	return differ
+}
+
+func hashOfRecreatedKeys(p *Pair, step Step, want, got *Outcome) bool {
+	a, answered := want.Response.(*pb.HashKVResponse)
+	b, also := got.Response.(*pb.HashKVResponse)
+	if !answered || !also || a.GetHash() == b.GetHash() || a.GetCompactRevision() <= 0 {
+		return false
+	}
+
+	keysAt := func(revision int64) []*mvccpb.KeyValue {
+		list := ask(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, KeysOnly: true})
+		list.As = step.As
+		response, _ := p.sides[0].ask(list).Response.(*pb.RangeResponse)
+		return response.GetKvs()
+	}
+	before, left := keysAt(a.HashRevision-1), keysAt(a.HashRevision)
+	for _, kv := range left {
+		existed := slices.ContainsFunc(before, func(old *mvccpb.KeyValue) bool { return bytes.Equal(old.Key, kv.Key) })
+		if !existed || kv.CreateRevision != a.HashRevision {
+			return false
+		}
+	}
+	return len(left) > 0 && become(&b.Hash, a.Hash)
 }
 
 // order puts what etcd leaves unordered into one order: the leases of LeaseLeases (by time left), the keys of

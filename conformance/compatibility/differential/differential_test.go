@@ -153,6 +153,30 @@ func TestEachWrongReplyIsSeen(t *testing.T) {
 	})
 }
 
+func TestHashMayDifferOnlyIfAllKeysAreRecreated(t *testing.T) {
+	for name, each := range map[string]struct {
+		deleteFrom, put string
+		isAllowed       bool
+	}{"all recreated": {"a", "c", true}, "one kept": {"c", "c", false}, "a new key": {"a", "d", false}} {
+		targets := etcdTargets(t)
+		targets.Tamper = falsify(0, func(r *pb.HashKVResponse) { r.Hash ^= 1 })
+		deletion := &pb.DeleteRangeRequest{Key: []byte(each.deleteFrom), RangeEnd: []byte{0}}
+		result, err := targets.runScript([]Step{
+			ask(&pb.PutRequest{Key: []byte("b")}),
+			ask(&pb.PutRequest{Key: []byte("c")}),
+			ask(&pb.CompactionRequest{Revision: 3, Physical: true}),
+			ask(&pb.TxnRequest{Success: []*pb.RequestOp{
+				{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: deletion}},
+				{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(each.put)}}},
+			}}),
+			ask(&pb.HashKVRequest{}),
+		})
+		if err != nil || (len(result.Diffs) == 0) != each.isAllowed {
+			t.Errorf("%s: %v, %v", name, result.Diffs, err)
+		}
+	}
+}
+
 func TestEachWrongWatchIsSeen(t *testing.T) {
 	var held *pb.WatchResponse
 	eachIsSeen(t, etcdTargets(t), map[string]fault{
