@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	pageSize = 1000
+	// pageSize is large, because etcd counts all remaining keys for each page.
+	pageSize = 20_000
 	samples  = 300
 	// watchLimit is how long a server may take for all events that it owes.
 	watchLimit = 30 * time.Minute
