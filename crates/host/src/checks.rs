@@ -33,19 +33,21 @@ pub(crate) fn stays_down(context: &Context) -> bool {
     is_down && context.health.is_unfit() && others.any(|it| !context.neighbours.is_ailing(it))
 }
 
+/// The time within which a working database answers this host.
+pub(crate) fn read_limit(context: &Context) -> Duration {
+    let round_trip = context.journal_distance().unwrap_or_default();
+    (READ_LIMIT + READ_ROUND_TRIPS * round_trip).min(LONGEST_READ_LIMIT)
+}
+
 /// Runs the checks, for as long as another host could take over.
 pub(crate) async fn keep_checking(context: &Context) -> Infallible {
     let read = async || context.catalogue.check_journal().await.map_err(|error| error.to_string());
-    let read_limit = || {
-        let round_trip = context.journal_distance().unwrap_or_default();
-        (READ_LIMIT + READ_ROUND_TRIPS * round_trip).min(LONGEST_READ_LIMIT)
-    };
     let write =
         async || context.parts.members.check_disk().await.map_err(|error| error.to_string());
 
     tokio::select! {
         biased;
-        never = repeat(context, Ailment::Database, read, read_limit) => never,
+        never = repeat(context, Ailment::Database, read, || read_limit(context)) => never,
         never = repeat(context, Ailment::Disk, write, || DISK_LIMIT) => never,
         never = follow_verdict(context) => never,
     }

@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use account::{Ailment, Presence, placement};
+use account::{Presence, placement};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::context::{Context, Stage};
-use crate::presence;
+use crate::{checks, presence};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a change must have lasted before it is published.
@@ -62,6 +62,7 @@ pub(crate) async fn keep_published(context: &Context) -> Infallible {
         sleep_until(due).await;
         // The hosts of a region share their least detour, so a busy one among them moves nothing.
         let delay = if context.region().is_empty() { due.elapsed() } else { Duration::ZERO };
+        damper.confirm(context.catalogue.check_journal(), checks::read_limit(context)).await;
         let detour_ms = damper.follow(&Distances::of(context), delay, Instant::now());
         context.neighbours.set_own_detour_ms(detour_ms);
 
@@ -85,8 +86,6 @@ struct Distances {
     others: Vec<Option<u32>>,
     /// This host's member leads the catalogue.
     leads: bool,
-    /// The journal does not answer this host, so the figures are from the moment before that.
-    are_outdated: bool,
 }
 
 impl Distances {
@@ -111,7 +110,6 @@ impl Distances {
             own: by_name.get(context.name()).copied(),
             others: others.map(|host| by_name.get(host.name.as_str()).copied()).collect(),
             leads: status.leader == status.member,
-            are_outdated: context.health.ailment() == Some(Ailment::Database),
         }
     }
 
@@ -146,6 +144,15 @@ impl Damper {
         Self { published, change: None }
     }
 
+    /// Starts the wait for a change again unless a `read` of the journal succeeds within `limit`.
+    /// The measurements stand still during an outage, which would prolong a busy moment before it.
+    async fn confirm<E>(&mut self, read: impl Future<Output = Result<(), E>>, limit: Duration) {
+        let began = Instant::now();
+        if self.change.is_some() && (read.await.is_err() || began.elapsed() > limit) {
+            self.change = None;
+        }
+    }
+
     /// Returns the figure to publish. `delay` is how long this host's tasks wait for a processor.
     fn follow(&mut self, distances: &Distances, delay: Duration, now: Instant) -> u32 {
         let mut measured = distances.detour().unwrap_or(self.published);
@@ -163,7 +170,7 @@ impl Damper {
         }
 
         let least_change = LEAST_CHANGE_MS.max(measured.max(self.published) / 3);
-        if distances.are_outdated || measured.abs_diff(self.published) < least_change {
+        if measured.abs_diff(self.published) < least_change {
             self.change = None;
             return self.published;
         }
@@ -192,8 +199,7 @@ mod tests {
         let mut now = Instant::now();
         for (own, others) in measurements {
             now += INTERVAL;
-            let distances =
-                Distances { own: Some(*own), others: others.to_vec(), ..Distances::default() };
+            let distances = Distances { own: Some(*own), others: others.to_vec(), leads: false };
             damper.follow(&distances, delay, now);
         }
         damper.published
@@ -222,18 +228,26 @@ mod tests {
         assert_eq!(after_delay(0, Duration::from_millis(2), &[(71, HOME); 30]), 70);
     }
 
-    #[test]
-    fn a_busy_moment_before_an_outage_has_not_lasted_as_long_as_that() {
-        let mut damper = Damper::new(0);
-        let mut now = Instant::now();
-        for (seconds, are_outdated, expected) in
-            [(2, false, 0), (30, true, 0), (10, false, 0), (1, false, 70)]
-        {
-            let distances =
-                Distances { own: Some(71), others: HOME.to_vec(), leads: false, are_outdated };
-            for _ in 0..seconds {
-                now += INTERVAL;
-                assert_eq!(damper.follow(&distances, Duration::ZERO, now), expected);
+    #[tokio::test(start_paused = true)]
+    async fn an_outage_does_not_prolong_a_busy_moment() {
+        let distances = Distances { own: Some(71), others: HOME.to_vec(), leads: false };
+        let answered = (Duration::ZERO, Ok(()));
+        let (refused, frozen) = ((Duration::ZERO, Err(())), (15 * INTERVAL, Ok(())));
+
+        for outage in [refused, frozen] {
+            let mut damper = Damper::new(0);
+            for (reads, (wait, result), expected) in
+                [(10, answered, 0), (1, outage, 0), (9, answered, 0), (1, answered, 70)]
+            {
+                for _ in 0..reads {
+                    sleep(INTERVAL).await;
+                    let read = async {
+                        sleep(wait).await;
+                        result
+                    };
+                    damper.confirm(read, INTERVAL).await;
+                    assert_eq!(damper.follow(&distances, Duration::ZERO, Instant::now()), expected);
+                }
             }
         }
     }
