@@ -12,7 +12,7 @@ import (
 )
 
 // volumes is more than the parts claim. None is used twice.
-const volumes = 24
+const volumes = 64
 
 // volume can be attached to any node, as a cloud's disk can. Unlike a hostPath, it is given to the pod's fsGroup.
 const volume = `---
