@@ -232,7 +232,8 @@ mod tests {
     async fn an_outage_does_not_prolong_a_busy_moment() {
         let distances = Distances { own: Some(71), others: HOME.to_vec(), leads: false };
         let answered = (Duration::ZERO, Ok(()));
-        let (refused, frozen) = ((Duration::ZERO, Err(())), (15 * INTERVAL, Ok(())));
+        let refused = (Duration::ZERO, Err(()));
+        let frozen = (15 * INTERVAL, Ok(()));
 
         for outage in [refused, frozen] {
             let mut damper = Damper::new(0);
