@@ -88,6 +88,7 @@ func (r *release) expectNoRestore() {
 	r.createClaim(claim)
 	_, err = r.tryFollow(manual.Block("restore"))
 	expectRefusal("a restore beside the claim of a former pod", err, "no pod has the claim "+claim)
+	r.kubectl("", "delete", "pvc", claim)
 }
 
 func (r *release) repairFirstPod() {
