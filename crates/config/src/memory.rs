@@ -1,6 +1,7 @@
 //! `--memory-limit` and `--values-in-memory`.
 
 use basics::settings::MIN_MEMORY_LIMIT;
+use state::Level;
 
 use super::flags::Flags;
 use super::size;
@@ -17,20 +18,26 @@ pub enum Values {
     },
 }
 
-pub(super) fn resolve(flags: &Flags) -> Result<Values, String> {
+/// Value files and `--memory-limit` came within this level, so only some of its releases have them.
+const VALUE_FILES_BEGAN: Level = Level(2);
+
+/// `level` is the member's own. If it is held, the release of that level must be able to open the
+/// data directory.
+pub(super) fn resolve(flags: &Flags, level: Level) -> Result<Values, String> {
     let text = flags.text("memory-limit");
     let invalid = |why| format!("--memory-limit {text:?} is {why}");
     let limit = if text.is_empty() { 0 } else { size::parse(&text).map_err(invalid)? };
-    // A held level promises that the release before can open the data directory.
-    let in_memory = flags.switch("values-in-memory") || flags.uint("hold-level") != 0;
+    let in_memory = flags.switch("values-in-memory");
     match limit {
-        0 if in_memory => Ok(Values::InMemory),
+        0 if in_memory || level <= VALUE_FILES_BEGAN => Ok(Values::InMemory),
         0 => Ok(Values::OnDisk { memory_limit: None }),
         _ if in_memory => {
-            Err("--memory-limit needs values on disk: remove it, or --values-in-memory and \
-             --hold-level"
-                .to_owned())
+            Err("--memory-limit needs values on disk: remove it, or --values-in-memory".to_owned())
         }
+        _ if level < VALUE_FILES_BEGAN => Err(format!(
+            "--memory-limit needs values on disk, which no release of level {level} reads: remove \
+             it, or --hold-level"
+        )),
         1..MIN_MEMORY_LIMIT => Err(format!(
             "--memory-limit {text} is too small: give at least {}MiB, and about 110 bytes more for \
              each key",

@@ -107,7 +107,7 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         heartbeat_interval: Duration::from_millis(flags.uint("heartbeat-interval")),
         election_timeout: Duration::from_millis(flags.uint("election-timeout")),
         quota_backend_bytes: quota(flags),
-        values: super::memory::resolve(flags)?,
+        values: super::memory::resolve(flags, level(flags)?)?,
         journal_query: super::url::query_of(&flags.text("journal")),
         moved_from: None,
         checkpoint_bytes: checkpoint_bytes(flags)?,

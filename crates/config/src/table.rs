@@ -145,7 +145,7 @@ declare_flags! {
             "Journal growth between checkpoints, at the least; 64MiB, and 1MiB for an account.",
         ),
         used("compression", Text, "zstd", "Compress for the backend and archive: zstd or none."),
-        used("values-in-memory", Bool, "false", "Write no value files, to allow a rollback."),
+        used("values-in-memory", Bool, "false", "Write no value files, to allow a downgrade."),
         used(
             "encryption-config",
             Path,
@@ -181,7 +181,7 @@ declare_flags! {
             "hold-level",
             Uint,
             "0",
-            "Cap the cluster's feature level to allow a rollback; 0 is no cap.",
+            "Cap the cluster's feature level to allow a downgrade; 0 is no cap.",
         ),
         used(
             "archive",

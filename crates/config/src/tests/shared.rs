@@ -53,6 +53,22 @@ fn a_joining_member_does_not_take_the_url_of_its_namesake() {
 }
 
 #[test]
+fn a_held_level_keeps_values_in_memory_only_for_a_release_without_value_files() {
+    use crate::Values::{InMemory, OnDisk};
+
+    for level in 2..=Level::NEWEST.0 {
+        let hold = format!("--hold-level={level}");
+        let unlimited = if level == 2 { InMemory } else { OnDisk { memory_limit: None } };
+        assert_eq!(shared(&[&hold]).0.values, unlimited, "{hold}");
+        assert_eq!(shared(&[&hold, "--values-in-memory"]).0.values, InMemory, "{hold}");
+
+        let limited = shared(&[&hold, "--memory-limit=64MiB"]).0.values;
+        assert_eq!(limited, OnDisk { memory_limit: Some(64 << 20) }, "{hold}");
+    }
+    assert_eq!(shared(&["--hold-level=1"]).0.values, InMemory);
+}
+
+#[test]
 fn hold_level_accepts_only_known_levels() {
     assert_eq!(shared(&[]).0.level, Level::NEWEST);
     assert_eq!(shared(&["--hold-level=0"]).0.level, Level::NEWEST);

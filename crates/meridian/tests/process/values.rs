@@ -111,6 +111,12 @@ async fn old_data_is_loaded_within_a_limit_and_damage_is_named() {
     Process::start(&data).says(&["a value is damaged", "/old/", ".values is damaged at byte"]);
 }
 
+#[tokio::test]
+async fn a_held_level_keeps_values_in_files_under_a_limit() {
+    let (_dir, data) = converted(&["--memory-limit=64MiB", "--hold-level=5"]).await;
+    assert!(!value_files(&data).is_empty());
+}
+
 #[test]
 fn an_impossible_limit_is_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -118,6 +124,7 @@ fn an_impossible_limit_is_refused() {
         (&["--memory-limit=4096"][..], "at least 64MiB"),
         (&["--memory-limit=lots"], "is not a size"),
         (&["--memory-limit=1Gi", "--hold-level=1"], "needs values on disk"),
+        (&["--memory-limit=1Gi", "--values-in-memory"], "needs values on disk"),
     ] {
         let mut command = meridian(dir.path(), free_address());
         command.args(flags);
