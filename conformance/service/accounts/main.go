@@ -61,12 +61,13 @@ func Main(ctx context.Context) (err error) {
 	if *roll != "" {
 		for _, host := range r.service.Hosts {
 			r.step(host.Name+" is upgraded", func() { r.upgrade(host, *roll) })
+			r.step("it is killed, and the others take its accounts", func() { r.kill(host) })
 		}
 	}
 	for range *rounds {
 		r.step("a host is drained, and comes back", r.drain)
 		r.step("a host stops on SIGTERM, and comes back", r.restart)
-		r.step("a host is killed, and comes back", r.kill)
+		r.step("a host is killed, and comes back", func() { r.kill(r.busiest()) })
 	}
 	r.step("each account has its own history, and all of it", r.verify)
 	r.step("the accounts are unloaded, and loaded again", r.reload)
@@ -168,8 +169,7 @@ func (r *run) upgrade(host *hosts.Host, binary string) {
 	r.comeBack(host)
 }
 
-func (r *run) kill() {
-	host := r.busiest()
+func (r *run) kill(host *hosts.Host) {
 	r.each(func(t *tenant) { t.mayFail.Store(true) })
 	host.Process.Kill()
 	r.settle()

@@ -238,8 +238,9 @@ impl Parts {
         let Joined { member, has_claimed } = match cluster.as_ref().zip(introduction.as_ref()) {
             None => Joined { member: self.member, has_claimed: false },
             Some((cluster, introduction)) => {
+                let levels = options.levels();
                 let joined =
-                    join(&mut found, journal, &**clock, cluster, introduction, own_level).await?;
+                    join(&mut found, journal, &**clock, cluster, introduction, levels).await?;
                 introduction.tidy(found.state.cluster(), joined.member, &listed);
                 joined
             }

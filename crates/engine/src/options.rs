@@ -15,6 +15,7 @@ use storage::{Archive, OpenError};
 use tokio::sync::watch;
 
 use crate::incarnation::Database;
+use crate::level::Levels;
 use crate::readers::Readers;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
@@ -43,6 +44,9 @@ pub struct Options {
     /// The highest level that this member declares. A lower one than the newest holds the cluster
     /// back, so that it can return to programs of that level.
     pub level: Level,
+    /// For a store that processes outside its list of members may have to take over: the level that
+    /// all of them can apply. This member raises the cluster's level no further.
+    pub level_limit: Option<watch::Receiver<Level>>,
     /// The disk of the checkpoints and value files. The default is the real one.
     pub disk: Arc<dyn Disk>,
     /// The disk space that is held back for deletes. The caller gives the same one to a file
@@ -98,6 +102,7 @@ impl Default for Options {
             auto_compaction: AutoCompaction::Off,
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
+            level_limit: None,
             disk: Arc::new(RealDisk),
             reserve: Reserve::default(),
             values: ValueOptions::default(),
@@ -119,6 +124,12 @@ impl Default for Options {
 }
 
 impl Options {
+    /// This member's levels at present.
+    pub(crate) fn levels(&self) -> Levels {
+        let limit = self.level_limit.as_ref().map_or(self.level, |limit| *limit.borrow());
+        Levels { own: self.level, target: self.level.min(limit) }
+    }
+
     /// The part that concerns the member's files.
     pub(crate) fn storage(&self) -> storage::Options {
         storage::Options {

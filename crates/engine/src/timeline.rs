@@ -65,7 +65,8 @@ impl Engine {
     /// If a member's level is too low.
     pub fn check_rollback(&self) -> Result<(), RollbackError> {
         let command = Command::Timeline(Timeline { first: Revision::default(), base: None });
-        check_command(&command, &self.status().cluster, self.cluster().level()).map_err(|why| {
+        let target = self.shared.options.levels().target;
+        check_command(&command, &self.status().cluster, target).map_err(|why| {
             RollbackError::HeldBack(format!("{why}; upgrade all members, and remove --hold-level"))
         })
     }

@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use account::{Change, Contents, Host};
@@ -16,7 +14,7 @@ use engine::{Engine, EngineError};
 use parking_lot::Mutex;
 use server::hosted::Door;
 use state::{
-    Command, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KvRef, Op, Put,
+    Command, Compare, CompareResult, CompareTarget, DeleteRange, KeyRange, KvRef, Level, Op, Put,
     RangeQuery, Reply, Revision, Txn, View,
 };
 use tokio::sync::watch;
@@ -41,8 +39,9 @@ pub struct Catalogue {
     hosts: watch::Sender<Hosts>,
     hosts_changed_at: Mutex<Option<Instant>>,
     crash_ended_at: Mutex<Option<Instant>>,
-    /// Its level requires them. That stays known while its member starts again.
-    has_introductions: AtomicBool,
+    /// The level of the service, which is the highest that the catalogue was seen to have. Every
+    /// host is a member of the catalogue, so none below this level can serve.
+    level: watch::Sender<Level>,
 }
 
 /// Why the catalogue was not read or changed.
@@ -141,10 +140,24 @@ impl Catalogue {
 
     /// True if a host that does not name its process runs on a copy.
     pub(crate) fn requires_introductions(&self) -> bool {
-        if self.engine().is_ok_and(|engine| engine.cluster().requires_introductions()) {
-            self.has_introductions.store(true, Relaxed);
+        if let Ok(engine) = self.engine() {
+            self.note_level(&engine);
         }
-        self.has_introductions.load(Relaxed)
+        *self.level.borrow() >= Level::INTRODUCTIONS
+    }
+
+    /// Follows the level of the service.
+    pub(crate) fn subscribe_to_level(&self) -> watch::Receiver<Level> {
+        self.level.subscribe()
+    }
+
+    fn note_level(&self, engine: &Engine) {
+        let level = engine.cluster().level_in_force();
+        self.level.send_if_modified(|known| {
+            let has_risen = level > *known;
+            *known = level.max(*known);
+            has_risen
+        });
     }
 
     /// Returns once a link to this host cannot lead into another service's journal.
@@ -184,6 +197,7 @@ impl Catalogue {
     /// another timeline than the last one.
     pub(crate) fn attach(&self, door: Door) {
         let mut member = self.member.lock();
+        self.note_level(&door.services().engine);
         self.publish(read_all(&door.services().engine.view()));
         *member = Some(door);
     }
@@ -193,10 +207,26 @@ impl Catalogue {
         *self.member.lock() = None;
     }
 
-    /// Publishes the changes that other hosts make, until the member stops. The watch only says
-    /// when to look; what has changed is read from the view.
+    /// Publishes the changes that other hosts make, until the member stops.
     pub(crate) async fn follow(&self) {
         let Ok(engine) = self.engine() else { return };
+        tokio::select! {
+            biased;
+            () = self.follow_level(&engine) => {}
+            () = self.follow_keys(&engine) => {}
+        }
+    }
+
+    async fn follow_level(&self, engine: &Engine) {
+        let mut changes = engine.cluster().level_changes();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            self.note_level(engine);
+        }
+    }
+
+    /// The watch only says when to look; what has changed is read from the view.
+    async fn follow_keys(&self, engine: &Engine) {
         let everything = || Create { range: KeyRange::everything(), ..Create::default() };
         let mut stream = engine.watch();
         stream.create(everything());

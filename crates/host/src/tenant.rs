@@ -30,6 +30,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         // The accounts can rest because this member does not: it finds out that the journal is
         // away, or that this host was taken for dead.
         may_rest: (!context.is_shared()).then(|| context.is_alone.subscribe()),
+        level_limit: None,
         defers: false,
     }
 }
@@ -48,6 +49,7 @@ pub(crate) fn of_account(context: &Context, orders: &Orders, budget: &MemoryBudg
         backup_retention: account.document.retention.backup_seconds.map(Duration::from_secs),
         network: network(context, Some(account.id)),
         may_rest: Some(context.may_rest.subscribe()),
+        level_limit: Some(context.catalogue.subscribe_to_level()),
         defers: orders.defers,
     }
 }

@@ -141,6 +141,8 @@ impl Applier {
             status.update(&self.state, activity);
             assert!(status.applied <= status.durable, "applied never runs ahead of durable");
         }
+        let level = self.state.cluster().level();
+        self.shared.level.send_if_modified(|known| std::mem::replace(known, level) != level);
 
         // Permissions go first, so that no reader of this view is checked against older ones.
         if !Arc::ptr_eq(self.state.auth(), &self.shared.auth.borrow()) {

@@ -62,8 +62,9 @@ impl Node {
         let command = Command::Timeline(Timeline { first: first.revision, base: None });
 
         let cluster = self.state().cluster();
-        if let Err(held_back) = check_command(&command, cluster, shared.options.level) {
-            if next_level(cluster, shared.options.level).is_some() {
+        let target = shared.options.levels().target;
+        if let Err(held_back) = check_command(&command, cluster, target) {
+            if next_level(cluster, target).is_some() {
                 // The leader raises the level at its next tick.
                 return false;
             }

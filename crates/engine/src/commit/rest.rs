@@ -13,12 +13,14 @@
 use std::future::pending;
 use std::time::Duration;
 
+use state::Level;
 use storage::Duty;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::coordinator::Coordinator;
 use super::node::Node;
+use crate::options::Options;
 
 /// A later duty is waited for in several steps, because a lease may last longer than a timer can.
 const LONGEST_REST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -28,19 +30,21 @@ const LONGEST_REST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 pub(super) enum Waking {
     /// Work has come from outside. It needs no tick to get done.
     Request,
-    /// A duty is due, a follower has come, or the permission was withdrawn. The next tick must come
-    /// at once.
+    /// A duty is due, a follower has come, the level may rise, or the permission was withdrawn. The
+    /// next tick must come at once.
     Duty,
 }
 
 /// The permission to rest.
 pub(super) struct Rest {
     allowed: watch::Receiver<bool>,
+    level_limit: Option<watch::Receiver<Level>>,
 }
 
 impl Rest {
-    pub(super) const fn new(allowed: watch::Receiver<bool>) -> Self {
-        Self { allowed }
+    /// Returns `None` for a member that never rests.
+    pub(super) fn new(options: &Options) -> Option<Self> {
+        Some(Self { allowed: options.may_rest.clone()?, level_limit: options.level_limit.clone() })
     }
 
     /// Waits until the member has work again. Returns `None` at once if it may not rest.
@@ -67,7 +71,8 @@ impl Rest {
         let mut input = None;
         let waking = tokio::select! {
             biased;
-            () = self.withdrawn() => Waking::Duty,
+            () = withdrawn(&mut self.allowed) => Waking::Duty,
+            () = changed(self.level_limit.as_mut()) => Waking::Duty,
             () = ring(alarm) => Waking::Duty,
             () = failed_reads.reported() => Waking::Duty,
             () = crowded_out => Waking::Duty,
@@ -107,13 +112,21 @@ impl Rest {
         }
         node.next_duty(now)
     }
+}
 
-    /// Waits until the member may no longer rest. An owner that has gone withdraws nothing.
-    async fn withdrawn(&mut self) {
-        let has_owner = self.allowed.wait_for(|allowed| !allowed).await.is_ok();
-        if !has_owner {
-            pending::<()>().await;
-        }
+/// Waits until the member may no longer rest. An owner that has gone withdraws nothing.
+async fn withdrawn(allowed: &mut watch::Receiver<bool>) {
+    let has_owner = allowed.wait_for(|allowed| !allowed).await.is_ok();
+    if !has_owner {
+        pending::<()>().await;
+    }
+}
+
+/// Waits for a limit that no earlier call has seen.
+async fn changed(limit: Option<&mut watch::Receiver<Level>>) {
+    let Some(limit) = limit else { return pending().await };
+    if limit.changed().await.is_err() {
+        pending::<()>().await;
     }
 }
 

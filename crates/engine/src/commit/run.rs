@@ -75,7 +75,7 @@ impl<C: Coordinator> CommitLoop<C> {
         let mut tick = interval(TICK);
         let mut coordinator_tick = interval(C::TICK.unwrap_or(TICK));
         let shared = Arc::clone(&self.node.shared);
-        let mut rest = shared.options.may_rest.clone().map(Rest::new);
+        let mut rest = Rest::new(&shared.options);
         loop {
             if let Some(timeline) = self.node.state().superseded() {
                 self.make_way_for(timeline);

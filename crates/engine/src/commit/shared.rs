@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) published: watch::Sender<Arc<View>>,
     /// Users and roles. Sent before the view, so they are never older than it.
     pub(crate) auth: watch::Sender<Arc<Auth>>,
+    /// The cluster's level, for those who wait for it to rise.
+    pub(crate) level: watch::Sender<Level>,
     /// The import in progress. Its end is sent after the users and leases that it brings.
     pub(crate) intake: watch::Sender<Option<Arc<state::Intake>>>,
     /// True while `intake` has one, for the check that every request makes.
@@ -103,6 +105,7 @@ impl Shared {
             status: Mutex::new(status),
             published: watch::Sender::new(Arc::new(state.view())),
             auth: watch::Sender::new(Arc::clone(state.auth())),
+            level: watch::Sender::new(state.cluster().level()),
             intake: watch::Sender::new(state.intake().cloned()),
             is_importing: AtomicBool::new(state.intake().is_some()),
             next_append: AtomicU64::new(state.slot().0 + 1),
@@ -217,7 +220,8 @@ impl Shared {
         // What could not be applied is refused now. Once it is in the journal, every member has to
         // get past it, at every replay.
         if command.level() > Level::FIRST {
-            level::check_command(&command, &self.status.lock().cluster, self.options.level)?;
+            let target = self.options.levels().target;
+            level::check_command(&command, &self.status.lock().cluster, target)?;
         }
         self.check_not_halted()?;
         let needed = Admission::needs(&command);

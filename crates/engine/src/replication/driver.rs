@@ -77,7 +77,7 @@ impl Driver {
         let config = Config {
             member,
             session: rand::random(),
-            level: node.shared.options.level,
+            target_level: node.shared.options.levels().target,
             is_observer: options.local.place.is_observer,
             lacks_claim: std::mem::take(&mut node.lacks_claim),
             // A host has hundreds of members, whose tries together would be a flood.
@@ -599,6 +599,7 @@ impl Coordinator for Driver {
         if self.transfer.take_if(|reply| reply.is_closed()).is_some() {
             self.step(node, Event::TransferCancelled);
         }
+        self.protocol.set_target_level(node.shared.options.levels().target);
         self.step(node, Event::Tick);
         if self.is_calm(node) {
             self.step(node, Event::TicksSlowDown);

@@ -38,6 +38,7 @@ use super::seat::{Answer, Plan, Seat, is_other_cluster, shares_url};
 use crate::append::append_and_note;
 use crate::clock::Clock;
 use crate::entries::is_void;
+use crate::level::Levels;
 use crate::provenance::Provenance;
 use crate::recover::Recovered;
 
@@ -78,12 +79,12 @@ pub(crate) async fn join(
     clock: &dyn Clock,
     options: &ClusterOptions,
     introduction: &Introduction,
-    level: Level,
+    levels: Levels,
 ) -> Result<Joined, OpenError> {
     let process = &options.joining.process;
     process.note_end(state.slot());
     let random_id = MemberId(rand::random_range(1..=u64::MAX));
-    let mut seat = Seat::new(options, level, random_id);
+    let mut seat = Seat::new(options, levels, random_id);
     let mut joiner = Joiner {
         state,
         provenance,
@@ -91,7 +92,7 @@ pub(crate) async fn join(
         clock,
         options,
         introduction,
-        level,
+        level: levels.own,
         last: *last,
         heard: BTreeSet::new(),
         claimed: None,
@@ -104,7 +105,7 @@ pub(crate) async fn join(
     let mut must_try_leader = options.joining.takes_over;
     loop {
         // This goes first: a member that was added and may not publish would hold the cluster back.
-        check_version(joiner.state.cluster(), &options.local, level)?;
+        check_version(joiner.state.cluster(), &options.local, levels.own)?;
 
         // The plan refuses a removed member. Installers need to hear that in etcd's words.
         if let Some(id) = options.local.member

@@ -5,7 +5,7 @@ use std::time::Duration;
 use basics::EngineError;
 use boxed::boxed;
 use state::{Level, MemberId};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::handle::{DriverSlot, Input};
 use super::message::{FollowerMessage, Hello, LeaderMessage};
@@ -52,8 +52,7 @@ impl Membership<'_> {
     }
 
     /// True if every caller has to show that it uses this very journal.
-    #[must_use]
-    pub fn requires_introductions(self) -> bool {
+    fn requires_introductions(self) -> bool {
         self.shared.status.lock().cluster.level() >= Level::INTRODUCTIONS
     }
 
@@ -105,6 +104,20 @@ impl Membership<'_> {
     #[must_use]
     pub fn level(self) -> Level {
         self.shared.options.level
+    }
+
+    /// The highest level that the store's entries may have: the cluster's, or a standalone
+    /// member's own.
+    #[must_use]
+    pub fn level_in_force(self) -> Level {
+        let cluster = &self.shared.status.lock().cluster;
+        if cluster.members().is_empty() { self.level() } else { cluster.level() }
+    }
+
+    /// Notifies of each change of the cluster's level.
+    #[must_use]
+    pub fn level_changes(self) -> watch::Receiver<Level> {
+        self.shared.level.subscribe()
     }
 
     /// Makes `to`, or the connected follower that is nearest to the journal, the leader and returns

@@ -94,7 +94,7 @@ impl Regime {
 /// without one.
 fn founding(node: &Node, options: &ClusterOptions) -> Option<Vec<Command>> {
     let member = node.shared.status.lock().member;
-    let mut seat = Seat::new(options, node.shared.options.level, member);
+    let mut seat = Seat::new(options, node.shared.options.levels(), member);
     let Ok(Plan::Commit(registration, commands)) = seat.plan(node.state().cluster()) else {
         return None;
     };

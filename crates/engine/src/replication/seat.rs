@@ -20,11 +20,12 @@
 
 use std::collections::BTreeMap;
 
-use state::{Cluster, Command, Level, Member, MemberId, Presence, Start};
+use state::{Cluster, Command, Member, MemberId, Presence, Start};
 use storage::OpenError;
 
 use super::options::{ClusterOptions, FoundingMember, Listing, LocalMember};
 use super::process::{Registration, displaced};
+use crate::level::Levels;
 
 /// The `--name` of a member that was given none. Several members may have it, so it identifies
 /// none.
@@ -49,7 +50,7 @@ pub(super) enum Plan {
 /// A process in search of its place in the cluster.
 pub(super) struct Seat<'a> {
     options: &'a ClusterOptions,
-    level: Level,
+    levels: Levels,
     /// The id with which it joins if the cluster does not list it.
     new_id: MemberId,
     /// Set once it is seen that an operator has listed the member.
@@ -59,10 +60,10 @@ pub(super) struct Seat<'a> {
 }
 
 impl<'a> Seat<'a> {
-    pub(super) fn new(options: &'a ClusterOptions, level: Level, random_id: MemberId) -> Self {
+    pub(super) fn new(options: &'a ClusterOptions, levels: Levels, random_id: MemberId) -> Self {
         // A member that was retired comes back with the id that it had.
         let new_id = options.local.member.unwrap_or(random_id);
-        Self { options, level, new_id, permanent: false, answers: BTreeMap::new() }
+        Self { options, levels, new_id, permanent: false, answers: BTreeMap::new() }
     }
 
     /// The next step in `cluster`, or the reason why the process must not join it.
@@ -148,8 +149,9 @@ impl<'a> Seat<'a> {
 
         // A lone founder has nobody to agree on the level with, so its first write need not wait
         // for further entries.
-        if self.options.joining.takes_over && initial.len() == 1 && self.level >= Presence::LEVEL {
-            commands.extend([Command::LevelRaise { level: self.level }, registration.command()]);
+        let level = self.levels.target;
+        if self.options.joining.takes_over && initial.len() == 1 && level >= Presence::LEVEL {
+            commands.extend([Command::LevelRaise { level }, registration.command()]);
         }
         Ok(Plan::Commit(registration, commands))
     }
@@ -309,17 +311,18 @@ impl<'a> Seat<'a> {
     /// The command that publishes this member's attributes, if they have changed.
     fn publication(&self, id: MemberId, listed: Option<&Member>) -> Option<Command> {
         let local = &self.options.local;
+        let level = self.levels.own;
         let is_current = |member: &Member| {
             local.is_published_as(member)
                 && member.version == Some(local.version)
-                && member.level == self.level
+                && member.level == level
         };
         if listed.is_some_and(is_current) {
             return None;
         }
 
         let LocalMember { name, client_urls, version, .. } = local.clone();
-        Some(Command::MemberPublish { member: id, name, client_urls, version, level: self.level })
+        Some(Command::MemberPublish { member: id, name, client_urls, version, level })
     }
 }
 

@@ -22,4 +22,5 @@ mod safeguards;
 mod second_week;
 mod sickness;
 pub(crate) mod support;
+mod upgrade;
 mod writer;

@@ -64,7 +64,7 @@ fn start(bucket: &Bucket, name: &str) -> Host {
 }
 
 /// Creates accounts until one is placed on `host`.
-async fn account_on(host: &Host, name: &str) -> (String, Credentials) {
+pub(super) async fn account_on(host: &Host, name: &str) -> (String, Credentials) {
     for account in (0..).map(|nth| format!("a{nth}")) {
         let credentials = host.create(&account).await;
         if host.until(&account, |_| true).await["placement"] == json!([name]) {

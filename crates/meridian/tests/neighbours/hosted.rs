@@ -55,6 +55,7 @@ fn account(id: u64, founding: Founding) -> Tenant {
         backup_retention: None,
         network: Arc::new(NoOtherHost),
         may_rest: Some(watch::channel(true).1),
+        level_limit: None,
         defers: false,
     }
 }

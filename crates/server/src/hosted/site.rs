@@ -273,6 +273,7 @@ impl Site {
             readers: self.0.readers.clone(),
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),
+            level_limit: tenant.level_limit.clone(),
             // The accounts cannot use up the space with which the catalogue deletes one of them.
             reserve: match tenant.store {
                 StoreName::Catalogue => Reserve::new(Arc::new(RealDisk), &config.data_dir),

@@ -13,6 +13,7 @@ use config::{
 use engine::AutoCompaction;
 use engine::replication::Listing;
 use observe::logs::{account_span, catalogue_span};
+use state::Level;
 use tokio::sync::watch;
 use tracing::Span;
 
@@ -81,6 +82,8 @@ pub struct Tenant {
     pub network: Arc<dyn peers::Network>,
     /// True while the member may rest; `None` if it never may.
     pub may_rest: Option<watch::Receiver<bool>>,
+    /// The level of the service, above which an account must not rise; `None` for the catalogue.
+    pub level_limit: Option<watch::Receiver<Level>>,
     /// A better placed member runs on another host, so this one does not claim while it joins.
     pub defers: bool,
 }

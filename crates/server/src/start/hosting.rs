@@ -8,6 +8,7 @@ use budget::MemoryBudget;
 use engine::replication::Joining;
 use engine::{AutoCompaction, Options, Readers};
 use journal::file::Reserve;
+use state::Level;
 use tokio::sync::watch;
 
 use super::clients::Clients;
@@ -40,6 +41,7 @@ pub(crate) struct Hosting {
     pub(crate) readers: Readers,
     pub(crate) auto_compaction: AutoCompaction,
     pub(crate) may_rest: Option<watch::Receiver<bool>>,
+    pub(crate) level_limit: Option<watch::Receiver<Level>>,
     pub(crate) reserve: Reserve,
     /// See [`Joining::defers`].
     pub(crate) defers: bool,
@@ -54,6 +56,7 @@ impl Hosting {
         options.budget.clone_from(&self.budget);
         options.shared_readers = Some(self.readers.clone());
         options.may_rest.clone_from(&self.may_rest);
+        options.level_limit.clone_from(&self.level_limit);
         if self.is_account {
             options.checkpoint_after = CHECKPOINT_AFTER;
             options.record_applied_every = RECORD_APPLIED_EVERY;

@@ -143,6 +143,7 @@ impl Site {
         let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
         let mut parts = spec.parts(self.spawner.clone(), Arc::clone(&metrics.store));
         parts.options.may_rest.clone_from(&tenant.may_rest);
+        parts.options.level_limit.clone_from(&tenant.level_limit);
         parts.options.quota = tenant.quota;
         parts.options.auto_compaction = tenant.auto_compaction;
         if let Some(cluster) = &mut parts.cluster {

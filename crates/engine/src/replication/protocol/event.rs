@@ -23,8 +23,8 @@ pub(crate) struct Config {
     /// in each session, so without it a member could take an entry with the commands of its
     /// previous life for the outcome of its present ones.
     pub(crate) session: u64,
-    /// The highest level that this member can apply.
-    pub(crate) level: Level,
+    /// The highest level to which this member raises the cluster.
+    pub(crate) target_level: Level,
     pub(crate) is_observer: bool,
     /// The journal has refused the claim of this process at its start. An epoch that names its
     /// member is that of an earlier process.

@@ -105,7 +105,8 @@ impl Leader {
             Event::Tick => {
                 catch_up.poll(step, SLOW_POLL);
                 self.update_pause(step, geography);
-                self.may_raise_level = next_level(step.cluster(), step.config.level).is_some();
+                self.may_raise_level =
+                    next_level(step.cluster(), step.config.target_level).is_some();
             }
             Event::Ready if self.paused_until.is_none() => self.dispatch(step),
             Event::BatchClosed(commands) => self.transfer_before_removal(step, commands, geography),
@@ -191,7 +192,7 @@ impl Leader {
 
         let exclusive = match self.successor {
             Some(member) => Some(step.claim(member)),
-            None if self.may_raise_level => next_level(step.cluster(), step.config.level)
+            None if self.may_raise_level => next_level(step.cluster(), step.config.target_level)
                 .map(|level| Command::LevelRaise { level }),
             None => None,
         };
@@ -216,7 +217,7 @@ impl Leader {
             *newest = number;
 
             // The follower has checked the level too, but on its own state, which may be older.
-            step.push(match check_command(&command, step.cluster(), step.config.level) {
+            step.push(match check_command(&command, step.cluster(), step.config.target_level) {
                 Ok(()) => Action::Enqueue(ForwardedId { member, session, number }, command),
                 Err(error) => {
                     let message = LeaderMessage::Refused { first: number, count: 1, error };

@@ -158,6 +158,11 @@ impl Protocol {
         }
     }
 
+    /// Changes how far the level may be raised. A leader acts on it at its next tick.
+    pub(super) const fn set_target_level(&mut self, level: Level) {
+        self.config.target_level = level;
+    }
+
     pub(super) fn role(&self) -> Role {
         match &self.role {
             RoleState::Leader(_) => Role::Leader,
@@ -213,7 +218,7 @@ impl Protocol {
             RoleState::Leader(leader) => {
                 leader.has_no_plans()
                     && self.is_followed_by_all(cluster)
-                    && next_level(cluster, self.config.level).is_none()
+                    && next_level(cluster, self.config.target_level).is_none()
             }
             RoleState::Follower(follower) => follower.is_calm(&self.config, now + SLOW_TICK),
         }

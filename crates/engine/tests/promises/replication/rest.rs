@@ -6,7 +6,8 @@ use std::time::Duration;
 use budget::MemoryPool;
 use engine::replication::Role;
 use engine::{AutoCompaction, Engine};
-use state::{Command, LeaseId, Revision};
+use state::{Command, LeaseId, Level, Revision};
+use tokio::sync::watch;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use super::cluster::TestMember;
@@ -229,4 +230,26 @@ async fn a_store_at_rest_gives_up_memory_when_others_are_loaded() {
     until("the values have moved", || large.engine.status().values.in_memory <= 3 << 20).await;
     assert_eq!(get(&large.engine, "0").unwrap().value.len(), 100 << 10);
     large.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_member_raises_the_level_only_as_far_as_its_limit_even_from_a_rest() {
+    for old in (1..Level::NEWEST.0).map(Level) {
+        let limit = watch::Sender::new(old);
+        let mut account = Account::new();
+        account.cluster.options.level_limit = Some(limit.subscribe());
+        let member = account.load(1).await;
+        member.engine.commit(put("a", "1")).await.unwrap();
+        assert_rests_for(&member, HOUR).await;
+        assert_eq!(member.engine.cluster().level_in_force(), old);
+        if old < Level::TIMELINES {
+            let refusal = member.engine.check_rollback().unwrap_err().to_string();
+            assert!(refusal.contains("held back by a host"), "{refusal}");
+        }
+
+        limit.send_replace(Level::NEWEST);
+        sleep(SECOND).await;
+        assert_eq!(member.engine.cluster().level_in_force(), Level::NEWEST);
+        assert_rests_for(&member, HOUR).await;
+    }
 }

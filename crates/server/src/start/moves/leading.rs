@@ -100,9 +100,7 @@ impl Move<'_> {
         }
 
         let status = self.member.engine.status();
-        let is_listed = !status.cluster.members().is_empty();
-        let level =
-            if is_listed { status.cluster.level() } else { self.member.engine.cluster().level() };
+        let level = self.member.engine.cluster().level_in_force();
         let needed = Command::MembersClear.level();
         if level < needed {
             return Err(MoveError::HeldBack { needed, level }.into());

@@ -33,7 +33,7 @@ pub(super) fn config(member: MemberId) -> Config {
         lacks_claim: false,
         member,
         session: 1,
-        level: Level::FIRST,
+        target_level: Level::FIRST,
         is_observer: false,
         may_overlap_tries: true,
         election_timeout: Duration::from_secs(1),
