@@ -1,4 +1,4 @@
-//! Stores and services that commit c723b8ad wrote open whole. `fixtures/write.py` has given each
+//! Stores and services that earlier releases wrote open whole. `fixtures/write.py` has given each
 //! store the same contents: encrypted, in a value file, a checkpoint and the entries after it.
 
 use std::fs;
@@ -15,6 +15,7 @@ use crate::auth::support::{DENIED, login};
 use crate::hosts::support::{Credentials, Host, Setup, get};
 use crate::support::{Client, everything, refused};
 
+const RELEASES: [&str; 2] = ["c723b8ad", "33922240"];
 const KEYS: &str = "--encryption-config=keys.yaml";
 /// The folder `archive` in the server's working directory.
 const ARCHIVE: &str = "file:///proc/self/cwd/archive";
@@ -127,65 +128,77 @@ async fn connect(host: &Host, name: &str) -> Client {
 
 #[tokio::test]
 async fn an_old_data_directory_opens_whole() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack("c723b8ad-store", dir.path());
-    succeeds(dir.path(), &["check", "data"]);
-    let server = serve(dir.path(), &ARCHIVING);
-    assert_whole(&server.client().await, "store").await;
+    for release in RELEASES {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(&format!("{release}-store"), dir.path());
+        succeeds(dir.path(), &["check", "data"]);
+        let server = serve(dir.path(), &ARCHIVING);
+        assert_whole(&server.client().await, "store").await;
+    }
 }
 
 #[tokio::test]
 async fn an_old_archive_is_restored() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::remove_dir_all(unpack("c723b8ad-store", dir.path())).unwrap();
-    succeeds(dir.path(), &["backup", "verify", ARCHIVE]);
-    succeeds(dir.path(), &["restore", ARCHIVE, "--data-dir=data"]);
-    let server = serve(dir.path(), &ARCHIVING);
-    assert_present(&server.client().await, "store").await;
+    for release in RELEASES {
+        let dir = tempfile::tempdir().unwrap();
+        fs::remove_dir_all(unpack(&format!("{release}-store"), dir.path())).unwrap();
+        succeeds(dir.path(), &["backup", "verify", ARCHIVE]);
+        succeeds(dir.path(), &["restore", ARCHIVE, "--data-dir=data"]);
+        let server = serve(dir.path(), &ARCHIVING);
+        assert_present(&server.client().await, "store").await;
+    }
 }
 
 #[tokio::test]
 async fn an_old_service_opens_whole() {
-    let host = service("c723b8ad-service", &ARCHIVING).start();
-    for name in ACCOUNTS {
-        assert_whole(&connect(&host, name).await, name).await;
+    for release in RELEASES {
+        let host = service(&format!("{release}-service"), &ARCHIVING).start();
+        for name in ACCOUNTS {
+            assert_whole(&connect(&host, name).await, name).await;
+        }
     }
 }
 
 #[tokio::test]
 async fn an_old_service_is_restored_from_its_archive() {
-    let setup = service("c723b8ad-service", &ARCHIVING);
-    fs::remove_dir_all(setup.data_dir()).unwrap();
-    let catalogue = format!("{ARCHIVE}/meridian.catalogue.backup");
-    succeeds(setup.dir.path(), &["restore", &catalogue, "--data-dir=data/catalogue"]);
-    let host = setup.start();
-    for name in ACCOUNTS {
-        host.call("POST", &format!("/v1/accounts/{name}/restore"), json!({})).await;
-        assert_present(&connect(&host, name).await, name).await;
+    for release in RELEASES {
+        let setup = service(&format!("{release}-service"), &ARCHIVING);
+        fs::remove_dir_all(setup.data_dir()).unwrap();
+        let catalogue = format!("{ARCHIVE}/meridian.catalogue.backup");
+        succeeds(setup.dir.path(), &["restore", &catalogue, "--data-dir=data/catalogue"]);
+        let host = setup.start();
+        for name in ACCOUNTS {
+            host.call("POST", &format!("/v1/accounts/{name}/restore"), json!({})).await;
+            assert_present(&connect(&host, name).await, name).await;
+        }
     }
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_old_store_in_postgres_opens_whole() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack("c723b8ad-postgres-store", dir.path());
-    let database = database(dir.path());
-    let journal = format!("--journal={}", database.url());
-    let listen = format!("--listen-peer-urls=http://{}", free_address());
-    let advertise = listen.replace("listen", "initial-advertise");
-    let server = serve(dir.path(), &[&journal, &listen, &advertise]);
-    assert_whole(&server.client().await, "store").await;
+    for release in RELEASES {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(&format!("{release}-postgres-store"), dir.path());
+        let database = database(dir.path());
+        let journal = format!("--journal={}", database.url());
+        let listen = format!("--listen-peer-urls=http://{}", free_address());
+        let advertise = listen.replace("listen", "initial-advertise");
+        let server = serve(dir.path(), &[&journal, &listen, &advertise]);
+        assert_whole(&server.client().await, "store").await;
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_old_service_in_postgres_opens_whole() {
-    let mut setup = service("c723b8ad-postgres-service", &[]);
-    let database = database(setup.dir.path());
-    setup.flags.push(format!("--journal={}", database.url()));
-    let host = setup.start();
-    for name in ACCOUNTS {
-        assert_whole(&connect(&host, name).await, name).await;
+    for release in RELEASES {
+        let mut setup = service(&format!("{release}-postgres-service"), &[]);
+        let database = database(setup.dir.path());
+        setup.flags.push(format!("--journal={}", database.url()));
+        let host = setup.start();
+        for name in ACCOUNTS {
+            assert_whole(&connect(&host, name).await, name).await;
+        }
     }
 }
