@@ -9,7 +9,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use crate::{is_test, root, rust_files};
+use crate::{is_test, production, root, rust_files};
 
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
@@ -157,14 +157,14 @@ fn reachable<'a>(edges: &Edges<'a>, from: &'a str) -> BTreeSet<&'a str> {
 }
 
 /// The paths in a file that begin with `crate`, `self` or `super`, and those of its `use`
-/// declarations. Comments and the test module are left out.
+/// declarations. Comments and tests are left out.
 fn imports(text: &str, file: &str) -> Vec<Import> {
-    let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
+    let lines =
+        production(text).into_iter().map(|line| line.split("//").next().unwrap_or_default());
     let text: Vec<&str> = lines.collect();
     let text = text.join("\n");
-    let text = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
     let mut found = Vec::new();
-    let mut rest = text;
+    let mut rest = text.as_str();
     while let Some(begin) = rest.find(|c: char| c.is_alphabetic() || c == '_') {
         let before = rest[..begin].trim_end();
         let is_continued = before.ends_with("::") || before.ends_with('.');
@@ -234,7 +234,7 @@ fn expand(tree: &str, prefix: &[String], add: &mut impl FnMut(Vec<String>, Strin
 #[test]
 fn paths_are_found_in_every_form() {
     let text = "use a::{b, c::{self, d as e}};\n// use super::not;\nlet x = \
-                super::f::g(crate::H);\n#[cfg(test)]\nmod tests { use crate::not; }";
+                super::f::g(crate::H);\n#[cfg(test)]\nmod tests { use crate::not; }\nuse i;";
     let found: Vec<_> = imports(text, "").iter().map(|import| import.path.join("::")).collect();
-    assert_eq!(found, ["a::b", "a::c", "a::c::d", "super::f::g", "crate::H"]);
+    assert_eq!(found, ["a::b", "a::c", "a::c::d", "super::f::g", "crate::H", "i"]);
 }

@@ -11,10 +11,13 @@ mod links;
 mod logs;
 mod pages;
 mod planted;
+mod production;
 mod width;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use production::production;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the workspace")
@@ -50,9 +53,4 @@ fn files(top: &Path) -> Vec<PathBuf> {
 fn is_test(path: &Path) -> bool {
     let text = path.to_string_lossy();
     text.contains("/tests/") || text.ends_with("tests.rs") || text.ends_with("_test.rs")
-}
-
-/// The lines before the test module.
-fn production(text: &str) -> Vec<&str> {
-    text.lines().take_while(|line| line.trim() != "#[cfg(test)]").collect()
 }
