@@ -382,9 +382,13 @@ pub(super) fn last_nonzero_byte(segment: &Segment) -> io::Result<Option<u64>> {
     let mut reader = FrameReader::new(&*segment.file, 0, segment.size, SCAN_CHUNK);
     let mut offset = segment.end;
     let mut last = None;
+    let zeros = vec![0; SCAN_CHUNK];
     while offset < segment.size {
         let bytes = reader.get(offset, SCAN_CHUNK)?;
-        if let Some(at) = bytes.iter().rposition(|byte| *byte != 0) {
+        // Nearly all chunks are empty, which a comparison shows much sooner than a search.
+        if !zeros.starts_with(bytes)
+            && let Some(at) = bytes.iter().rposition(|byte| *byte != 0)
+        {
             last = Some(offset + at as u64);
         }
         offset += bytes.len() as u64;
