@@ -136,8 +136,7 @@ func contract(ctx context.Context) error {
 	})
 }
 
-// cargoTest runs the Rust tests whose names contain the filter, with a variable that names their service. It selects no package,
-// so that they run as `cargo test` has built them.
+// cargoTest runs the Rust tests whose names contain the filter, with a variable that names their service.
 func cargoTest(ctx context.Context, variable, filter string) error {
 	command := process.Command(ctx, "cargo", "test", "--lib", "--", "--include-ignored", filter)
 	command.Dir = filepath.Dir(options.Root())

@@ -1,7 +1,5 @@
 //! Checkpoints: a state is restored as it was pinned, and damage is an error.
 
-mod random;
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -9,6 +7,8 @@ use state::{
     CheckpointError, CheckpointLoader, Command, Entry, KeyRange, LeaseId, Put, RangeQuery,
     Revision, State, check,
 };
+
+use crate::random;
 
 fn apply(state: &mut State, commands: Vec<Command>) {
     let entry = Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() };

@@ -1,7 +1,5 @@
 //! The encoding of entries: its bytes, errors for damage, and newer versions.
 
-mod random;
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
@@ -10,6 +8,8 @@ use state::{
     ClusterVersion, Command, DecodeError, Digest, Entry, EntryWriter, Epoch, LeaseId, Level,
     MAX_TXN_DEPTH, MemberId, Op, Origin, Put, Revision, Slot, Timestamp, Txn,
 };
+
+use crate::random;
 
 fn entry() -> impl Strategy<Value = Entry> {
     let commands = vec((random::any_command(), origin()), 0..8);

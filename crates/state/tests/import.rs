@@ -1,9 +1,5 @@
 //! A live import: its steps, their encoding, and the store that they build.
 
-#[allow(dead_code, reason = "shared with the tests that count reads")]
-mod files;
-mod random;
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::option;
@@ -15,7 +11,8 @@ use state::{
     REVISION_LIMIT, Refusal, Reply, Revision, State, Timeline, Timestamp, check,
 };
 
-use self::files::Files;
+use crate::files::Files;
+use crate::random;
 
 const SOURCE: &str = "etcd cluster 1";
 

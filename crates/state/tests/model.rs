@@ -1,19 +1,16 @@
 //! Random histories: compares the state machine with a simple model, and members with each other.
 
-mod files;
-mod naive;
-mod random;
-mod responses;
-
-use files::Files;
-use naive::Naive;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use responses::{Responded, respond};
 use state::{
     CheckpointLoader, Command, Entry, Epoch, LeaseId, Level, Member, MemberId, Outcome, RangeQuery,
     Reply, Revision, Slot, State, Timestamp, View, check,
 };
+
+use crate::files::Files;
+use crate::naive::Naive;
+use crate::random;
+use crate::responses::{Responded, respond};
 
 /// An action on the state.
 #[derive(Clone, Debug)]

@@ -1,8 +1,5 @@
 //! Packed checkpoints: a state is restored from packs of any age, and costs what has changed.
 
-#[allow(dead_code, reason = "shared with other tests")]
-mod random;
-
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,6 +12,8 @@ use state::{
     Packer, Put, State, ValueFile, ValuePlace, ValueReadError, check, for_each_record,
     packs_worth_keeping,
 };
+
+use crate::random;
 
 fn apply(state: &mut State, commands: Vec<Command>) {
     let entry = Entry { epoch: state.epoch(), clock: state.clock(), commands, origins: Vec::new() };

@@ -1,7 +1,7 @@
 //! Golden scripts: requests to the state machine and its responses.
 //!
 //! A line of `tests/scripts/*.txt` is a request; the lines after it that begin with `>` are the
-//! responses, `#` begins a comment. Add a file or a line, run `REWRITE=1 cargo test -p state --test
+//! responses, `#` begins a comment. Add a file or a line, run `REWRITE=1 cargo test -p state
 //! scripts`, and read the diff: the new responses must be those of etcd. Each command is validated
 //! as in the server (`refused … by validation`) and applied as an entry of its own. A store begins
 //! at revision 1.
@@ -34,11 +34,10 @@
 //!
 //! Strings with special bytes are quoted: `"\0"`, `"\xff"`, `"two words"`, `""`.
 
-mod responses;
-mod script;
-
 use std::path::{Path, PathBuf};
 use std::{env, fs};
+
+use crate::script;
 
 #[test]
 fn scripts_give_the_recorded_responses() {

@@ -6,7 +6,7 @@ use state::{
     Reply, Revision, Txn,
 };
 
-use crate::support::{Machine, hash, on_lease, put, range, revision};
+use super::support::{Machine, hash, on_lease, put, range, revision};
 
 /// `u` may write `w…`, read `r…`, and both for `b…`. `nobody` has no roles.
 fn machine() -> Machine {

@@ -7,7 +7,7 @@ use state::{
     Reply, TokenDigest,
 };
 
-use crate::support::{Machine, hash, put, range, revision};
+use super::support::{Machine, hash, put, range, revision};
 
 fn user_add(name: &str) -> AuthChange {
     AuthChange::UserAdd { name: name.into(), password: hash(name), no_password: false }

@@ -2,7 +2,7 @@
 
 use state::{Checkpoint, CheckpointError, CheckpointLoader, Command, PermissionType, Put, State};
 
-use crate::support::{Machine, put};
+use super::support::{Machine, put};
 
 fn bytes(checkpoint: &Checkpoint) -> Vec<u8> {
     checkpoint.chunks().flatten().collect()

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use state::{KeyRange, PermissionType};
 
-use crate::support::{Machine, range};
+use super::support::{Machine, range};
 
 /// All keys of up to four of these letters. Bounds have at most two, so that there is one of these
 /// keys between any two bounds that have a key between them.

@@ -4,7 +4,7 @@ use state::{
     AuthChange, AuthRevision, Command, Entry, Epoch, PasswordHash, Timestamp, TokenDigest,
 };
 
-use crate::support::Machine;
+use super::support::Machine;
 
 const HASH: &str = "$2a$04$SECRETSECRETSECRETSECRE";
 

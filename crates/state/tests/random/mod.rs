@@ -68,7 +68,6 @@ fn version() -> impl Strategy<Value = ClusterVersion> {
 }
 
 /// Any command that an entry can contain, also with an identity.
-#[allow(dead_code, reason = "not every test has users")]
 pub(crate) fn any_command() -> impl Strategy<Value = Command> {
     let bare = || prop_oneof![3 => command(), 1 => auth_change().prop_map(Command::Auth)];
     let who = prop_oneof![
