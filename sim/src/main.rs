@@ -2,10 +2,13 @@
 //! at the first failure. Each failing seed is printed with the command that reproduces it.
 //! `--planted` looks for the planted faults instead, and `--plant` turns one of them on. `--large`
 //! prints the figures of one large service.
+//!
+//! Each seed runs in a process of its own, with the flags of that command. Runs in one process
+//! share its locks, and a wait for one changes the order in which a run's threads take turns.
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -19,7 +22,7 @@ fn main() -> ExitCode {
         Err(error) => {
             print_line(&format!(
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
-                 [--first] [--calm] [--trace] [--cluster] [--levels] [--disk] [--lies] \
+                 [--first] [--calm] [--trace] [--json] [--cluster] [--levels] [--disk] [--lies] \
                  [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
                  [--no-regions] [--moves] [--no-moves] [--plant NAME]\n       \
                  sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]\n       \
@@ -41,6 +44,10 @@ fn main() -> ExitCode {
         basics::plant(fault.name);
     }
     match args.only {
+        Some(seed) if args.json => {
+            print_line(&serde_json::to_string(&run(args.plan(seed))).expect("plain data"));
+            ExitCode::SUCCESS
+        }
         Some(seed) => run_one(&args, seed),
         None => run_many(&args),
     }
@@ -60,6 +67,8 @@ struct Args {
     first: bool,
     calm: bool,
     trace: bool,
+    /// Print the report of `--only` as JSON.
+    json: bool,
     kind: Option<Deployment>,
     regions: Option<bool>,
     moves: Option<bool>,
@@ -82,6 +91,7 @@ impl Args {
             first: false,
             calm: false,
             trace: false,
+            json: false,
             kind: None,
             regions: None,
             moves: None,
@@ -104,6 +114,7 @@ impl Args {
                 "--first" => args.first = true,
                 "--calm" => args.calm = true,
                 "--trace" => args.trace = true,
+                "--json" => args.json = true,
                 "--cluster" => args.kind = Some(Deployment::Cluster),
                 "--levels" => args.kind = Some(Deployment::Mixed),
                 "--disk" => args.kind = Some(Deployment::Disk),
@@ -149,13 +160,14 @@ impl Args {
         Ok(args)
     }
 
-    fn plan(&self, seed: u64, readable: bool) -> Plan {
+    fn plan(&self, seed: u64) -> Plan {
         let length = Duration::from_secs(self.seconds);
         let Self { kind, regions, moves, .. } = *self;
-        Plan { seed, length, readable, faults: !self.calm, kind, regions, moves }
+        Plan { seed, length, readable: self.trace, faults: !self.calm, kind, regions, moves }
     }
 
-    fn command(&self, seed: u64) -> String {
+    /// The flags that run one of the seeds alone.
+    fn flags(&self, seed: u64) -> String {
         let calm = if self.calm { " --calm" } else { "" };
         let kind = match self.kind {
             None => "",
@@ -179,13 +191,17 @@ impl Args {
             Some(false) => " --no-moves",
         };
         let seconds = self.seconds;
+        let plant = self.plant.map(|fault| format!(" --plant {}", fault.name)).unwrap_or_default();
+        format!("--only {seed} --seconds {seconds}{calm}{kind}{regions}{moves}{plant}")
+    }
+
+    /// The command with which a person repeats a seed.
+    fn command(&self, seed: u64) -> String {
         let program = match self.plant {
-            None => "just sim".to_owned(),
-            Some(Fault { name, .. }) => {
-                format!("cargo run --profile sim -p sim --features planted -- --plant {name}")
-            }
+            None => "just sim",
+            Some(_) => "cargo run --profile sim -p sim --features planted --",
         };
-        format!("{program} --only {seed} --seconds {seconds}{calm}{kind}{regions}{moves} --trace")
+        format!("{program} {} --trace", self.flags(seed))
     }
 }
 
@@ -199,7 +215,7 @@ fn run_planted(args: &Args, chosen: &[Fault]) -> ExitCode {
 /// Runs one seed and writes its trace if requested.
 fn run_one(args: &Args, seed: u64) -> ExitCode {
     let began = Instant::now();
-    let report = run(args.plan(seed, args.trace));
+    let report = run(args.plan(seed));
     let took = began.elapsed();
     if args.trace {
         let file = format!("sim-{seed}.trace");
@@ -270,7 +286,7 @@ fn run_many(args: &Args) -> ExitCode {
                     if seed >= args.from + args.seeds || (args.first && found()) {
                         return;
                     }
-                    let report = run(args.plan(seed, false));
+                    let report = run_in_child(args, seed);
                     for finding in &report.findings {
                         print_line(&format!(
                             "seed {seed} FOUND: {finding}\n  repeat: {}",
@@ -300,6 +316,21 @@ fn run_many(args: &Args) -> ExitCode {
     ));
     print_counts(&totals.counts);
     if totals.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// A process that ends without a report, as after an abort, is a finding of its seed.
+fn run_in_child(args: &Args, seed: u64) -> Report {
+    let failed = |finding| Report { seed, findings: vec![finding], ..Report::default() };
+
+    // Unlike the program's path, this one still leads to the same build after the next compilation.
+    let mut command = Command::new("/proc/self/exe");
+    command.args(args.flags(seed).split(' ')).arg("--json").stderr(Stdio::inherit());
+    match command.output() {
+        Err(error) => failed(format!("cannot start the simulator: {error}")),
+        Ok(output) if !output.status.success() => failed(format!("ended with {}", output.status)),
+        Ok(output) => serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|error| failed(format!("its report cannot be read: {error}"))),
+    }
 }
 
 fn progress(args: &Args, totals: &Totals, took: Duration) {

@@ -135,14 +135,25 @@ fn another_seed_is_another_run() {
     assert_ne!(run_clean(1).digest, run_clean(2).digest);
 }
 
+fn output_of(arguments: &str) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments.split(' ')).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+/// Runs with timelines have real threads, which a neighbour in the same process would disturb.
+#[test]
+fn a_seed_is_the_same_run_whatever_runs_beside_it() {
+    let alone = |seed| run(Plan { kind: Some(Deployment::Timelines), ..plan(seed) }).digest.0;
+    let sum = (1..=16).map(alone).fold(0, u64::wrapping_add);
+
+    let together = output_of("16 --jobs 16 --timelines --seconds 15");
+    assert!(together.contains(&format!("digest {sum:016x}, 0 seeds failed")), "{together}");
+}
+
 #[test]
 fn another_process_runs_the_same() {
     let here = run_clean(5);
-    let there = Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(["--only", "5", "--seconds", "15"])
-        .output()
-        .unwrap();
-    let stdout = String::from_utf8(there.stdout).unwrap();
+    let stdout = output_of("--only 5 --seconds 15");
     let (sum, events) = here.digest;
     assert!(stdout.contains(&format!("digest {sum:016x} of {events} events")), "{stdout}");
 }

@@ -4,7 +4,7 @@
 macro_rules! counts {
     ($($name:ident: $label:literal,)+) => {
         /// The number of faults and events of each kind.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
         pub struct Counts {
             $(#[doc = $label] pub $name: u64,)+
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::runtime::counts::Counts;
 
 /// The result of a run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Report {
     /// The seed of the run.
     pub seed: u64,
