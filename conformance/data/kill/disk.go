@@ -67,10 +67,21 @@ func Disk(ctx context.Context) error {
 	fmt.Println("nothing was lost, changed or invented")
 	// Finally, a server that does not sync loses acknowledged writes with the power, which the check must detect.
 	loss := failAll(ctx, common, "ext4", diskFaults[len(diskFaults)-1:], 4, "--unsafe-no-fsync")
-	if loss == nil {
-		return errors.New("a loss of power is not seen with --unsafe-no-fsync")
+	if err := requireLoss(loss); err != nil {
+		return err
 	}
 	fmt.Printf("a server with --unsafe-no-fsync fails, as it must: %.300v\n", loss)
+	return nil
+}
+
+// requireLoss judges the outcome of the negative control. Another failure, such as that of a mount, shows nothing about the check.
+func requireLoss(outcome error) error {
+	switch {
+	case outcome == nil:
+		return errors.New("a loss of power is not seen with --unsafe-no-fsync")
+	case !errors.Is(outcome, load.ErrLost):
+		return fmt.Errorf("a server with --unsafe-no-fsync was to lose writes, and the run has failed otherwise: %w", outcome)
+	}
 	return nil
 }
 

@@ -62,7 +62,7 @@ func TestAnOlderStateIsSeen(t *testing.T) {
 		}
 	}
 	err := must.Try(j.round)
-	if err == nil || !strings.Contains(err.Error(), "went back") {
+	if requireLoss(err) != nil || !strings.Contains(err.Error(), "went back") {
 		t.Fatalf("the loss of a round was not seen: %v", err)
 	}
 }

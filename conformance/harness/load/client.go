@@ -177,9 +177,13 @@ func (c *client) undecided(ctx context.Context, err error) {
 	}
 }
 
+// deviceError is what a disk that is cut off gives for a read. Unlike a wrong checksum, it says nothing against the stored bytes.
+const deviceError = "Input/output error"
+
 // isUnreadableValue is true of the errors that a value which cannot be read causes. A response that has begun is broken off.
 func isUnreadableValue(err error) bool {
-	return status.Code(err) == codes.DataLoss || strings.Contains(err.Error(), "unexpected EOF")
+	namesDevice := status.Code(err) == codes.DataLoss && strings.Contains(err.Error(), deviceError)
+	return namesDevice || strings.Contains(err.Error(), "unexpected EOF")
 }
 
 func (c *client) operation(k kind, key string) *operation {
@@ -398,7 +402,7 @@ func (c *client) watchFrom(ctx context.Context, from int64) error {
 			return err
 		}
 		if reply.Canceled {
-			if !c.Unreadable.Load() || reply.CompactRevision != 0 {
+			if !c.Unreadable.Load() || !strings.Contains(reply.CancelReason, deviceError) {
 				c.fault("the watch from %d through %s was canceled: %v", from, c.through, reply)
 			}
 			process.Pause(ctx, 100*time.Millisecond)

@@ -237,18 +237,18 @@ func (h *history) checkWrite(o *operation, t *Tally) error {
 	if o.kind == pair {
 		for _, value := range o.puts() {
 			if event := h.byValue[value]; event == nil || event.Kv.ModRevision != o.revision {
-				return fmt.Errorf("acknowledged and LOST, or at another revision: %v", o)
+				return fmt.Errorf("%w, or at another revision: %v", ErrLost, o)
 			}
 		}
 		return nil
 	}
 	switch {
 	case o.kind == remove && (before == nil || now != nil):
-		return fmt.Errorf("acknowledged and LOST: %v; history has {%v}, then {%v}", o, before, now)
+		return fmt.Errorf("%w: %v; history has {%v}, then {%v}", ErrLost, o, before, now)
 	case o.kind == remove:
 		return nil
 	case h.byValue[o.value] == nil:
-		return fmt.Errorf("acknowledged and LOST: %v", o)
+		return fmt.Errorf("%w: %v", ErrLost, o)
 	case now == nil || now.ModRevision != o.revision || string(now.Value) != o.value:
 		return fmt.Errorf("acknowledged at another revision: %v; history has it at %d", o, h.byValue[o.value].Kv.ModRevision)
 	case o.kind == swap && before.GetModRevision() != o.expected:

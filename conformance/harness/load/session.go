@@ -62,6 +62,11 @@ func (s *Session) Episode() int { return s.episode }
 // Finding is a consistency violation in a cluster that still serves.
 type Finding struct{ error }
 
+func (f Finding) Unwrap() error { return f.error }
+
+// ErrLost is in a Finding if the store lacks what it has acknowledged.
+var ErrLost = errors.New("acknowledged and LOST")
+
 // Run has load on every member while something happens, and judges all of it. A Finding is an error of the cluster's answers.
 func (s *Session) Run(ctx context.Context, happen func(*Load) error) (*Load, error) {
 	before, err := s.everything(ctx)
@@ -92,7 +97,7 @@ func (s *Session) Run(ctx context.Context, happen func(*Load) error) (*Load, err
 	}
 	to := now.Header.Revision
 	if to < shown {
-		return l, Finding{fmt.Errorf("revision went back: a client was shown %d, now it is %d", shown, to)}
+		return l, Finding{fmt.Errorf("revision went back: a client was shown %d, now it is %d: %w", shown, to, ErrLost)}
 	}
 	if err := s.awaitWatchers(ctx, l, to); err != nil {
 		return l, Finding{err}
