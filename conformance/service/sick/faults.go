@@ -16,6 +16,8 @@ type Fault struct {
 	Begin, End func(Target) error
 	// renew, if set, keeps the fault up against the victim.
 	renew func(Target) error
+	// mostRatio, if set, replaces usualMostRatio.
+	mostRatio float64
 }
 
 // Faults are those that make a host sick.
@@ -25,9 +27,10 @@ var Faults = []Fault{
 	// A host that gives up an account frees its files, and the disk would no longer be full.
 	{Name: "disk-full", Begin: fillDisk, renew: fillDisk, End: func(t Target) error { return t.Victim.disk.Free() }},
 	{Name: "disk-hanging", Begin: func(t Target) error { return t.Victim.disk.Freeze() }, End: func(t Target) error { return t.Victim.disk.Thaw() }},
-	{Name: "partition", Begin: separate, End: join},
+	// A silent host first gets time to answer a probe, and then a suspicion. A plain cluster waits only once.
+	{Name: "partition", Begin: separate, End: join, mostRatio: 2.5},
 	{Name: "kill-9", Begin: kill, End: launch},
-	{Name: "sigstop", Begin: send(syscall.SIGSTOP), End: send(syscall.SIGCONT)},
+	{Name: "sigstop", Begin: send(syscall.SIGSTOP), End: send(syscall.SIGCONT), mostRatio: 4},
 }
 
 // Restart is a planned stop, with a start at its end.

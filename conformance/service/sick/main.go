@@ -2,8 +2,8 @@
 //
 // Three hosts and a plain cluster of three members share a PostgreSQL. Each of the Faults strikes a host and the cluster's leader at
 // once, and lasts until the clients of both are served again, which means that their puts succeed and reach their open watches. The
-// service may take twice as long as the cluster. If the database is gone for all hosts, no account may move. And a client that syncs
-// its endpoints must survive the loss of any host.
+// service may take twice as long as the cluster, or what the fault allows. If the database is gone for all hosts, no account may move.
+// And a client that syncs its endpoints must survive the loss of any host.
 package sick
 
 import (

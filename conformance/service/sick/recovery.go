@@ -56,7 +56,8 @@ type comparison struct {
 }
 
 const (
-	mostRatio = 2.0
+	// usualMostRatio is how many times a plain cluster's time the service may take.
+	usualMostRatio = 2.0
 	// nextToNoTime is a plain cluster's time below which the ratio would measure only the probes' interval and the machine.
 	nextToNoTime = time.Second
 )

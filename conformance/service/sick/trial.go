@@ -1,6 +1,7 @@
 package sick
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -97,7 +98,7 @@ func (r *run) trial(fault Fault) {
 	for _, kind := range clientKinds {
 		c := comparison{service: service.recovery(kind), plain: plain.recovery(kind), calm: r.calm}
 		fmt.Printf("  clients %-19s %v\n", kind+":", c)
-		if err := r.judge(c); err != nil {
+		if err := r.judge(c, cmp.Or(fault.mostRatio, usualMostRatio)); err != nil {
 			failures = append(failures, fmt.Errorf("clients %s: %w", kind, err))
 		}
 	}
@@ -107,7 +108,7 @@ func (r *run) trial(fault Fault) {
 	must.Do(errors.Join(failures...))
 }
 
-func (r *run) judge(c comparison) error {
+func (r *run) judge(c comparison, mostRatio float64) error {
 	if !c.counts(c.service) {
 		return fmt.Errorf("not served again within %v; last: %w", r.limit, c.service.cause)
 	}

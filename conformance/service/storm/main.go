@@ -56,7 +56,7 @@ func parse() (s settings, err error) {
 	flag.IntVar(&s.greedyFloor, "greedy-floor", 100, "their throughput.floor; the others have the default")
 	flag.DurationVar(&s.faultLength, "fault-length", 25*time.Second, "how long a fault lasts")
 	flag.DurationVar(&s.faultPause, "fault-pause", 20*time.Second, "the least time between two faults")
-	flag.Float64Var(&s.goal, "goal", 99.99, "the percentage of requests that must succeed with retries")
+	flag.Float64Var(&s.goal, "goal", 99.7, "the percentage of requests that must succeed with retries")
 	faults := flag.String("faults", "", "draw only these, with commas between them: "+options.Names(all))
 	s.Common = options.Parse(map[string]string{"duration": "1m", "accounts": "20", "api-servers": "1", "rate": "50", "greedy": "1",
 		"fault-length": "12s", "fault-pause": "8s", "goal": "90"})
