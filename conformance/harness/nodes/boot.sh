@@ -5,18 +5,30 @@
 #   DISK          the folder with all that the node writes
 #   TOOLS         the programs that the node has beside the machine's
 #   SHARED        the folder that all nodes mount
-#   CGROUPS       the node's cgroups, one for each controller
+#   CGROUPS       the node's cgroups, one for each hierarchy
 #   PAUSE         the image of a pod's sandbox
 set -euo pipefail
 : "${NAME:?}" "${NUMBER:?}" "${DISK:?}" "${TOOLS:?}" "${SHARED:?}" "${CGROUPS:?}" "${PAUSE:?}"
 here=$(cd "$(dirname "$0")" && pwd)
 gateway=10.0.0.254
+hierarchy=$(stat -fc %T /sys/fs/cgroup)
 
-if (($$ != 1)); then
-  # A cgroup namespace has its root where its first process is.
-  for group in $CGROUPS; do echo $$ >"$group/cgroup.procs"; done
-  exec unshare --mount --net --pid --uts --ipc --cgroup --kill-child --mount-proc "$0"
-fi
+# The script starts itself twice more, because a cgroup namespace has its root where its first process is.
+case ${1:-} in
+  '')
+    for group in $CGROUPS; do echo $$ >"$group/cgroup.procs"; done
+    exec unshare --cgroup "$0" in-cgroup
+    ;;
+  in-cgroup)
+    # In version 2, pods get controllers only if that root has no process.
+    if [[ $hierarchy == cgroup2fs ]]; then
+      mkdir "$CGROUPS/init"
+      echo $$ >"$CGROUPS/init/cgroup.procs"
+      sed -E 's/\w+/+&/g' "$CGROUPS/cgroup.controllers" >"$CGROUPS/cgroup.subtree_control"
+    fi
+    exec unshare --mount --net --pid --uts --ipc --kill-child --mount-proc "$0" isolated
+    ;;
+esac
 
 mount_files() {
   local folder
@@ -38,10 +50,13 @@ mount_files() {
   mount -o remount,bind,ro /
 }
 
-mount_kernel() {
-  local group controller setting
-  umount --lazy /sys
-  mount -t sysfs -o ro sysfs /sys
+mount_cgroups() {
+  local group controller
+  if [[ $hierarchy == cgroup2fs ]]; then
+    mount -t cgroup2 cgroup2 /sys/fs/cgroup
+    return
+  fi
+
   mount -t tmpfs tmpfs /sys/fs/cgroup
   for group in $CGROUPS; do
     controller=$(cut -d / -f 5 <<<"$group")
@@ -52,6 +67,13 @@ mount_kernel() {
       *) mount -t cgroup -o "$controller" cgroup "/sys/fs/cgroup/$controller" ;;
     esac
   done
+}
+
+mount_kernel() {
+  local setting
+  umount --lazy /sys
+  mount -t sysfs -o ro sysfs /sys
+  mount_cgroups
 
   # These settings are the whole machine's. The kubelet insists on changing six of them, and gets plain files.
   for setting in vm kernel fs; do mount --bind -o ro /proc/sys/$setting /proc/sys/$setting; done

@@ -15,17 +15,20 @@ import (
 	"conformance/harness/process"
 )
 
-// controllers are the hierarchies in which a node has a cgroup. "unified" is that of cgroup v2 beside them.
+// controllers are the hierarchies of version 1 in which a node has a cgroup. "unified" is that of cgroup v2 beside them.
 var controllers = []string{"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids", "systemd", "unified"}
 
 // cgroups are those of one boot of a node. Each is below the judge's own, so that the judge's limits go on applying.
 type cgroups []string
 
 func makeCgroups() (groups cgroups) {
-	_, err := os.Stat("/sys/fs/cgroup/memory/memory.limit_in_bytes")
-	Require(err == nil, "nodes need cgroup v1: boot the machine with systemd.unified_cgroup_hierarchy=0")
-
 	name := "node-" + rand.Text()[:8]
+	if parent := must.Get(process.UnifiedCgroup()); parent != "" {
+		group := filepath.Join(parent, name)
+		must.Do(os.Mkdir(group, 0o755))
+		return cgroups{group}
+	}
+
 	for line := range strings.Lines(string(must.Get(os.ReadFile("/proc/self/cgroup")))) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		hierarchy, own := strings.TrimPrefix(fields[1], "name="), fields[2]

@@ -19,7 +19,7 @@ import (
 	"conformance/harness/process"
 )
 
-// The images of this tree, and the tag that they have if they hold the last release.
+// The images of this tree, and the tag that they have if they hold the earlier release.
 const (
 	ServerImage  = "localhost/meridian:0.1.0"
 	KubeadmImage = "localhost/meridian/etcd:3.7.1-meridian.0.1.0"

@@ -2,7 +2,7 @@
 //
 // A node is a set of namespaces and cgroups (boot.sh). The judge is in a network namespace of its own, which holds the nodes' bridge
 // and has no route out. There it is their router, name server, load balancer and database. No registry is needed, because every
-// node begins with all images (images.go). It needs root and cgroup v1, and guards the machine against accidents only.
+// node begins with all images (images.go). It needs root, and guards the machine against accidents only.
 //
 // The functions end the caller's step with the package must, unless they return an error.
 package nodes
@@ -48,7 +48,7 @@ type Options struct {
 	Controller string
 	// Release is a folder with the images of deploy/release/build.sh.
 	Release string
-	// Old, if set, is a program of the last release. Its images have the tag OldTag.
+	// Old, if set, is a program of the release OldTag. Its images have that tag.
 	Old string
 	// Images, if set, adds further images.
 	Images func(*Site, *Images)

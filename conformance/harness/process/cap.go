@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Cap is a memory cgroup below that of this program. The kernel kills a process in it that needs more than its size, as it does
+// Cap is a memory cgroup below the one that this program was given. The kernel kills a process in it that needs more than its size, as it does
 // in a container.
 //
 // The files that such a process writes to a tmpfs count too, and cannot be evicted. So its data belongs in DiskDir.
@@ -26,7 +26,7 @@ type Cap struct {
 // sampleInterval is how often the anonymous memory is read, of which the kernel keeps no peak.
 const sampleInterval = 20 * time.Millisecond
 
-// NewCap makes a cap of so many bytes, without swap. Call it before any child is started, and Remove it after the last has ended.
+// NewCap makes a cap of so many bytes, without swap. Remove it after its last process has ended.
 func NewCap(size int64) (*Cap, error) {
 	parent, err := ownCgroup()
 	if err != nil {
@@ -34,7 +34,7 @@ func NewCap(size int64) (*Cap, error) {
 	}
 	dir, err := os.MkdirTemp(parent.dir, "judge-cap-")
 	if err != nil {
-		return nil, fmt.Errorf("cannot make a memory cgroup, which needs root or a delegated one: %w", err)
+		return nil, fmt.Errorf("cannot make a memory cgroup, which needs root: %w", err)
 	}
 
 	c := &Cap{dir: dir, files: parent.files, removed: make(chan struct{})}

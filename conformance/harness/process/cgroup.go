@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/prometheus/procfs"
 )
@@ -33,7 +32,7 @@ type cgroup struct {
 	files cgroupFiles
 }
 
-// ownCgroup is the memory cgroup in which this program was started.
+// ownCgroup is the memory cgroup below which this program makes its own.
 var ownCgroup = sync.OnceValues(func() (cgroup, error) {
 	self, err := procfs.Self()
 	if err != nil {
@@ -50,7 +49,7 @@ var ownCgroup = sync.OnceValues(func() (cgroup, error) {
 
 	own, err := findCgroup(groups, mounts)
 	if err == nil && own.files == cgroupV2 {
-		err = delegateMemory(own.dir)
+		own.dir, err = delegated(own.dir)
 	}
 	return own, err
 })
@@ -82,27 +81,21 @@ func findCgroup(groups []procfs.Cgroup, mounts []*procfs.MountInfo) (cgroup, err
 	return unified, nil
 }
 
-// delegateMemory lets the children of a cgroup of version 2 have limits. Unless it is the root, the kernel allows that only while it
-// has no process, so this program moves into a child. That child goes when the cgroup's owner removes it.
-func delegateMemory(dir string) error {
-	enable := func() error { return writeControl(dir, "cgroup.subtree_control", "+memory") }
-	if err := enable(); !errors.Is(err, syscall.EBUSY) {
-		return err
+// delegated is the cgroup of version 2 that conformance/delegate.sh has prepared for a process in dir.
+func delegated(dir string) (string, error) {
+	if filepath.Base(dir) != "checks" {
+		return "", fmt.Errorf("the cgroup %s is not the judge's: start it as root, with conformance/judge or .ci/run", dir)
 	}
+	return filepath.Dir(dir), nil
+}
 
-	leaf, err := os.MkdirTemp(dir, "judge-")
-	if err != nil {
-		return err
+// UnifiedCgroup is the folder in which this program makes cgroups of version 2. It is empty if the controllers are in version 1.
+func UnifiedCgroup() (string, error) {
+	own, err := ownCgroup()
+	if own.files != cgroupV2 {
+		return "", err
 	}
-	self := fmt.Sprint(os.Getpid())
-	if err = writeControl(leaf, "cgroup.procs", self); err == nil {
-		err = enable()
-	}
-	if err == nil {
-		return nil
-	}
-	err = fmt.Errorf("%w; the judge needs a cgroup to itself, as `systemd-run --scope -p Delegate=yes` makes one", err)
-	return errors.Join(err, writeControl(dir, "cgroup.procs", self), os.Remove(leaf))
+	return own.dir, err
 }
 
 // writeControl writes to a file that the kernel has made.

@@ -86,7 +86,7 @@ func Main(ctx context.Context) (err error) {
 	selection := flag.String("parts", "", "the parts to run, separated by commas; all if empty")
 	o := nodes.Flags()
 	flag.StringVar(&o.Controller, "controller", inRepository("controller/target/debug/meridian-controller"), "the program meridian-controller, unless -images has it")
-	flag.StringVar(&o.Old, "old", "", "the program of the last release, from which the part `lifetime` upgrades")
+	flag.StringVar(&o.Old, "old", "", "the program of the release "+nodes.OldTag+", from which the part `lifetime` upgrades")
 	common := options.Parse(nil)
 	selected := must.Get(selectParts(*selection, common.Quick))
 	expect(o.Old != "" || !slices.ContainsFunc(selected, func(p part) bool { return p.name == "lifetime" }),
