@@ -1,17 +1,20 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2034 # Some variables are used only in .ci/steps.
 # The environment of every step, and the commands of .ci/steps that take more than a line. They run
 # in the root of the repository, and end at the first failure.
 
 . conformance/go-env.sh
-export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 COSMOS_DISABLE_IMDS=1 PROPTEST_RNG_SEED=$GATE_SEED
+export CARGO_TERM_COLOR=never COSMOS_DISABLE_IMDS=1 PROPTEST_RNG_SEED=$GATE_SEED
 # Tests leave their logs and databases in place. The runner removes those of a step that passes.
 export KEEP_FILES=1
 
-last_release=c723b8ad
+last_release=33922240
+level_5_release=c723b8ad
 debug=${MERIDIAN:-$PWD/target/ci/meridian}
 release=${MERIDIAN:-$PWD/target/release/meridian}
 images=$PWD/target/ci/images
 old=${OLD_MERIDIAN:-$PWD/target/ci/$last_release/meridian}
+older=$PWD/target/ci/$level_5_release/meridian
 
 # --- installing and building
 
@@ -56,11 +59,11 @@ build_images() {
   tar -xf "$images"/*.tar.gz -C "$images" --strip-components=1 bin/meridian
 }
 
-build_old() {
-  [[ ! -x $old ]] || return 0
-  git archive --prefix=old/ "$last_release" | tar -x -C "$TMPDIR"
+build_old() { # COMMIT PROGRAM
+  [[ ! -x $2 ]] || return 0
+  git archive --prefix=old/ "$1" | tar -x -C "$TMPDIR"
   (cd "$TMPDIR/old" && cargo build --locked --profile fast-build --bin meridian)
-  install -D "$TMPDIR/old/target/fast-build/meridian" "$old"
+  install -D "$TMPDIR/old/target/fast-build/meridian" "$2"
 }
 
 install_deploy_tools() {
@@ -98,7 +101,7 @@ lint_go() {
 
 lint_shell() {
   debian shellcheck
-  git ls-files '*.sh' .ci ':!.ci/steps' conformance/judge dashboard/run |
+  git ls-files '*.sh' .ci ':!.ci/steps' ':!.ci/paths' conformance/judge dashboard/run |
     xargs shellcheck --external-sources --source-path=SCRIPTDIR:conformance
 }
 
@@ -109,13 +112,25 @@ lint_dependencies() {
 
 # --- checks
 
+# After `cargo test`, the tests of a single crate compile none of its dependencies.
+check_features() {
+  local manifest built
+  for manifest in crates/*/Cargo.toml; do
+    built=$(cargo test --no-run --manifest-path "$manifest" --message-format json |
+      jq -r --arg own "$manifest" 'select(.fresh == false and (.manifest_path | endswith($own) | not)).target.name')
+    [[ -n $built ]] || continue
+    echo "$manifest alone compiles ${built//$'\n'/, } again: see test-features/src/lib.rs"
+    return 1
+  done
+}
+
 # The workspace of bench/ holds both Go modules.
 test_go() { env -u MERIDIAN go -C bench test -vet=off -count=1 ./... ../conformance/...; }
 
 judge() { conformance/bin/judge "$@" -installed; }
 quick() { judge "$@" -meridian "$debug" -seed "$GATE_SEED" -quick; }
 full() { judge "$@" -meridian "$release" -seed "$LONG_SEED" ${QUICK:+-quick}; }
-upgrade() { judge "$@" -meridian "$old" -roll "$release" -seed "$LONG_SEED"; }
+upgrade() { judge "${@:2}" -meridian "$1" -roll "$release" -seed "$LONG_SEED"; }
 on_nodes() {
   local from=(-meridian "$images/meridian" -images "$images")
   [[ -z ${MERIDIAN:-} ]] || from=(-meridian "$MERIDIAN")
