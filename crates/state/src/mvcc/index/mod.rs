@@ -376,8 +376,17 @@ fn separator(left: &[u8], right: &[u8]) -> Box<[u8]> {
     Box::from(&right[..(common_prefix(left, right) + 1).min(right.len())])
 }
 
+/// The number of equal bytes at the start. Values that are sorted may share megabytes, so whole
+/// blocks are compared first.
 pub(super) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+    let shorter = one.len().min(other.len());
+    let mut shared = 0;
+    for block in [1024, 32, 1] {
+        while shared + block <= shorter && one[shared..][..block] == other[shared..][..block] {
+            shared += block;
+        }
+    }
+    shared
 }
 
 #[cfg(test)]

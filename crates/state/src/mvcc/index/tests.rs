@@ -266,3 +266,15 @@ fn keys_that_arrive_nearly_in_order_fill_the_leaves_and_survive_encoding() {
     pair.index = leaves.into_index();
     pair.check();
 }
+
+#[test]
+fn a_common_prefix_ends_at_the_first_difference_or_with_the_shorter_side() {
+    let whole = [7; 2100];
+    for length in 0..whole.len() {
+        let mut changed = whole;
+        changed[length] = 8;
+        assert_eq!(common_prefix(&whole, &changed), length);
+        assert_eq!(common_prefix(&whole, &whole[..length]), length);
+        assert_eq!(common_prefix(&whole[..length], &whole), length);
+    }
+}
