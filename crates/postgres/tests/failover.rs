@@ -2,11 +2,6 @@
 //! that knows one of them notices before it answers or writes again. And a primary that
 //! vanishes without a word is given up as soon as its standby is promoted.
 
-#[path = "../../basics/tests/ports/mod.rs"]
-mod ports;
-mod proxy;
-mod standby;
-
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -1,19 +1,12 @@
 //! The contract suite over a log in a real PostgreSQL, named by `MERIDIAN_TEST_POSTGRES`.
 
-mod pool;
-#[allow(dead_code)]
-mod proxy;
-#[allow(dead_code)]
-mod server;
-#[path = "../../journal/tests/contract/suite.rs"]
-mod suite;
-
 use std::sync::Arc;
 
 use journal::faulty::Odds;
 use journal::{Faulty, Journal, Slot};
 use postgres_journal::{Options, Pool};
 
+use crate::pool;
 use crate::server::{address, name, open, run, runtime};
 use crate::suite::{Log, contract};
 

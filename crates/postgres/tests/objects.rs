@@ -1,10 +1,5 @@
 //! The contract suite for objects on a real database, also with their bytes in a folder.
 
-#[path = "../../journal/tests/contract/objects.rs"]
-mod objects;
-#[allow(dead_code)]
-mod server;
-
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +7,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use journal::{JournalError, Objects};
 use postgres_journal::Options;
 
-use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};
+use crate::object_suite::{
+    an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins,
+};
 use crate::server::{name, open, run, runtime};
 
 /// Returns two clients of one log.

@@ -1,9 +1,5 @@
 //! A first start that loses its connection at any of its steps.
 
-mod proxy;
-#[allow(dead_code)]
-mod server;
-
 use postgres_journal::{Address, Options, Pool};
 
 use crate::proxy::{Mode, Proxy};

@@ -1,11 +1,6 @@
 //! Operational situations: a restore under running members, poolers, a missing standby, statement
 //! logging. The tests run serially, because most change the server's settings.
 
-#[path = "../../basics/tests/ports/mod.rs"]
-mod ports;
-#[allow(dead_code)]
-mod server;
-
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,6 @@
 //! Misconfiguration against a real server: each case has its own message, and fails immediately if
 //! waiting cannot help.
 
-#[allow(dead_code)]
-mod server;
-
 use std::fs::Permissions;
 use std::io::{Read, Write};
 use std::net::TcpListener;

@@ -1,15 +1,10 @@
 //! Rows as released versions wrote them.
 
-#[path = "../../journal/tests/contract/objects.rs"]
-#[allow(dead_code)]
-mod objects;
-#[allow(dead_code)]
-mod server;
-
 use futures::executor::block_on;
 use journal::{Append, Journal, JournalError, Nonce, Objects, Slot, Successor};
 use postgres_journal::Options;
 
+use crate::object_suite;
 use crate::server::{count, name, open, run};
 
 #[test]
@@ -31,9 +26,9 @@ fn a_log_of_version_1_opens_whole() {
     assert!(matches!(append(3, 13), Append::Committed));
     assert!(matches!(append(4, 15), Append::Refused(JournalError::Sealed(_))));
 
-    let object = objects::bytes(&journal, "checkpoint 1").expect("there");
+    let object = object_suite::bytes(&journal, "checkpoint 1").expect("there");
     assert_eq!(object, b"the bytes of an object");
-    block_on(journal.put("checkpoint 2", objects::pieces(&[5]))).expect("put");
+    block_on(journal.put("checkpoint 2", object_suite::pieces(&[5]))).expect("put");
     let left = format!("SELECT count(*) FROM meridian_object WHERE log = '{log}'");
     assert_eq!(count(&left), 2, "the upload that was broken off is gone");
     let left = format!("SELECT count(*) FROM meridian_chunk WHERE log = '{log}'");

@@ -2,10 +2,6 @@
 //! statements and killed connections. The tests run serially, because some change the server's
 //! settings.
 
-mod proxy;
-#[allow(dead_code)]
-mod server;
-
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

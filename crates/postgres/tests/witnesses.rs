@@ -1,11 +1,6 @@
 //! Linearizable reads without a write, on real servers: they are taken only while every standby
 //! still follows the primary.
 
-#[path = "../../basics/tests/ports/mod.rs"]
-mod ports;
-#[allow(dead_code, reason = "shared with other tests")]
-mod standby;
-
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;

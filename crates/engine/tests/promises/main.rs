@@ -22,6 +22,6 @@ mod unknown;
 mod values;
 mod warnings;
 
-#[path = "../../../journal/tests/crash/disk.rs"]
+#[path = "../../../journal/tests/contract/crash/disk.rs"]
 #[allow(dead_code, reason = "shared with the tests of the journal")]
 mod disk;

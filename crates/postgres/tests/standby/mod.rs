@@ -50,7 +50,7 @@ impl Pair {
         pair.launch(0);
         let port = pair.ports[0].to_string();
         let source = ["-h", "127.0.0.1", "-p", &port, "-U", "postgres", "-c", "fast"];
-        pair.run("pg_basebackup", &[&source[..], &["-D", &standby, "-R"]].concat());
+        pair.run("pg_basebackup", &[&source[..], &["-D", &standby, "-R", "--no-sync"]].concat());
         pair.launch(1);
         pair
     }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, FileJournal, Journal, JournalError, Nonce, Opening, Record, Slot};
 
-use crate::disk::{Random, Recorder};
-use crate::history::{DIR, History, SEGMENT, open, open_files, read_all};
+use super::disk::{Random, Recorder};
+use super::history::{DIR, History, SEGMENT, open, open_files, read_all};
 
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 

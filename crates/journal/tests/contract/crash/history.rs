@@ -13,7 +13,7 @@ use journal::{
     Successor,
 };
 
-use crate::disk::{Random, Recorder};
+use super::disk::{Random, Recorder};
 
 pub(crate) const DIR: &str = "/journal";
 pub(crate) const SEGMENT: u64 = 12288;

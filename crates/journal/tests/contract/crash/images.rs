@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, FileJournal, Journal, Nonce, Opening};
 
-use crate::disk::{Keeps, Recorder};
-use crate::history::{History, open, open_files, read_all};
+use super::disk::{Keeps, Recorder};
+use super::history::{History, open, open_files, read_all};
 
 fn keeps(at: usize) -> [Keeps; 5] {
     let seed = at as u64 * 3;

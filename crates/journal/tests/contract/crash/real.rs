@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, FileJournal, FileOptions, Journal, JournalError, Nonce, Slot};
 
-use crate::disk::Recorder;
+use super::disk::Recorder;
 
 fn small() -> FileOptions {
     FileOptions { segment_bytes: 1 << 20, ..FileOptions::default() }

@@ -10,8 +10,8 @@ use futures::executor::block_on;
 use futures::future::join_all;
 use journal::{Append, FileJournal, FileOptions, Journal, JournalError, Nonce, Slot, Successor};
 
-use crate::disk::{Keeps, Recorder};
-use crate::history::{DIR, SEGMENT, open, options, read_all};
+use super::disk::{Keeps, Recorder};
+use super::history::{DIR, SEGMENT, open, options, read_all};
 
 fn append(journal: &FileJournal, slot: u64, size: usize) -> Append {
     block_on(journal.append(Slot(slot), Nonce(slot.into()), Bytes::from(vec![1; size])))
