@@ -3,7 +3,7 @@
 //! `--planted` looks for the planted faults instead, and `--plant` turns one of them on. `--large`
 //! prints the figures of one large service.
 //!
-//! Each seed runs in a process of its own, with the flags of that command. Runs in one process
+//! Each seed runs in a process of its own, as it does when it is repeated. Runs in one process
 //! share its locks, and a wait for one changes the order in which a run's threads take turns.
 
 use std::collections::BTreeMap;
