@@ -88,9 +88,10 @@ lint_rust() {
   cargo clippy --quiet --workspace --all-targets -- -D warnings
 }
 
+# It takes the time that the build of the tests leaves.
 lint_controller() {
   cargo fmt --manifest-path controller/Cargo.toml --check
-  cargo clippy --manifest-path controller/Cargo.toml --quiet --locked --all-targets -- -D warnings
+  nice cargo clippy --manifest-path controller/Cargo.toml --quiet --locked --all-targets -- -D warnings
 }
 
 lint_go() {
@@ -138,8 +139,12 @@ on_nodes() {
 }
 browser() { MERIDIAN=$1 dashboard/run test "${@:2}"; }
 
-# The other core is left to the timed lane.
-simulate() { nice -n 19 target/debug/sim --jobs 1 --from "$GATE_SEED" "$@"; }
+# The gate plays one script for each way back or away. `operator-scripts` plays them all.
+gate_scripts=(conformance/operator/scripts/{old-directory-put-back,repair-of-torn-database,drill-of-a-service,second-conversion,flag-outdated-after-move})
+operate() { conformance/operator/run --meridian "$debug" --no-shrink "$@"; }
+
+# It takes the time that the other lanes leave.
+simulate() { nice -n 19 target/debug/sim --from "$GATE_SEED" "$@"; }
 
 check_packages() {
   debian ca-certificates debootstrap fish mandoc rpm umoci zsh
