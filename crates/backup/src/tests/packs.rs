@@ -240,3 +240,21 @@ fn a_server_that_is_held_again_writes_a_full_checkpoint() {
         assert!(world.store.has_first_version(newest(&world).await.first_part()).await.unwrap());
     });
 }
+
+#[test]
+fn a_server_that_is_held_again_needs_no_segment_of_the_time_in_between() {
+    simulate(async |mut world| {
+        let mut ends = Vec::new();
+        for level in [Level(5), Level::NEWEST, Level(5), Level(5)] {
+            world.options.level = level;
+            let member = world.start().await;
+            pass(10).await;
+            member.put("key", 10).await;
+            pass(10).await;
+            ends.push(newest(&world).await.end);
+            member.stop().await.unwrap();
+        }
+        let has_checkpoint: Vec<_> = ends.windows(2).map(|pair| pair[0] != pair[1]).collect();
+        assert_eq!(has_checkpoint, [false, true, false]);
+    });
+}

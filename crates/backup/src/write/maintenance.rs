@@ -74,6 +74,8 @@ pub(super) struct Maintenance<'a> {
     context: &'a Context,
     /// The newest entry that was applied when the timeline was opened.
     opened_at: Slot,
+    /// The last entry that the archive had then.
+    inherited: Point,
     /// Set by the first listing.
     running: Option<RunningTime>,
     /// The archive has refused to delete segments that a merged one replaces.
@@ -106,6 +108,7 @@ impl<'a> Maintenance<'a> {
         Self {
             context,
             opened_at,
+            inherited: context.head(),
             running: None,
             keeps_replaced: false,
             collector,
@@ -176,7 +179,7 @@ impl<'a> Maintenance<'a> {
         self.delete_replaced().await;
 
         let remaining = self.until_checkpoint(timeline, head);
-        if !remaining.is_used_up() {
+        if !remaining.is_used_up() && !self.exceeds_level(timeline).await? {
             return Ok(Next::After(remaining));
         }
 
@@ -218,6 +221,22 @@ impl<'a> Maintenance<'a> {
         }
     }
 
+    /// True if a server that is held at a level has run without that hold, so that the earlier
+    /// release cannot restore its backup.
+    async fn exceeds_level(&self, timeline: &Timeline) -> Result<bool, Error> {
+        if self.context.version() != Version::First {
+            return Ok(false);
+        }
+        if self.newest.as_ref().is_some_and(|newest| newest.packs.is_some()) {
+            return Ok(true);
+        }
+
+        let checkpoint = timeline.newest_checkpoint().end.link.slot;
+        let steps = timeline.chain(checkpoint, self.inherited.link).unwrap_or_default();
+        let Some(last) = steps.last() else { return Ok(false) };
+        Ok(!self.context.binding.store.has_first_version(last.segment.name()).await?)
+    }
+
     /// Checkpoints are spaced by one and a half times the size of the state. In a store that does
     /// not grow, they then cost at most two thirds as much as the entries do.
     ///
@@ -231,17 +250,12 @@ impl<'a> Maintenance<'a> {
             return Remaining::default();
         }
 
-        // A server that is held at a level leaves a backup that the earlier release can restore.
-        let known = self.newest.as_ref();
-        if context.version() == Version::First && known.is_some_and(|it| it.packs.is_some()) {
-            return Remaining::default();
-        }
-
         // A merged segment can begin before the checkpoint.
         let steps = timeline.chain(newest.end.link.slot, head.link).unwrap_or_default();
         let after = steps.iter().filter(|step| step.segment.after.slot >= newest.end.link.slot);
         let since = after.map(|step| step.segment.bytes).sum();
 
+        let known = self.newest.as_ref();
         let spacing = |size: Option<u64>| {
             let size = size.unwrap_or(newest.bytes);
             (size + size / 2).max(context.options.checkpoint_after)
