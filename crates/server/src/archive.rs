@@ -35,8 +35,7 @@ pub(crate) fn open(
 
     let name = format!("{token}.{BACKUP}");
     let path = FolderObjects::subfolder(&mounted, &name)?;
-    let witness = format!("{}.{BACKUP}", catalogue.unwrap_or(token));
-    let witness = FolderObjects::subfolder(&mounted, &witness)?;
+    let witness = witness(&mounted, token, catalogue)?;
     let objects = FolderObjects::at(path.clone());
     Ok(Arc::new(OwnFolder { objects, mounted, name, path, witness }))
 }
@@ -153,6 +152,26 @@ pub(crate) fn create(url: &ArchiveUrl, token: &str) -> Result<(), Error> {
         FolderObjects::open(folder, &format!("{token}.{BACKUP}")).map_err(cannot_create)?;
     }
     Ok(())
+}
+
+/// Creates the subfolder in which a release below level 6 keeps the shared checkpoints of the store
+/// with this `token`. Such a release does not create it for a store that already has a backup.
+pub(crate) fn create_for_old_checkpoints(
+    url: &ArchiveUrl,
+    token: &str,
+    catalogue: Option<&str>,
+) -> Result<(), Error> {
+    if let ArchiveUrl::Folder(mounted) = url
+        && witness(mounted, token, catalogue)?.exists()
+    {
+        FolderObjects::open(mounted, token).map_err(cannot_create)?;
+    }
+    Ok(())
+}
+
+/// The subfolder that shows the volume to be mounted.
+fn witness(mounted: &Path, token: &str, catalogue: Option<&str>) -> Result<PathBuf, Error> {
+    Ok(FolderObjects::subfolder(mounted, &format!("{}.{BACKUP}", catalogue.unwrap_or(token)))?)
 }
 
 /// Tells whether [`create`] would succeed, and creates nothing.

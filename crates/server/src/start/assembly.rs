@@ -18,6 +18,7 @@ use observe::store::StoreMetrics;
 use offline::data_dir::Start;
 use peers::Dialer;
 use services::{Audience, Authentication, Identity, Services};
+use state::Level;
 
 use super::archive::BoundArchive;
 use super::directory::Directory;
@@ -172,6 +173,8 @@ async fn hand_over(
     arrival.log(config, storage.store_id);
     member.extras.arrival = Some(arrival);
 
+    prepare_for_old_releases(&storage, engine.cluster().level());
+
     let archive = storage.archive.as_ref();
     let keys = archive.map(BoundArchive::keys);
     if let Some(rotation) = storage.encrypted.rotation(config, &engine, metrics, keys).await {
@@ -224,4 +227,20 @@ fn settings(config: &Config) -> grpc::Settings {
         settings.keepalive_timeout = keepalive.timeout;
     }
     settings
+}
+
+/// Lets a release that keeps its checkpoints in the archive's folder take the store over.
+fn prepare_for_old_releases(storage: &Storage<'_>, own_level: Level) {
+    let Some(archive) = &storage.config.archive else { return };
+    let limit = storage.hosting.and_then(|hosting| hosting.level_limit.as_ref());
+    let level = limit.map_or(own_level, |limit| *limit.borrow());
+    if storage.shared.is_none() || level >= Level::INTRODUCTIONS {
+        return;
+    }
+
+    let token = &storage.config.initial_cluster_token;
+    let catalogue = storage.hosting.and_then(|hosting| hosting.clients.catalogue.as_deref());
+    if let Err(error) = crate::archive::create_for_old_checkpoints(&archive.url, token, catalogue) {
+        tracing::warn!(%error, "an earlier release could not share this store's checkpoints");
+    }
 }
