@@ -652,6 +652,12 @@ components:
                 $ref: "#/components/schemas/Distance"
                 default: null
                 description: "Its round trip to the journal; `null` if it has not answered, or is the only host."
+              level:
+                default: null
+                description: "The highest level that it can apply. A host on files has none, and one that is down may not."
+                format: "int64"
+                minimum: 0
+                type: ["integer","null"]
               loaded:
                 description: "The number of members that run on it; `null` if it is down or silent."
                 format: "int64"

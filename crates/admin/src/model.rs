@@ -457,6 +457,9 @@ pub struct HostView {
     pub journal_distance_seconds: Option<f64>,
     /// The version of its program.
     pub version: String,
+    /// The highest level that it can apply. A host on files has none, and one that is down may not.
+    #[serde(default)]
+    pub level: Option<u32>,
     /// Where clients reach it.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub client_urls: Vec<String>,

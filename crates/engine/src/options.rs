@@ -1,5 +1,6 @@
 //! The limits and intervals of an engine.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,9 @@ pub struct Options {
     /// For a store that processes outside its list of members may have to take over: the level that
     /// all of them can apply. This member raises the cluster's level no further.
     pub level_limit: Option<watch::Receiver<Level>>,
+    /// For a store whose owner has a list of its own: the names on it, or none while they are not
+    /// known. A silent member of a lower level holds the cluster's back for as long as it is named.
+    pub expected: Option<watch::Receiver<BTreeSet<String>>>,
     /// The disk of the checkpoints and value files. The default is the real one.
     pub disk: Arc<dyn Disk>,
     /// The disk space that is held back for deletes. The caller gives the same one to a file
@@ -103,6 +107,7 @@ impl Default for Options {
             checkpoint_after: 64 << 20,
             level: Level::NEWEST,
             level_limit: None,
+            expected: None,
             disk: Arc::new(RealDisk),
             reserve: Reserve::default(),
             values: ValueOptions::default(),

@@ -3,7 +3,7 @@
 //! Readers get [`Contents`], which are decoded once for each change. A writer plans on the newest
 //! contents, and commits a transaction that holds only if what it planned on is unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ pub struct Catalogue {
     /// Changes only with the hosts. Every forwarded connection waits on it, and must not be woken
     /// for each new account.
     hosts: watch::Sender<Hosts>,
+    host_names: watch::Sender<BTreeSet<String>>,
     hosts_changed_at: Mutex<Option<Instant>>,
     crash_ended_at: Mutex<Option<Instant>>,
     /// The level of the service, which is the highest that the catalogue was seen to have. Every
@@ -151,6 +152,14 @@ impl Catalogue {
         self.level.subscribe()
     }
 
+    /// The highest level that `host` can apply; `None` unless it is a member of the catalogue.
+    #[must_use]
+    pub fn level_of(&self, host: &str) -> Option<Level> {
+        let cluster = self.engine().ok()?.status().cluster;
+        let members = cluster.members().values().filter(|member| member.name == host);
+        members.map(|member| member.level).min()
+    }
+
     fn note_level(&self, engine: &Engine) {
         let level = engine.cluster().level_in_force();
         self.level.send_if_modified(|known| {
@@ -172,6 +181,10 @@ impl Catalogue {
 
     pub(crate) fn subscribe_to_hosts(&self) -> watch::Receiver<Hosts> {
         self.hosts.subscribe()
+    }
+
+    pub(crate) fn subscribe_to_host_names(&self) -> watch::Receiver<BTreeSet<String>> {
+        self.host_names.subscribe()
     }
 
     /// When a host last came, went or changed.
@@ -262,6 +275,7 @@ impl Catalogue {
         self.contents.send_replace(Arc::new(contents));
         if *self.hosts.borrow() != hosts {
             *self.hosts_changed_at.lock() = Some(Instant::now());
+            self.host_names.send_replace(hosts.keys().cloned().collect());
             self.hosts.send_replace(hosts);
         }
     }

@@ -31,6 +31,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         // away, or that this host was taken for dead.
         may_rest: (!context.is_shared()).then(|| context.is_alone.subscribe()),
         level_limit: None,
+        expected: Some(context.catalogue.subscribe_to_host_names()),
         defers: false,
     }
 }
@@ -50,6 +51,7 @@ pub(crate) fn of_account(context: &Context, orders: &Orders, budget: &MemoryBudg
         network: network(context, Some(account.id)),
         may_rest: Some(context.may_rest.subscribe()),
         level_limit: Some(context.catalogue.subscribe_to_level()),
+        expected: None,
         defers: orders.defers,
     }
 }

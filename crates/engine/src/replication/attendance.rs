@@ -90,10 +90,13 @@ impl Attendance {
 
         if node.role == Role::Leader {
             let own_level = node.shared.options.level;
+            let expected = node.shared.options.expected.as_ref().map(|names| names.borrow());
             // The backlog drops these if the epoch ends first, and with it the knowledge that they
             // rest on.
             let cluster = node.state().cluster();
-            for command in self.silence.check(cluster, &self.options, own_level, now) {
+            for command in
+                self.silence.check(cluster, &self.options, own_level, expected.as_deref(), now)
+            {
                 node.backlog.push(node.shared.internal(command), None);
             }
         }

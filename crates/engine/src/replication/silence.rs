@@ -17,10 +17,10 @@ use super::seat::may_retire;
 const OUTAGE: Duration = Duration::from_secs(5);
 /// The time between two looks at the members.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// With more members than this, the list is about to fill up, and ten election time-outs of silence
-/// are enough.
+/// With more members than this, the list is about to fill up.
 const CROWDED: usize = Cluster::MAX_MEMBERS * 4 / 5;
-const CROWDED_TIMEOUTS: u32 = 10;
+/// The election time-outs of silence that are enough for a member that is in the way.
+const SHORT_TIMEOUTS: u32 = 10;
 
 /// What the leader of one epoch has heard of the other members.
 #[derive(Default)]
@@ -90,12 +90,13 @@ impl Silence {
     }
 
     /// The commands that deal with the members that have been silent for too long. `own_level` is
-    /// this member's level.
+    /// this member's level, and `expected` is [`Options::expected`](crate::Options).
     pub(super) fn check(
         &mut self,
         cluster: &Cluster,
         options: &ClusterOptions,
         own_level: Level,
+        expected: Option<&BTreeSet<String>>,
         now: Duration,
     ) -> Vec<Command> {
         let Some(mut limit) = options.joining.retire_after else { return Vec::new() };
@@ -116,18 +117,34 @@ impl Silence {
             }
         }
 
+        let short_limit = limit.min(options.election_timeout * SHORT_TIMEOUTS);
         if cluster.members().len() > CROWDED {
-            limit = limit.min(options.election_timeout * CROWDED_TIMEOUTS);
+            limit = short_limit;
         }
+        // A retired member can join again, unless the level has risen without it.
+        let limit_of = |member: &Member| match expected {
+            Some(names) if member.level < Level::NEWEST => {
+                if self.is_expected(cluster, member, names) { Duration::MAX } else { short_limit }
+            }
+            _ => limit,
+        };
 
         // The silence must have lasted until the journal last answered: an outage may have begun
         // since.
         let overdue = self.since.iter().filter(|(id, since)| {
-            self.leaving.contains(*id) || self.last_contact.saturating_sub(**since) >= limit
+            let silence = self.last_contact.saturating_sub(**since);
+            self.leaving.contains(*id) || silence >= limit_of(&cluster.members()[*id])
         });
         let mut overdue: Vec<_> = overdue.map(|(id, _)| *id).collect();
         overdue.sort_by_key(|id| self.since[id]);
         dismiss(cluster, &overdue, own_level, &options.joining)
+    }
+
+    /// True if a silent member is among the `names`, and no running member has taken its name.
+    fn is_expected(&self, cluster: &Cluster, member: &Member, names: &BTreeSet<String>) -> bool {
+        let mut running = cluster.members().iter().filter(|(id, _)| !self.since.contains_key(id));
+        let is_replaced = running.any(|(_, other)| other.name == member.name);
+        !is_replaced && (names.is_empty() || names.contains(&member.name))
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use state::Level;
 
+use super::commands::says;
 use super::sickness::account_on;
 use super::support::{Credentials, Host, REGION, get};
 use crate::flags::bucket::Bucket;
@@ -75,4 +76,34 @@ async fn an_account_that_an_upgraded_host_founds_has_the_level_of_the_service() 
     new.stop("KILL");
     old.until(&name, |account| account["placement"] == json!(["old"])).await;
     assert_eq!(get(&mut old.connect(&account).await, "order").await.unwrap(), "paid");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_host_that_is_down_holds_the_level_until_it_is_forgotten() {
+    let bucket = Bucket::start().await;
+    let old = start_old(&bucket, "old");
+    let new = Host::start_on(&bucket, &[REGION, "--name=new"]);
+    let account = new.create("shop").await;
+    old.stop("TERM");
+    let hosts = &new.call("GET", "/v1/hosts", json!(null)).await["hosts"];
+    assert_eq!([&hosts[0]["level"], &hosts[1]["level"]], [Level::NEWEST.0, OLD.0]);
+
+    says(&new, "host forget old", "Forgot");
+    until_newest(&new, &account, "meridian_level").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_account_has_a_folder_for_checkpoints_only_while_an_old_host_may_need_it() {
+    for level in [OLD, Level::NEWEST] {
+        let bucket = Bucket::start().await;
+        let folder = tempfile::tempdir().unwrap();
+        let archive = format!("--archive=file://{}", folder.path().display());
+        let host = Host::start_on(&bucket, &[&archive, &format!("--hold-level={level}")]);
+        let account = host.create("shop").await;
+        host.connect(&account).await.put("order", "paid").await;
+
+        let shop = host.until("shop", |_| true).await;
+        let subfolder = format!("meridian.{}", shop["id"].as_str().unwrap());
+        assert_eq!(folder.path().join(subfolder).exists(), level == OLD);
+    }
 }

@@ -56,6 +56,7 @@ fn account(id: u64, founding: Founding) -> Tenant {
         network: Arc::new(NoOtherHost),
         may_rest: Some(watch::channel(true).1),
         level_limit: None,
+        expected: None,
         defers: false,
     }
 }

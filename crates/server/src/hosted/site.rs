@@ -274,6 +274,7 @@ impl Site {
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),
             level_limit: tenant.level_limit.clone(),
+            expected: tenant.expected.clone(),
             // The accounts cannot use up the space with which the catalogue deletes one of them.
             reserve: match tenant.store {
                 StoreName::Catalogue => Reserve::new(Arc::new(RealDisk), &config.data_dir),

@@ -1,5 +1,6 @@
 //! One store on a host, and the settings of its member.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,6 +85,8 @@ pub struct Tenant {
     pub may_rest: Option<watch::Receiver<bool>>,
     /// The level of the service, above which an account must not rise; `None` for the catalogue.
     pub level_limit: Option<watch::Receiver<Level>>,
+    /// For the catalogue: the names of the listed hosts, which hold its level even while down.
+    pub expected: Option<watch::Receiver<BTreeSet<String>>>,
     /// A better placed member runs on another host, so this one does not claim while it joins.
     pub defers: bool,
 }

@@ -1,6 +1,7 @@
 //! What a member gets from the host that it shares with other members, and how it differs from a
 //! single server.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use backup::Binding;
@@ -42,6 +43,7 @@ pub(crate) struct Hosting {
     pub(crate) auto_compaction: AutoCompaction,
     pub(crate) may_rest: Option<watch::Receiver<bool>>,
     pub(crate) level_limit: Option<watch::Receiver<Level>>,
+    pub(crate) expected: Option<watch::Receiver<BTreeSet<String>>>,
     pub(crate) reserve: Reserve,
     /// See [`Joining::defers`].
     pub(crate) defers: bool,
@@ -57,6 +59,7 @@ impl Hosting {
         options.shared_readers = Some(self.readers.clone());
         options.may_rest.clone_from(&self.may_rest);
         options.level_limit.clone_from(&self.level_limit);
+        options.expected.clone_from(&self.expected);
         if self.is_account {
             options.checkpoint_after = CHECKPOINT_AFTER;
             options.record_applied_every = RECORD_APPLIED_EVERY;

@@ -144,6 +144,7 @@ impl Site {
         let mut parts = spec.parts(self.spawner.clone(), Arc::clone(&metrics.store));
         parts.options.may_rest.clone_from(&tenant.may_rest);
         parts.options.level_limit.clone_from(&tenant.level_limit);
+        parts.options.expected.clone_from(&tenant.expected);
         parts.options.quota = tenant.quota;
         parts.options.auto_compaction = tenant.auto_compaction;
         if let Some(cluster) = &mut parts.cluster {

@@ -7,7 +7,7 @@ use engine::StopReason;
 use engine::replication::Role;
 use futures::FutureExt;
 use state::{Command, Level, MemberId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use super::cluster::local_member;
@@ -189,4 +189,31 @@ async fn the_list_does_not_fill_up_while_the_level_is_held() {
         Pod::new(&format!("pod{n}"), n).start(&cluster).await.kill().await;
     }
     assert_eq!(leader.engine.status().cluster.level(), Level(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expected_member_holds_the_level_until_it_is_forgotten_or_replaced() {
+    const OLD: Level = Level(5);
+    for is_replaced in [false, true] {
+        let names = watch::Sender::new(["a", "new", "old"].map(String::from).into());
+        let mut cluster = cluster();
+        cluster.options.expected = Some(names.subscribe());
+        let old = Pod::new("old", 1).at_level(OLD).start(&cluster).await;
+        let leader = Pod::new("a", 2).start(&cluster).await;
+        Pod::new("new", 3).start(&cluster).await.kill().await;
+        old.kill().await;
+
+        sleep(2 * RETIRE_AFTER).await;
+        assert_eq!(listed(&leader).await, [at("a", 2), at("old", 1)]);
+        assert_eq!(leader.engine.cluster().level_in_force(), OLD);
+
+        let _successor = if is_replaced {
+            Some(Pod::new("old", 4).start(&cluster).await)
+        } else {
+            names.send_if_modified(|names| names.remove("old"));
+            None
+        };
+        sleep(3 * MARGIN).await;
+        assert_eq!(leader.engine.cluster().level_in_force(), Level::NEWEST);
+    }
 }

@@ -14,8 +14,8 @@ Examples:
   meridian host list
   meridian host list -w json | jq -r '.hosts[].name'";
 
-const HEADINGS: [&str; 8] =
-    ["NAME", "STATE", "REGION", "DISTANCE", "PLACED", "LOADED", "CLIENTS", "VERSION"];
+const HEADINGS: [&str; 9] =
+    ["NAME", "STATE", "REGION", "DISTANCE", "PLACED", "LOADED", "CLIENTS", "VERSION", "LEVEL"];
 
 /// List the hosts, with their state and load
 ///
@@ -40,7 +40,7 @@ impl Task for List {
     }
 }
 
-fn row(host: &HostView) -> [Cell; 8] {
+fn row(host: &HostView) -> [Cell; 9] {
     let plain = |text: &str| Cell::new(if text.is_empty() { "-" } else { text }, PLAIN);
     let if_known = |count: Option<u64>| plain(&count.map(|it| it.to_string()).unwrap_or_default());
     [
@@ -52,6 +52,7 @@ fn row(host: &HostView) -> [Cell; 8] {
         if_known(host.loaded),
         if_known(host.connections),
         plain(&host.version),
+        if_known(host.level.map(u64::from)),
     ]
 }
 
