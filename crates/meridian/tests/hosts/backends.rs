@@ -279,8 +279,12 @@ async fn a_backend_gets_another_address_only_if_that_is_no_copy() {
     };
     tokio::join!(first_put, adoption);
 
-    // The original is the one that lacks writes now.
-    restart(two, east.journal("east")).process.says(&["may be a copy of it"]);
+    // The original is the one that lacks writes now. The log says so also if it answers late.
+    east.set_silent(true);
+    let two = restart(two, east.journal("east"));
+    two.process.says(&["a backend is unavailable"]);
+    east.set_silent(false);
+    two.process.says(&["may be a copy of it"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

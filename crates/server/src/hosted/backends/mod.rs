@@ -103,6 +103,13 @@ struct Home {
     moves: Weak<Moves>,
 }
 
+/// Why a backend cannot be used.
+struct Outage {
+    error: String,
+    /// The backend answers, and the operator has to decide whether it is the right one.
+    is_refusal: bool,
+}
+
 impl Backends {
     /// Connects to the default backend, which is at `address`, and refuses a named one that answers
     /// and belongs to another catalogue.
@@ -287,20 +294,28 @@ impl Backends {
                 Ok::<_, StartError>(())
             };
             let outage = match timeout(CHECK_TIMEOUT, check).await {
-                Ok(checked) => checked.err().map(|error| error.to_string()),
-                Err(_) => {
-                    Some(format!("no answer within {CHECK_TIMEOUT:?}; the host's log may say why"))
-                }
+                Ok(checked) => checked.err().map(|error| Outage {
+                    is_refusal: matches!(error, StartError::Flags(_)),
+                    error: error.to_string(),
+                }),
+                Err(_) => Some(Outage {
+                    is_refusal: false,
+                    error: format!(
+                        "no answer within {CHECK_TIMEOUT:?}; the host's log may say why"
+                    ),
+                }),
             };
             self.note(&name, outage);
             sleep(CHECK_INTERVAL).await;
         }
     }
 
-    fn note(&self, backend: &str, outage: Option<String>) {
+    fn note(&self, backend: &str, outage: Option<Outage>) {
         self.outages.send_if_modified(|outages| match outage {
-            Some(error) => {
-                let is_new = outages.insert(backend.to_owned(), error.clone()).is_none();
+            Some(Outage { error, is_refusal }) => {
+                let before = outages.insert(backend.to_owned(), error.clone());
+                // The text of a failure may differ at each attempt, and is no news.
+                let is_new = before.is_none_or(|before| is_refusal && before != error);
                 if is_new {
                     tracing::warn!(backend, error, "a backend is unavailable; its accounts wait");
                 }
