@@ -256,5 +256,12 @@ fn a_server_that_is_held_again_needs_no_segment_of_the_time_in_between() {
         }
         let has_checkpoint: Vec<_> = ends.windows(2).map(|pair| pair[0] != pair[1]).collect();
         assert_eq!(has_checkpoint, [false, true, false]);
+
+        // As if the held runs had ended before their checkpoint.
+        world.archive.delete(&newest(&world).await.first_part().to_string()).await.unwrap();
+        assert_eq!(newest(&world).await.end, ends[0]);
+        let _member = world.start().await;
+        pass(10).await;
+        assert_ne!(newest(&world).await.end, ends[0]);
     });
 }

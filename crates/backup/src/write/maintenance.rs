@@ -74,8 +74,8 @@ pub(super) struct Maintenance<'a> {
     context: &'a Context,
     /// The newest entry that was applied when the timeline was opened.
     opened_at: Slot,
-    /// The last entry that the archive had then.
-    inherited: Point,
+    /// The last entry that the archive had then, until the segments up to it have been checked.
+    inherited: Option<Point>,
     /// Set by the first listing.
     running: Option<RunningTime>,
     /// The archive has refused to delete segments that a merged one replaces.
@@ -108,7 +108,7 @@ impl<'a> Maintenance<'a> {
         Self {
             context,
             opened_at,
-            inherited: context.head(),
+            inherited: Some(context.head()),
             running: None,
             keeps_replaced: false,
             collector,
@@ -223,7 +223,7 @@ impl<'a> Maintenance<'a> {
 
     /// True if a server that is held at a level has run without that hold, so that the earlier
     /// release cannot restore its backup.
-    async fn exceeds_level(&self, timeline: &Timeline) -> Result<bool, Error> {
+    async fn exceeds_level(&mut self, timeline: &Timeline) -> Result<bool, Error> {
         if self.context.version() != Version::First {
             return Ok(false);
         }
@@ -231,10 +231,17 @@ impl<'a> Maintenance<'a> {
             return Ok(true);
         }
 
+        // A cluster's level never falls, so its segments need no look.
+        let is_single = self.context.engine.status().cluster.members().is_empty();
+        let Some(inherited) = self.inherited.filter(|_| is_single) else { return Ok(false) };
         let checkpoint = timeline.newest_checkpoint().end.link.slot;
-        let steps = timeline.chain(checkpoint, self.inherited.link).unwrap_or_default();
-        let Some(last) = steps.last() else { return Ok(false) };
-        Ok(!self.context.binding.store.has_first_version(last.segment.name()).await?)
+        for step in timeline.chain(checkpoint, inherited.link).unwrap_or_default() {
+            if !self.context.binding.store.has_first_version(step.segment.name()).await? {
+                return Ok(true);
+            }
+        }
+        self.inherited = None;
+        Ok(false)
     }
 
     /// Checkpoints are spaced by one and a half times the size of the state. In a store that does
