@@ -180,10 +180,15 @@ func (c *client) undecided(ctx context.Context, err error) {
 // deviceError is what a disk that is cut off gives for a read. Unlike a wrong checksum, it says nothing against the stored bytes.
 const deviceError = "Input/output error"
 
+// knownUnreadable is the refusal of a request that needs a value whose read has failed. The state machine gives it, and knows no cause.
+const knownUnreadable = "is damaged or has not been fetched"
+
 // isUnreadableValue is true of the errors that a value which cannot be read causes. A response that has begun is broken off.
 func isUnreadableValue(err error) bool {
-	namesDevice := status.Code(err) == codes.DataLoss && strings.Contains(err.Error(), deviceError)
-	return namesDevice || strings.Contains(err.Error(), "unexpected EOF")
+	if status.Code(err) == codes.DataLoss {
+		return strings.Contains(err.Error(), deviceError) || strings.Contains(err.Error(), knownUnreadable)
+	}
+	return strings.Contains(err.Error(), "unexpected EOF")
 }
 
 func (c *client) operation(k kind, key string) *operation {
