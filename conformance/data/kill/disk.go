@@ -66,7 +66,7 @@ func Disk(ctx context.Context) error {
 	}
 	fmt.Println("nothing was lost, changed or invented")
 	// Finally, a server that does not sync loses acknowledged writes with the power, which the check must detect.
-	loss := failAll(ctx, common, "ext4", diskFaults[len(diskFaults)-1:], 4, "--unsafe-no-fsync")
+	loss := loseWrites(ctx, common)
 	if err := requireLoss(loss); err != nil {
 		return err
 	}
@@ -85,13 +85,45 @@ func requireLoss(outcome error) error {
 	return nil
 }
 
-// failAll has the faults happen by turns to a server whose data directory is on a volume, with ballast in it.
-func failAll(ctx context.Context, common options.Common, kind string, faults []diskFault, rounds int, args ...string) (err error) {
-	defer must.Return(&err)
-	dir := must.Get(os.MkdirTemp(process.TempDir(), "disk-"))
+// newDisk starts a server whose data directory is on a volume in dir.
+func newDisk(ctx context.Context, common options.Common, dir, kind string, args ...string) *disk {
 	v := newVolume(dir, kind)
 	args = append(args, "--data-dir="+filepath.Join(v.path, "data"), "--log-level=info")
-	d := &disk{newJudge(ctx, common, cluster.Options{Dir: filepath.Join(dir, "members"), Args: args}, paddedBytes), v, nil}
+	return &disk{newJudge(ctx, common, cluster.Options{Dir: filepath.Join(dir, "members"), Args: args}, paddedBytes), v, nil}
+}
+
+// loseWrites cuts off the disk of a server that does not sync, and returns the verdict. Only the last writes may be lost: without its
+// files the server would refuse to start, and the clients' history would never be judged.
+func loseWrites(ctx context.Context, common options.Common) (err error) {
+	defer must.Return(&err)
+	dir := must.Get(os.MkdirTemp(process.TempDir(), "disk-"))
+	d := newDisk(ctx, common, dir, "ext4", "--unsafe-no-fsync")
+	verdict := must.Try(func() {
+		d.checkOperations(func(l *load.Load) {
+			d.load = l
+			must.Do(l.AwaitService(ctx, d.cluster.Members))
+			must.Do(syscall.Kill(d.member.PID(), syscall.SIGSTOP))
+			must.Do(command("sync", "--file-system", d.volume.path))
+			must.Do(syscall.Kill(d.member.PID(), syscall.SIGCONT))
+			for range 5 {
+				d.writesAgain()
+			}
+			l.End()
+
+			d.kill()
+			d.volume.cutOff()
+			d.volume.repair()
+			must.Do(d.member.Restart())
+		})
+	})
+	return errors.Join(verdict, d.cluster.Stop(), d.volume.unmount(), os.RemoveAll(dir))
+}
+
+// failAll has the faults happen by turns to a server with ballast in it.
+func failAll(ctx context.Context, common options.Common, kind string, faults []diskFault, rounds int) (err error) {
+	defer must.Return(&err)
+	dir := must.Get(os.MkdirTemp(process.TempDir(), "disk-"))
+	d := newDisk(ctx, common, dir, kind)
 	conn := must.Get(d.member.Dial())
 	defer conn.Close()
 	for n := range ballastKeys {
@@ -106,7 +138,7 @@ func failAll(ctx context.Context, common options.Common, kind string, faults []d
 	}
 	must.Do(d.session.Conclude(ctx))
 	fmt.Printf("%s: %v\n", kind, d.session.Tally)
-	return errors.Join(d.cluster.Stop(), v.unmount(), os.RemoveAll(dir))
+	return errors.Join(d.cluster.Stop(), d.volume.unmount(), os.RemoveAll(dir))
 }
 
 // under has a fault under load and checks everything: of the server as it is then, and again after a kill.
