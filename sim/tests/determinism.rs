@@ -140,7 +140,7 @@ fn output_of(arguments: &str) -> String {
     String::from_utf8(output.unwrap().stdout).unwrap()
 }
 
-/// Runs with timelines have real threads, which a neighbour in the same process would disturb.
+/// Runs with timelines have real threads and real files, through which neighbours could meet.
 #[test]
 fn a_seed_is_the_same_run_whatever_runs_beside_it() {
     let alone = |seed| run(Plan { kind: Some(Deployment::Timelines), ..plan(seed) }).digest.0;
