@@ -139,7 +139,7 @@ on_nodes() {
 }
 browser() { MERIDIAN=$1 dashboard/run test "${@:2}"; }
 
-# The gate plays one script for each way back or away. `operator-scripts` plays them all.
+# The gate plays a few short scripts. `operator-scripts` plays them all.
 gate_scripts=(conformance/operator/scripts/{old-directory-put-back,repair-of-torn-database,drill-of-a-service,second-conversion,flag-outdated-after-move})
 operate() { conformance/operator/run --meridian "$debug" --no-shrink "$@"; }
 

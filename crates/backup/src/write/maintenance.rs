@@ -232,8 +232,11 @@ impl<'a> Maintenance<'a> {
         }
 
         // A cluster's level never falls, so its segments need no look.
-        let is_single = self.context.engine.status().cluster.members().is_empty();
-        let Some(inherited) = self.inherited.filter(|_| is_single) else { return Ok(false) };
+        if !self.context.engine.status().cluster.members().is_empty() {
+            return Ok(false);
+        }
+
+        let Some(inherited) = self.inherited else { return Ok(false) };
         let checkpoint = timeline.newest_checkpoint().end.link.slot;
         for step in timeline.chain(checkpoint, inherited.link).unwrap_or_default() {
             if !self.context.binding.store.has_first_version(step.segment.name()).await? {
