@@ -57,7 +57,8 @@ pub(super) struct Undrain {
 /// Remove a host that is gone from the list
 ///
 /// Its address then leaves the endpoints of the accounts. If it starts again, it joins as a new
-/// host.
+/// host. Forgetting the last host of an earlier release lets the service's level rise, unless
+/// another host has --hold-level. After that, the earlier release cannot start on the service.
 #[derive(clap::Args, Debug)]
 #[command(after_help = FORGET_EXAMPLES)]
 pub(super) struct Forget {
