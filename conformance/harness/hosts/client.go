@@ -17,9 +17,9 @@ func Connect(endpoints []string, config *tls.Config) (*clientv3.Client, error) {
 }
 
 // ConnectWithPings is Connect for a client that leaves a host which has fallen silent. It pings as often as gRPC allows.
-func ConnectWithPings(endpoints []string, config *tls.Config) (*clientv3.Client, error) {
+func ConnectWithPings(endpoints []string, config *tls.Config, options ...grpc.DialOption) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: config, Logger: zap.NewNop(),
-		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second})
+		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second, DialOptions: options})
 }
 
 // Dial opens a bare gRPC connection to one host.

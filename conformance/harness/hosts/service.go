@@ -37,6 +37,7 @@ type Service struct {
 	Hosts   []*Host
 	Dir     string
 	options Options
+	isKept  bool
 }
 
 // Host is one process, running or not. It keeps its ports and its data when it is started again.
@@ -126,12 +127,23 @@ func (s *Service) StartAll(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
+// KeepIfFailed makes Remove spare the directory with the hosts' logs if there is an error, and adds its path to that.
+func (s *Service) KeepIfFailed(err error) error {
+	if err == nil {
+		return nil
+	}
+	s.isKept = true
+	return fmt.Errorf("%w\nthe hosts' logs are kept in %s", err, s.Dir)
+}
+
 // Remove kills all hosts and deletes their data.
 func (s *Service) Remove() {
 	for _, h := range s.Hosts {
 		h.Process.Kill()
 	}
-	process.Discard(s.Dir)
+	if !s.isKept {
+		process.Discard(s.Dir)
+	}
 }
 
 // Admin is the API of the first host that runs.

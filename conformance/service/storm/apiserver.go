@@ -25,6 +25,7 @@ import (
 // apiServer is a real kube-apiserver on an account, with a client that creates and reads ConfigMaps.
 type apiServer struct {
 	*kubernetes.Standalone
+	account string
 	// issued is the number of its creations. Only the schedule uses it.
 	issued int
 
@@ -49,7 +50,7 @@ func launchAPIServer(ctx context.Context, service *hosts.Service, name string) *
 	}
 
 	store := "https://" + strings.Join(service.Endpoints(), ",https://")
-	return &apiServer{Standalone: must.Get(kubernetes.LaunchStandalone(authority, dir, name, store, flags...))}
+	return &apiServer{account: name, Standalone: must.Get(kubernetes.LaunchStandalone(authority, dir, name, store, flags...))}
 }
 
 func (s *apiServer) configMaps() typed.ConfigMapInterface {
@@ -59,14 +60,14 @@ func (s *apiServer) configMaps() typed.ConfigMapInterface {
 // next draws a creation or a get, both of which reach the store.
 func (s *apiServer) next(random *rand.Rand) request {
 	if random.IntN(2) == 0 {
-		return func(ctx context.Context) error {
+		return request{s.account, "get Namespace", func(ctx context.Context) error {
 			_, err := s.CoreV1().Namespaces().Get(ctx, metav1.NamespaceDefault, metav1.GetOptions{})
 			return err
-		}
+		}}
 	}
 	s.issued++
 	name := fmt.Sprint("storm-", s.issued)
-	return func(ctx context.Context) error { return s.create(ctx, name) }
+	return request{s.account, "create ConfigMap", func(ctx context.Context) error { return s.create(ctx, name) }}
 }
 
 func (s *apiServer) create(ctx context.Context, name string) error {

@@ -26,20 +26,37 @@ type injector struct {
 	// length is that of a fault, and pause the least time between two.
 	length, pause time.Duration
 
-	phase atomic.Value
+	phase atomic.Pointer[phase]
 	// struck counts the faults, and endings describes each end of a host that no fault has asked for.
 	struck  int
 	endings []string
 }
 
-// noFault is the phase before the first fault.
-const noFault = "no fault yet"
+// phase is the time of one fault, or that between its end and the next. The zero value is the time before the first.
+type phase struct {
+	fault, victim string
+	isInForce     bool
+	since         time.Time
+}
 
-func (in *injector) present() string {
-	if phase, isSet := in.phase.Load().(string); isSet {
-		return phase
+func (p phase) strikes(host string) bool { return p.isInForce && p.victim == host }
+
+func (p phase) String() string {
+	switch {
+	case p.fault == "":
+		return "no fault yet"
+	case p.isInForce:
+		return p.fault
+	default:
+		return p.fault + ", after its end"
 	}
-	return noFault
+}
+
+func (in *injector) present() phase {
+	if p := in.phase.Load(); p != nil {
+		return *p
+	}
+	return phase{}
 }
 
 // run goes through all faults in a random order, again and again, until ctx ends. No fault is in force when it returns.
@@ -61,12 +78,12 @@ func (in *injector) strike(ctx context.Context, fault sick.Fault) {
 	target := sick.Target{Victim: in.service.Machines[order[0]], Other: in.service.Machines[order[1]]}
 	fmt.Printf("%s %s strikes %s\n", clock(), fault, target.Victim.Name)
 	in.struck++
-	in.phase.Store(fault.Name)
+	in.phase.Store(&phase{fault: fault.Name, victim: target.Victim.Name, isInForce: true, since: time.Now()})
 
 	must.Do(fault.Begin(target))
 	defer func() {
 		must.Do(fault.End(target))
-		in.phase.Store(fault.Name + ", after its end")
+		in.phase.Store(&phase{fault: fault.Name, victim: target.Victim.Name, since: time.Now()})
 	}()
 	for began := time.Now(); time.Since(began) < in.length && ctx.Err() == nil; in.tick(ctx) {
 		must.Do(fault.Renew(target))
@@ -84,7 +101,7 @@ func (in *injector) rest(ctx context.Context) {
 			return
 		}
 		if time.Since(began) > in.pause+process.Patient(settleLimit) {
-			must.Do(errors.New("a host is not ready again in the phase " + in.present()))
+			must.Do(errors.New("a host is not ready again in the phase " + in.present().String()))
 		}
 	}
 }

@@ -4,6 +4,9 @@
 // kube-apiservers, beside greedy tenants, and one fault after another strikes a host. The figure is the share of the well-behaved
 // tenants' requests that succeed within 5 s, at the first call and with retries. The run fails if the second share misses the goal,
 // if an acknowledged write is lost, or if the kernel ends a host.
+//
+// The first share is also given for the calls that did not enter at the struck host. A run that fails keeps the hosts' logs, and beside
+// them failed-requests.jsonl, with every request whose first call has failed. KEEP_FILES=1 keeps those of any run.
 package storm
 
 import (
@@ -103,7 +106,9 @@ func Main(ctx context.Context) (err error) {
 	r.service = must.Get(sick.StartService(ctx, sick.ServiceOptions{Binary: r.Meridian, Database: database, Caps: caps,
 		Dir: must.Get(process.DiskDir()), Disk: disk,
 		Args: []string{"--memory-limit=" + r.limit.String(), "--watch-progress-notify-interval=5s"}}))
-	defer func() { err = errors.Join(err, r.service.Remove()) }()
+	defer func() { err = errors.Join(r.service.KeepIfFailed(err), r.service.Remove()) }()
+	// A step that fails must have set err by then.
+	defer must.Return(&err)
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -3,6 +3,8 @@ package storm
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"conformance/harness/options"
@@ -13,6 +15,7 @@ import (
 func (r *run) report() error {
 	r.clients.tally.print("well-behaved tenants")
 	r.printEventDelays()
+	r.clients.tally.printElsewhere()
 	if len(r.servers) > 0 {
 		r.kubernetes.tally.print("clients of the API servers")
 	}
@@ -35,6 +38,10 @@ func (r *run) report() error {
 	if share := all.share(all.failedFinally); share < r.goal {
 		failures = append(failures, fmt.Errorf("%.4f %% of the requests have succeeded with retries, and the goal is %v %%", share, r.goal))
 	}
+
+	path := filepath.Join(r.service.Dir, failuresFile)
+	failures = append(failures, writeFailures(path, slices.Concat(r.clients.tally.failed, r.kubernetes.tally.failed)))
+	fmt.Printf("the failed requests are in %s, which is kept if the run fails or KEEP_FILES is set\n", path)
 	return errors.Join(failures...)
 }
 

@@ -18,8 +18,28 @@ const (
 	tryLimit   = 1500 * time.Millisecond
 )
 
-// request is one call of a client. It may be repeated, also while an earlier call is in progress.
-type request func(context.Context) error
+// call is one call of a client. It may be repeated, also while an earlier call is in progress.
+type call func(context.Context) error
+
+// request is something that a user wants done, and the call that does it.
+type request struct {
+	account, operation string
+	send               call
+}
+
+// attempt is a call that was made.
+type attempt struct {
+	began, ended time.Time
+	entrances    []string
+	err          error
+}
+
+func (send call) attempt(ctx context.Context) attempt {
+	ctx, route := withRoute(ctx)
+	began := time.Now()
+	err := send(ctx)
+	return attempt{began: began, ended: time.Now(), entrances: route.entrances(), err: err}
+}
 
 // user is a well-behaved client.
 type user interface {
@@ -31,8 +51,10 @@ type user interface {
 
 // outcome is what has become of a request within its limit.
 type outcome struct {
-	// first is the error of the first call, and final that of the request with its retries.
-	first, final error
+	first   attempt
+	retries []attempt
+	// final is the error of the request with its retries.
+	final error
 	// lag is how late the judge has sent it.
 	lag time.Duration
 }
@@ -48,7 +70,7 @@ type schedule struct {
 }
 
 // run returns when the last request has an outcome. The function names the present phase of the storm.
-func (s *schedule) run(ctx context.Context, length time.Duration, phase func() string) {
+func (s *schedule) run(ctx context.Context, length time.Duration, present func() phase) {
 	var pending sync.WaitGroup
 	defer pending.Wait()
 
@@ -58,19 +80,23 @@ func (s *schedule) run(ctx context.Context, length time.Duration, phase func() s
 		if process.Pause(ctx, time.Until(due)); ctx.Err() != nil {
 			return
 		}
-		call, during := s.users[s.random.IntN(len(s.users))].next(s.random), phase()
-		pending.Go(func() { s.tally.note(during, issue(ctx, call, due)) })
+		r := record{request: s.users[s.random.IntN(len(s.users))].next(s.random), due: due, issuedIn: present()}
+		pending.Go(func() {
+			r.outcome = issue(ctx, r.send, due)
+			r.endedIn = present()
+			s.tally.note(r)
+		})
 	}
 }
 
 // issue leaves the first call its whole time, also beside the retries, so that one request gives both figures.
-func issue(ctx context.Context, call request, due time.Time) outcome {
+func issue(ctx context.Context, send call, due time.Time) outcome {
 	o := outcome{lag: time.Since(due)}
 	deadline := due.Add(requestLimit)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	inTime := func(ctx context.Context) error {
-		err := call(ctx)
+	var inTime call = func(ctx context.Context) error {
+		err := send(ctx)
 		if err == nil && time.Now().After(deadline) {
 			return errLate
 		}
@@ -83,7 +109,7 @@ func issue(ctx context.Context, call request, due time.Time) outcome {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		if o.first = inTime(ctx); o.first == nil {
+		if o.first = inTime.attempt(ctx); o.first.err == nil {
 			stopRetrying()
 		}
 	}()
@@ -92,25 +118,28 @@ func issue(ctx context.Context, call request, due time.Time) outcome {
 	case <-time.After(tryLimit):
 	}
 
-	isRescued := retry(retrying, inTime)
+	retries, isRescued := retry(retrying, inTime)
 	<-answered
+	o.retries = retries
 	if !isRescued {
-		o.final = o.first
+		o.final = o.first.err
 	}
 	return o
 }
 
-// retry tells whether a call has succeeded before ctx ended.
-func retry(ctx context.Context, call request) bool {
+// retry calls until one call succeeds or ctx ends.
+func retry(ctx context.Context, send call) (made []attempt, hasSucceeded bool) {
 	for {
 		if process.Pause(ctx, retryPause); ctx.Err() != nil {
-			return false
+			return made, false
 		}
 		try, cancel := context.WithTimeout(ctx, tryLimit)
-		err := call(try)
+		a := send.attempt(try)
 		cancel()
-		if err == nil {
-			return true
+
+		made = append(made, a)
+		if a.err == nil {
+			return made, true
 		}
 	}
 }

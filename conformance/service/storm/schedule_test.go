@@ -13,7 +13,7 @@ import (
 func succeed(context.Context) error { return nil }
 func refuse(context.Context) error  { return errors.New("refused") }
 
-func answerAfter(delay time.Duration) request {
+func answerAfter(delay time.Duration) call {
 	return func(ctx context.Context) error {
 		select {
 		case <-time.After(delay):
@@ -26,7 +26,7 @@ func answerAfter(delay time.Duration) request {
 
 func TestARequestCountsOnlyWithinItsLimit(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, later       request
+		first, later       call
 		lag                time.Duration
 		atFirst, atRetries bool
 	}{
@@ -45,7 +45,7 @@ func TestARequestCountsOnlyWithinItsLimit(t *testing.T) {
 				}
 				return c.later(ctx)
 			}, time.Now().Add(-c.lag))
-			if (o.first == nil) != c.atFirst || (o.final == nil) != c.atRetries {
+			if (o.first.err == nil) != c.atFirst || (o.final == nil) != c.atRetries {
 				t.Errorf("%s: %+v", name, o)
 			}
 		})
@@ -55,12 +55,12 @@ func TestARequestCountsOnlyWithinItsLimit(t *testing.T) {
 // stuck is a user who never gets an answer.
 type stuck struct{ user }
 
-func (stuck) next(*rand.Rand) request { return answerAfter(time.Hour) }
+func (stuck) next(*rand.Rand) request { return request{send: answerAfter(time.Hour)} }
 
 func TestAnOutageDoesNotThinOutTheRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := schedule{users: []user{stuck{}}, rate: 10, random: rand.New(rand.NewPCG(1, 1)), tally: newTally()}
-		s.run(t.Context(), time.Minute, func() string { return "outage" })
+		s.run(t.Context(), time.Minute, func() phase { return phase{} })
 		if want := (count{requests: 600, failedFirst: 600, failedFinally: 600}); s.tally.all != want {
 			t.Errorf("%+v", s.tally.all)
 		}

@@ -15,7 +15,7 @@ type count struct{ requests, failedFirst, failedFinally int }
 
 func (c count) with(o outcome) count {
 	c.requests++
-	if o.first != nil {
+	if o.first.err != nil {
 		c.failedFirst++
 	}
 	if o.final != nil {
@@ -37,17 +37,32 @@ type tally struct {
 	// byPhase goes by the time at which a request was issued, and byError by the error of its first call.
 	byPhase, byError map[string]count
 	longestLag       time.Duration
+
+	// elsewhere and elsewhereByPhase leave out the requests whose first call entered at the struck host.
+	elsewhere        count
+	elsewhereByPhase map[string]count
+	// failed are the requests whose first call has failed.
+	failed []record
 }
 
-func newTally() *tally { return &tally{byPhase: map[string]count{}, byError: map[string]count{}} }
+func newTally() *tally {
+	return &tally{byPhase: map[string]count{}, byError: map[string]count{}, elsewhereByPhase: map[string]count{}}
+}
 
-func (t *tally) note(phase string, o outcome) {
+func (t *tally) note(r record) {
+	phase, o := r.issuedIn.String(), r.outcome
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all = t.all.with(o)
 	t.byPhase[phase] = t.byPhase[phase].with(o)
-	if o.first != nil {
-		gist := hosts.Gist(o.first)
+	if !r.enteredAtStruckHost() {
+		t.elsewhere = t.elsewhere.with(o)
+		t.elsewhereByPhase[phase] = t.elsewhereByPhase[phase].with(o)
+	}
+	if o.first.err != nil {
+		t.failed = append(t.failed, r)
+		gist := hosts.Gist(o.first.err)
 		t.byError[gist] = t.byError[gist].with(o)
 	}
 	t.longestLag = max(t.longestLag, o.lag)
@@ -59,6 +74,12 @@ func (t *tally) print(whose string) {
 	fmt.Printf("  succeeded within %v with retries:      %.4f %%\n", requestLimit, t.all.share(t.all.failedFinally))
 	printCounts("issued during", t.byPhase)
 	printCounts("error of the first call", t.byError)
+}
+
+func (t *tally) printElsewhere() {
+	fmt.Printf("\nof these, %d did not enter at the struck host\n", t.elsewhere.requests)
+	fmt.Printf("  succeeded within %v at the first call: %.4f %%\n", requestLimit, t.elsewhere.share(t.elsewhere.failedFirst))
+	printCounts("issued during", t.elsewhereByPhase)
 }
 
 func printCounts(heading string, counts map[string]count) {

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"conformance/harness/hosts"
 	"conformance/harness/must"
@@ -46,7 +47,7 @@ type tenant struct {
 // start writes the stock and opens the watch, which lasts until ctx ends.
 func (t *tenant) start(ctx context.Context, service *hosts.Service) {
 	config := must.Get(service.Admin().Create(ctx, hosts.Document{Name: t.name}))
-	t.client = must.Get(hosts.ConnectWithPings(service.Endpoints(), config))
+	t.client = must.Get(hosts.ConnectWithPings(service.Endpoints(), config, grpc.WithStatsHandler(routeTracer{service})))
 	context.AfterFunc(ctx, func() { t.client.Close() })
 	t.acknowledged, t.watched = map[string]time.Time{}, map[string]time.Time{}
 
@@ -88,11 +89,11 @@ func (t *tenant) next(random *rand.Rand) request {
 	case draw < 5:
 		t.issued++
 		key := fmt.Sprint(livePrefix, t.issued)
-		return func(ctx context.Context) error { return t.put(ctx, key) }
+		return request{t.name, "put", func(ctx context.Context) error { return t.put(ctx, key) }}
 	case draw < 9:
-		return t.getLatest
+		return request{t.name, "get", t.getLatest}
 	default:
-		return t.listStock
+		return request{t.name, "list", t.listStock}
 	}
 }
 
