@@ -68,7 +68,7 @@ var areas = []runner.Area{
 	{"accounts", "1 min", "20 s", "accounts on three hosts and PostgreSQL lose and mix nothing while hosts come, drain, stop and die", with(database), nil, accounts.Main},
 	{"greedy", "10 min", "1 min", "tenants grow in every way that the API has; their host stays under its cap, and a neighbour sees no error (as root)", nil, nil, greedy.Main},
 	{"sick-hosts", "8 min", "4 min", "the clients of a host without its database, its disk or another host are served again within two to four times a plain cluster's time (as root)",
-		with(database), nil, sick.Main},
+		with(etcd, database), nil, sick.Main},
 	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.7 % succeed within 5 s (as root)",
 		with(database, apiServer), nil, storm.Main},
 	{"controller", "2 min", "1 min", "an Account resource gives a Secret on which an API server runs; drift, renewal, deletion policies, outages, kill -9",

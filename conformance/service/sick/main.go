@@ -4,6 +4,9 @@
 // once, and lasts until the clients of both are served again, which means that their puts succeed and reach their open watches. The
 // service may take twice as long as the cluster, or what the fault allows. If the database is gone for all hosts, no account may move.
 // And a client that syncs its endpoints must survive the loss of any host.
+//
+// The parts failover-FAULT measure what a client without retries notices at a healthy host when the leader's host is struck: failed
+// calls, ended watches, and its longest pause as a ratio to that of three etcds whose leader freezes.
 package sick
 
 import (
@@ -42,6 +45,10 @@ type run struct {
 
 	limit, plainLimit, calm time.Duration
 	assertsRatio            bool
+
+	goal failoverGoal
+	// etcdPause is zero until the first part that needs it has measured it.
+	etcdPause time.Duration
 }
 
 // part is a check that leaves all machines running and whole, also if it fails.
@@ -60,6 +67,8 @@ func Main(ctx context.Context) (err error) {
 	flag.DurationVar(&r.limit, "limit", time.Minute, "within which the clients of the service must be served again")
 	flag.DurationVar(&r.plainLimit, "plain-limit", time.Minute, "after which the plain cluster counts as not recovering")
 	flag.DurationVar(&r.calm, "calm", 10*time.Second, "for how long nothing may fail before clients count as served again")
+	flag.IntVar(&r.goal.mostFailures, "most-failures", -1, "how many calls may fail and watches end in a failover part; any if negative")
+	flag.Float64Var(&r.goal.mostRatio, "most-pause", -1, "how many times etcd's pause a failover part may take; any if negative")
 	common := options.Parse(map[string]string{"accounts": "3", "limit": "45s", "plain-limit": "15s", "calm": "4s"})
 	defer must.Return(&err)
 	if *accounts < 1 {
@@ -76,7 +85,9 @@ func Main(ctx context.Context) (err error) {
 	both := ServiceOptions{Binary: common.Meridian, Database: database, Disk: options.GiB,
 		Args: []string{"--checkpoint-bytes=262144", "--log-level=info"}}
 	r.service = must.Get(StartService(ctx, both))
-	defer func() { err = errors.Join(err, r.service.Remove()) }()
+	defer func() { err = errors.Join(r.service.KeepIfFailed(err), r.service.Remove()) }()
+	// A step that fails must have set err by then.
+	defer must.Return(&err)
 	r.plain = must.Get(startPlain(ctx, both))
 	defer func() { err = errors.Join(err, r.plain.remove()) }()
 	r.names = r.createAccounts("tenant", *accounts)
@@ -106,6 +117,10 @@ func Main(ctx context.Context) (err error) {
 func (r *run) parts() (parts []part) {
 	for _, fault := range Faults {
 		parts = append(parts, part{fault.Name, func() { r.trial(fault) }})
+		// A partition strikes the entrance as much as the leader's host.
+		if fault.Name != "partition" {
+			parts = append(parts, part{"failover-" + fault.Name, func() { r.failover(fault) }})
+		}
 	}
 	return append(parts,
 		part{"outage-refusing", func() { r.outage(cluster.Refused) }},

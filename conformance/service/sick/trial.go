@@ -138,7 +138,7 @@ func (r *run) useFirst(names []string, at *Machine) error {
 func (r *run) busiest() int {
 	counts := make([]int, HostCount)
 	for _, status := range must.Get(r.service.Settle(r.ctx, r.names)) {
-		counts[slices.Index(r.service.Hosts, r.service.Named(status.Hosts()[0]))]++
+		counts[slices.Index(r.service.Hosts, r.service.Named(status.Placement[0]))]++
 	}
 	return slices.Index(counts, slices.Max(counts))
 }
