@@ -24,7 +24,8 @@ fn main() -> ExitCode {
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
                  [--first] [--calm] [--trace] [--json] [--cluster] [--levels] [--disk] [--lies] \
                  [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
-                 [--no-regions] [--moves] [--no-moves] [--plant NAME]\n       \
+                 [--no-regions] [--moves] [--no-moves] [--lasting] [--lasting-hosts] \
+                 [--plant NAME]\n       \
                  sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]\n       \
                  sim [--from N] --large HOSTS ACCOUNTS"
             ));
@@ -72,6 +73,7 @@ struct Args {
     kind: Option<Deployment>,
     regions: Option<bool>,
     moves: Option<bool>,
+    is_lasting: bool,
     large: Option<Size>,
     /// The fault that is on in this process.
     plant: Option<Fault>,
@@ -95,6 +97,7 @@ impl Args {
             kind: None,
             regions: None,
             moves: None,
+            is_lasting: false,
             large: None,
             plant: None,
             planted: None,
@@ -133,6 +136,8 @@ impl Args {
                     args.kind = Some(Deployment::Cluster);
                 }
                 "--no-moves" => args.moves = Some(false),
+                "--lasting" => (args.is_lasting, args.kind) = (true, Some(Deployment::Cluster)),
+                "--lasting-hosts" => (args.is_lasting, args.kind) = (true, Some(Deployment::Hosts)),
                 "--large" => {
                     let hosts = u8::try_from(number()?).ok().filter(|it| (2..=100).contains(it));
                     let hosts = hosts.ok_or("--large needs 2 to 100 hosts")?;
@@ -162,8 +167,17 @@ impl Args {
 
     fn plan(&self, seed: u64) -> Plan {
         let length = Duration::from_secs(self.seconds);
-        let Self { kind, regions, moves, .. } = *self;
-        Plan { seed, length, readable: self.trace, faults: !self.calm, kind, regions, moves }
+        let Self { kind, regions, moves, is_lasting, .. } = *self;
+        Plan {
+            seed,
+            length,
+            readable: self.trace,
+            faults: !self.calm,
+            kind,
+            regions,
+            moves,
+            is_lasting,
+        }
     }
 
     /// The flags that run one of the seeds alone.
@@ -171,6 +185,8 @@ impl Args {
         let calm = if self.calm { " --calm" } else { "" };
         let kind = match self.kind {
             None => "",
+            Some(Deployment::Hosts) if self.is_lasting => " --lasting-hosts",
+            Some(_) if self.is_lasting => " --lasting",
             Some(Deployment::Cluster) => " --cluster",
             Some(Deployment::Mixed) => " --levels",
             Some(Deployment::Disk) => " --disk",

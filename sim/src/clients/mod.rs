@@ -5,6 +5,7 @@ pub(crate) mod client;
 pub(crate) mod filler;
 pub(crate) mod full_disk;
 pub(crate) mod memory_cap;
+pub(crate) mod prober;
 pub(crate) mod stalled_reader;
 pub(crate) mod stranger;
 pub(crate) mod watcher;

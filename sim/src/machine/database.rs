@@ -71,6 +71,8 @@ pub(crate) struct Database {
     pub(crate) rates: FaultRates,
     /// True during an outage.
     pub(crate) is_down: bool,
+    /// The machines that do not reach this database, though they may reach others.
+    pub(crate) cut_off: Vec<Node>,
     /// How many requests have arrived.
     pub(crate) requests: u64,
     /// Every record ever committed, including trimmed ones.
@@ -85,6 +87,10 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn numbered(number: usize) -> Self {
         Self { number, ..Self::default() }
+    }
+
+    pub(crate) fn is_down_for(&self, node: Node) -> bool {
+        self.is_down || self.cut_off.contains(&node)
     }
 
     /// Delivers, retransmits or drops a message.
@@ -118,7 +124,7 @@ impl Database {
         net: &mut State,
     ) {
         let from = caller.node;
-        if net.is_cut(from, JOURNAL) || self.is_down {
+        if net.is_cut(from, JOURNAL) || self.is_down_for(from) {
             if tries < 4 && !net.rng.chance(200) {
                 let pause = net.retransmit_delay(tries);
                 let retry = JournalMessage::Request { from: caller, operation, tries: tries + 1 };

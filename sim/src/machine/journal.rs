@@ -89,7 +89,7 @@ impl SimJournal {
 
     fn is_reached(&self) -> bool {
         let net = self.net.0.lock();
-        !self.database.lock().is_down && !net.is_cut(self.node, JOURNAL)
+        !self.database.lock().is_down_for(self.node) && !net.is_cut(self.node, JOURNAL)
     }
 
     fn caller(&self) -> Caller {
@@ -159,7 +159,10 @@ impl Journal for SimJournal {
         }
         let mut net = self.net.0.lock();
         let mut database = self.database.lock();
-        if database.is_down || net.is_cut(self.node, JOURNAL) || !net.effect(self.node) {
+        if database.is_down_for(self.node)
+            || net.is_cut(self.node, JOURNAL)
+            || !net.effect(self.node)
+        {
             return ready(Err(failed())).boxed();
         }
         database.request(self.caller(), Operation::Trim { before, reply: None }, 0, &mut net);
@@ -215,7 +218,7 @@ impl SimObjects {
             let database = database.lock();
             let cut = net.is_cut(node, JOURNAL) || net.is_cut(JOURNAL, node);
             let fails = net.rng.chance(database.rates.other);
-            if cut || fails || database.is_down || !net.effect(node) {
+            if cut || fails || database.is_down_for(node) || !net.effect(node) {
                 return Err(failed());
             }
             Ok(Arc::clone(&database.objects))

@@ -14,6 +14,7 @@ pub mod history;
 mod leases;
 mod matching;
 mod members;
+pub(crate) mod progress;
 mod reads;
 mod show;
 mod timeline;

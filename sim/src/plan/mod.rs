@@ -4,7 +4,9 @@ pub(crate) mod scenario;
 
 use std::time::Duration;
 
+use self::scenario::Scenario;
 use crate::runtime::rng::Rng;
+use crate::runtime::time::Nanos;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +25,8 @@ pub struct Plan {
     pub regions: Option<bool>,
     /// Whether a cluster of one version moves its journal; `None` derives it from the seed.
     pub moves: Option<bool>,
+    /// A cluster or a service gets one fault that does not heal, and is judged by its progress.
+    pub is_lasting: bool,
 }
 
 /// The kinds of simulated deployment.
@@ -79,17 +83,35 @@ impl Plan {
     #[must_use]
     pub fn of(seed: u64) -> Self {
         let length = Duration::from_secs(60);
-        Self { seed, length, readable: false, faults: true, kind: None, regions: None, moves: None }
+        Self {
+            seed,
+            length,
+            readable: false,
+            faults: true,
+            kind: None,
+            regions: None,
+            moves: None,
+            is_lasting: false,
+        }
+    }
+
+    pub(crate) fn scenario(&self) -> Scenario {
+        let scenario = Scenario::of(&mut Rng::new(self.seed, 4));
+        if self.is_lasting { scenario.with_steady_network() } else { scenario }
+    }
+
+    pub(crate) const fn end_of_random_faults(&self) -> Nanos {
+        if self.is_lasting { 0 } else { self.length.as_nanos() as Nanos }
     }
 
     /// True for a third of the seeds, unless the plan says otherwise.
     pub(crate) fn has_regions(&self) -> bool {
-        self.regions.unwrap_or(self.seed % 3 == 2)
+        !self.is_lasting && self.regions.unwrap_or(self.seed % 3 == 2)
     }
 
     /// True for half of the seeds of a cluster, unless the plan says otherwise.
     pub(crate) fn has_moves(&self) -> bool {
-        let is_drawn = Rng::new(self.seed, 12).chance(500);
+        let is_drawn = !self.is_lasting && Rng::new(self.seed, 12).chance(500);
         Deployment::of(self) == Deployment::Cluster && self.moves.unwrap_or(is_drawn)
     }
 }

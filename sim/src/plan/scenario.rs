@@ -21,6 +21,8 @@ pub(crate) struct Scenario {
     pub(crate) lease_holders: u8,
     /// Bits flip often, so values must be in files.
     pub(crate) flips_bits: bool,
+    /// Some packets take up to 400 ms longer.
+    delays_packets: bool,
 }
 
 /// The server limits that change its behaviour.
@@ -75,6 +77,7 @@ impl Scenario {
             lease_holders: if leases { *rng.pick(&[0, 0, 2, 6]) } else { 0 },
             workload,
             flips_bits: false,
+            delays_packets: true,
         };
         match rng.below(10) {
             0 => drawn.with_detached_members(rng),
@@ -89,6 +92,14 @@ impl Scenario {
         self.workload.pause = Duration::from_millis(400);
         self.lease_holders = self.lease_holders.min(2);
         self
+    }
+
+    /// Lets nothing but the fault delay a call, so that bounds on the time can be tight.
+    pub(crate) fn with_steady_network(mut self) -> Self {
+        self.journal_latency = (0, self.journal_latency.1.min(2 * MILLISECOND));
+        self.delays_packets = false;
+        self.workload.timeout = Duration::from_secs(5);
+        self.with_few_calls()
     }
 
     /// Keeps the journal's own latency small beside the distances, which it would otherwise hide.
@@ -246,7 +257,10 @@ pub(crate) fn random_links(rng: &mut Rng, scenario: &Scenario) -> Links {
     Links {
         usual: (quick, quick + rng.between(100, 3000) * 1_000),
         journal_latency: scenario.journal_latency,
-        delayed: (rng.below(20), rng.between(5, 400) * MILLISECOND),
+        delayed: (
+            rng.below(20) * u64::from(scenario.delays_packets),
+            rng.between(5, 400) * MILLISECOND,
+        ),
         cut: Default::default(),
         slow: Default::default(),
         geography: Geography::default(),

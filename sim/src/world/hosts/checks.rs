@@ -196,7 +196,7 @@ fn is_on_trial(service: &Service) -> bool {
     hosts.any(|host| host.catalogue().contents().footprints.values().any(|it| it.trial.is_some()))
 }
 
-fn run_for(service: &mut Service, duration: Nanos) {
+pub(super) fn run_for(service: &mut Service, duration: Nanos) {
     let until = service.now() + duration;
     while service.now() < until && service.findings.is_empty() {
         service.tick();

@@ -46,6 +46,11 @@ impl Memory {
         memory
     }
 
+    /// Makes an account so large that a host has room for it, and none to spare for a follower.
+    pub(super) fn leave_none_spare(&self, id: AccountId) {
+        self.0.lock().sizes.insert(id, ROOM / 2 + MIB);
+    }
+
     /// The `--memory-limit` of each host.
     pub(super) fn limit(&self) -> Option<u64> {
         (!self.0.lock().sizes.is_empty()).then_some(PROGRAM_MEMORY + ROOM)

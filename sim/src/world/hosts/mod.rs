@@ -10,6 +10,7 @@
 mod addresses;
 mod checks;
 pub(super) mod large;
+mod lasting;
 mod machine;
 mod memory;
 mod nemesis;
@@ -34,7 +35,10 @@ pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
     trace.ignore_folder(folder.path().file_name().unwrap_or_default().as_encoded_bytes());
     let mut service = Service::new(plan, trace, folder.path());
 
-    let until = plan.length.as_nanos() as Nanos;
+    if plan.is_lasting {
+        lasting::run(&mut service, plan.seed);
+    }
+    let until = plan.end_of_random_faults();
     while service.now() < until && service.findings.is_empty() {
         if plan.faults {
             service.nemesis.step(&mut service.machines, &mut service.accounts);

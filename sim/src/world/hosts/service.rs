@@ -15,7 +15,7 @@ use super::tenancy::{Tenancy, change};
 use crate::clients::workload::Workload;
 use crate::machine::net::{self, Net};
 use crate::member::server::ServerConfig;
-use crate::plan::scenario::{Scenario, random_links};
+use crate::plan::scenario::random_links;
 use crate::plan::{Deployment, Plan};
 use crate::runtime::host::Host as Runtime;
 use crate::runtime::node::{CLIENTS, JOURNAL, Node};
@@ -30,12 +30,12 @@ const ACCOUNTS: usize = 4;
 
 /// The complete state of a run.
 pub(super) struct Service {
-    net: Net,
+    pub(super) net: Net,
     pub(super) stores: Stores,
     /// Decides the scheduling order.
-    rng: Rng,
+    pub(super) rng: Rng,
     pub(super) machines: Vec<Machine>,
-    clients: Runtime,
+    pub(super) clients: Runtime,
     pub(super) accounts: Vec<Tenancy>,
     pub(super) nemesis: Nemesis,
     pub(super) is_healed: bool,
@@ -45,7 +45,7 @@ pub(super) struct Service {
 impl Service {
     pub(super) fn new(plan: Plan, trace: &Trace, folder: &Path) -> Self {
         let mut rng = Rng::new(plan.seed, 1);
-        let mut scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
+        let mut scenario = plan.scenario();
         // Four accounts together are as busy as one cluster of the main world.
         scenario.workload.pause = scenario.workload.pause.max(Duration::from_millis(100));
 
@@ -54,7 +54,10 @@ impl Service {
         let net = Net(Arc::new(Mutex::new(state)));
         let config = ServerConfig::of(&mut rng, Deployment::Hosts, &scenario);
         let ids = Vec::from_iter((0..ACCOUNTS).map(|_| AccountId(rng.number())));
-        let memory = Memory::new(&ids, &mut Rng::new(plan.seed, 5));
+        let memory = match plan.is_lasting {
+            true => Memory::default(),
+            false => Memory::new(&ids, &mut Rng::new(plan.seed, 5)),
+        };
         let stores = Stores::new(ids, memory);
         let machines =
             HOSTS.map(|node| Machine::new(node, &net, &stores, folder, &config, &mut rng));

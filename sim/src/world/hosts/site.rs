@@ -8,6 +8,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use account::AccountId;
+use account::place::DEFAULT;
 use budget::MemoryBudget;
 use engine::replication::Joining;
 use futures::FutureExt;
@@ -31,8 +32,15 @@ use crate::machine::net::{Event, Net};
 use crate::member::server::Spec;
 use crate::member::spawner::SimSpawner;
 use crate::runtime::capture;
+use crate::runtime::node::Node;
 
 const RETIRE_AFTER: Duration = Duration::from_secs(5);
+pub(super) const SECOND_BACKEND: &str = "second";
+
+/// The backend of the store with this number. The catalogue's is always the default one.
+pub(super) const fn backend_of(number: usize) -> &'static str {
+    if number == 2 || number == 3 { SECOND_BACKEND } else { DEFAULT }
+}
 
 /// The journals of the catalogue and of the accounts.
 #[derive(Clone)]
@@ -55,6 +63,15 @@ impl Stores {
 
     pub(super) fn databases(&self) -> &[Arc<Mutex<Database>>] {
         &self.databases
+    }
+
+    /// From now on, exactly these machines do not reach `backend`.
+    pub(super) fn cut_off(&self, backend: &str, nodes: &[Node]) {
+        for (number, database) in self.databases.iter().enumerate() {
+            if backend_of(number) == backend {
+                database.lock().cut_off = nodes.to_vec();
+            }
+        }
     }
 
     /// Delivers the network events that are due.

@@ -1,10 +1,12 @@
 //! One account: what its operator has declared, and its clients.
 
+use account::place::Place;
 use account::{Account, AccountId, Change, Contents, Document};
 use host::CatalogueError;
 
 use super::addresses::{CLIENTS_EACH, WORKERS};
 use super::machine::Machine;
+use super::site::backend_of;
 use crate::clients::watcher::Watcher;
 use crate::clients::workload::{Activity, Worker, Workload};
 use crate::runtime::host::Host as Runtime;
@@ -32,6 +34,7 @@ impl Tenancy {
     ) -> Self {
         let mut document = Document::new(format!("a{number}").parse().expect("a name"));
         document.copies = *rng.pick(&[1, 1, 1, 2]);
+        document.backend = Some(backend_of(number).to_owned());
         // No size is past this, so none is admitted beyond the room.
         document.memory_bytes = Some(64 << 20);
         // The oracle expects a client's call behind every compaction.
@@ -72,7 +75,9 @@ impl Tenancy {
         let id = self.id;
         let document = self.document.clone();
         let plan = move |contents: &Contents| {
-            let new = || Account { id, ..Account::new(document.clone(), 0) };
+            let backend = document.backend.clone().unwrap_or_default();
+            let place = Place { backend, ..Place::default() };
+            let new = || Account { id, place, ..Account::new(document.clone(), 0) };
             let stored = contents.account_by_id(id).map(|stored| Account::clone(stored));
             if stored.as_ref().is_some_and(|stored| stored.document == document) {
                 return Vec::new();

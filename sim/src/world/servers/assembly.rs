@@ -22,7 +22,7 @@ use crate::machine::volume::Volume;
 use crate::member::machine::Member;
 use crate::member::server::ServerConfig;
 use crate::member::single::SingleServer;
-use crate::plan::scenario::{Scenario, random_links};
+use crate::plan::scenario::random_links;
 use crate::plan::{Deployment, Plan};
 use crate::runtime::folder::temporary_folder;
 use crate::runtime::host::Host;
@@ -39,7 +39,7 @@ const FILLER: Node = Node(39);
 pub(super) fn assemble(plan: Plan, trace: Trace) -> (World, Faults) {
     let mut rng = Rng::new(plan.seed, 1);
     let kind = Deployment::of(&plan);
-    let mut scenario = Scenario::of(&mut Rng::new(plan.seed, 4));
+    let mut scenario = plan.scenario();
     if kind.is_filled() {
         scenario = scenario.with_few_calls();
     }
@@ -73,6 +73,8 @@ pub(super) fn assemble(plan: Plan, trace: Trace) -> (World, Faults) {
         1
     } else if has_regions {
         founders
+    } else if plan.is_lasting {
+        3
     } else {
         count
     };

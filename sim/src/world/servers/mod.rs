@@ -2,11 +2,12 @@
 //! millisecond at a time.
 //!
 //! `world` is the state of a run, and `tick` advances it. `faults/` does the damage, and `checks/`
-//! judges the outcome.
+//! judges the outcome. In `lasting`, one fault that does not heal takes the place of `faults/`.
 
 mod assembly;
 mod checks;
 mod faults;
+mod lasting;
 mod processes;
 mod schedule;
 mod tick;
@@ -18,7 +19,7 @@ use self::world::World;
 use super::report::Report;
 use crate::plan::Plan;
 use crate::runtime::node::CLIENTS;
-use crate::runtime::time::{Nanos, SECOND};
+use crate::runtime::time::SECOND;
 use crate::runtime::trace::Trace;
 
 /// Runs one seed on this thread.
@@ -30,10 +31,13 @@ pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
         let delay = world.rng.below(2 * SECOND);
         world.members[member].restart_at = Some(delay);
     }
+    if plan.is_lasting {
+        lasting::run(&mut world);
+    }
     assembly::start_clients(&mut world);
     assembly::start_clients_of_kind(&world);
 
-    let until = world.plan.length.as_nanos() as Nanos;
+    let until = plan.end_of_random_faults();
     while world.now() < until && world.findings.is_empty() && !world.is_refused() {
         faults.step(&mut world);
         tick::tick(&mut world);

@@ -292,7 +292,7 @@ pub(crate) fn panic(world: &mut World, at: usize) {
 }
 
 /// Requests a leadership transfer at this member, as an operator would.
-fn transfer_leadership(world: &mut World, at: usize) {
+pub(crate) fn transfer_leadership(world: &mut World, at: usize) {
     let Some(engine) = world.members[at].engine() else { return };
     let Some(running) = &world.members[at].running else { return };
     let node = world.members[at].node;
