@@ -3,6 +3,8 @@
 // Maintenance that loses nothing must not be noticed: after switchovers and restarts, with and without a synchronous standby, every
 // account has all its writes at consecutive revisions and its whole history, whether it was busy, resting or unloaded
 // (maintenance.go). A failover that does lose writes must be noticed: no revision is given twice (loss.go).
+//
+// InPartition turns the roles around: there, Patroni elects its primary in Meridian.
 package switchovers
 
 import (
@@ -14,6 +16,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"conformance/harness/cluster"
 	"conformance/harness/hosts"
 	"conformance/harness/must"
 	"conformance/harness/options"
@@ -47,7 +50,7 @@ func (p part) String() string { return p.name }
 
 // Main is the area switchovers.
 func Main(ctx context.Context) (err error) {
-	r := &run{ctx: ctx, patroni: &patroni{}}
+	r := &run{ctx: ctx}
 	flag.IntVar(&r.accounts, "accounts", 100, "how many accounts go through the maintenance")
 	flag.IntVar(&r.switchovers, "switchovers", 10, "how many there are in each mode")
 	flag.DurationVar(&r.calm, "calm", 5*time.Second, "how long nothing is done to the database after a host has started")
@@ -61,6 +64,11 @@ func Main(ctx context.Context) (err error) {
 	}
 	r.meridian, r.random = common.Meridian, rand.New(rand.NewPCG(common.Seed, 0))
 	parts := must.Get(options.Choose(r.parts(), *only))
+
+	etcd := must.Get(cluster.StartServer(cluster.ServerOptions{Binary: options.Tool("etcd")}))
+	defer etcd.Remove()
+	// A short ttl would make a slow machine fail over by itself.
+	r.patroni = &patroni{store: []string{etcd.Endpoint}, ttl: 2 * time.Minute}
 
 	err = must.Try(func() { r.patroni.start(ctx) })
 	if err == nil {

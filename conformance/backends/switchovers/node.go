@@ -37,8 +37,8 @@ type node struct {
 	spec process.Spec
 }
 
-// newNode prepares a node in a directory that has Patroni's packages, and starts nothing. The store is host:port of an etcd.
-func newNode(name, parent, store string) *node {
+// newNode prepares a node in a directory that has Patroni's packages, and starts nothing.
+func newNode(name, parent string, store []string, ttl time.Duration) *node {
 	ports := must.Get(process.FreePorts(2))
 	n := &node{name: name, dir: filepath.Join(parent, name),
 		address: fmt.Sprint("127.0.0.1:", ports[0]), api: fmt.Sprint("127.0.0.1:", ports[1])}
@@ -46,8 +46,11 @@ func newNode(name, parent, store string) *node {
 	must.Do(os.Mkdir(n.dir, 0o755))
 	owner := postgres.Give(n.dir)
 
-	settings := map[string]string{"SCOPE": scope, "NAME": name, "STORE": store, "DIR": n.dir, "PROGRAMS": postgres.Programs(),
-		"API": n.api, "DATABASE": n.address, "REPLICATION": n.replication.Address()}
+	// Patroni demands that loop_wait and two of these fit into the ttl.
+	retryTimeout := ttl * 5 / 12
+	settings := map[string]string{"SCOPE": scope, "NAME": name, "STORE": strings.Join(store, ","), "DIR": n.dir, "PROGRAMS": postgres.Programs(),
+		"API": n.api, "DATABASE": n.address, "REPLICATION": n.replication.Address(),
+		"TTL": fmt.Sprint(int(ttl.Seconds())), "RETRY_TIMEOUT": fmt.Sprint(int(retryTimeout.Seconds()))}
 	file := filepath.Join(n.dir, "patroni.yaml")
 	must.Do(os.WriteFile(file, []byte(os.Expand(configuration, func(name string) string { return settings[name] })), 0o644))
 

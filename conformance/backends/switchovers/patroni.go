@@ -22,6 +22,8 @@ import (
 const (
 	// scope is the name of Patroni's cluster.
 	scope = "switchovers"
+	// leaderKey names the primary, and has its lease.
+	leaderKey = "/service/" + scope + "/leader"
 	// packages is the folder with a copy of Patroni, because PostgreSQL's user may be unable to read the repository.
 	packages = "packages"
 	// bytecode is the folder in which Python caches them.
@@ -47,13 +49,16 @@ const (
 	killed  ending = "killed"
 )
 
-// patroni is a cluster of two nodes, and the etcd in which they elect their leader. Its steps end by the package must.
+// patroni is a cluster of two nodes. Its steps end by the package must.
 type patroni struct {
+	// store has the endpoints at which they elect their leader, and ttl is that of its lease.
+	store []string
+	ttl   time.Duration
+
 	primary, standby *node
 
-	dir   string
-	store *cluster.Server
-	mode  mode
+	dir  string
+	mode mode
 	// databases counts those that newJournal has made.
 	databases int
 }
@@ -67,8 +72,7 @@ func (p *patroni) start(ctx context.Context) {
 	must.Do(os.Mkdir(filepath.Join(p.dir, bytecode), 0o755))
 	postgres.Give(filepath.Join(p.dir, bytecode))
 
-	p.store = must.Get(cluster.StartServer(cluster.ServerOptions{Binary: options.Tool("etcd")}))
-	p.primary, p.standby = newNode("pg1", p.dir, p.store.Endpoint), newNode("pg2", p.dir, p.store.Endpoint)
+	p.primary, p.standby = newNode("pg1", p.dir, p.store, p.ttl), newNode("pg2", p.dir, p.store, p.ttl)
 	p.mode = asynchronous
 
 	p.primary.launch()
@@ -93,9 +97,6 @@ func (p *patroni) remove() (err error) {
 		n.replication.Close()
 	}
 
-	if p.store != nil {
-		p.store.Remove()
-	}
 	if p.dir != "" {
 		err = errors.Join(err, process.Discard(p.dir))
 	}
@@ -177,10 +178,10 @@ func (p *patroni) endPrimary(ctx context.Context, how ending) {
 
 // promote ends the lease of the former primary, and returns when Patroni has promoted the standby.
 func (p *patroni) promote(ctx context.Context) {
-	store := must.Get(hosts.Connect([]string{p.store.Endpoint}, nil))
+	store := must.Get(hosts.Connect(p.store, nil))
 	defer store.Close()
 	must.Do(retry(ctx, "the leader's lease to end", func(ctx context.Context) error {
-		leader, err := store.Get(ctx, "/service/"+scope+"/leader")
+		leader, err := store.Get(ctx, leaderKey)
 		if err == nil && len(leader.Kvs) > 0 && string(leader.Kvs[0].Value) == p.primary.name {
 			_, err = store.Revoke(ctx, clientv3.LeaseID(leader.Kvs[0].Lease))
 		}

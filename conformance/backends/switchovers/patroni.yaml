@@ -11,10 +11,10 @@ restapi:
 
 bootstrap:
   dcs:
-    # Only loop_wait decides how long a switchover takes. A short ttl would make a slow machine fail over by itself.
+    # Only loop_wait decides how long a switchover takes.
     loop_wait: 1
-    ttl: 120
-    retry_timeout: 50
+    ttl: ${TTL}
+    retry_timeout: ${RETRY_TIMEOUT}
     # A standby that lacks writes must be promoted too.
     maximum_lag_on_failover: 1073741824
   initdb: [no-sync, {auth: trust}, {encoding: UTF8}, {locale: C}]
