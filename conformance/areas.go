@@ -33,6 +33,7 @@ import (
 	"conformance/k8s/kubernetes"
 	"conformance/k8s/recipes"
 	"conformance/service/accounts"
+	"conformance/service/balancer"
 	"conformance/service/greedy"
 	"conformance/service/sick"
 	"conformance/service/storm"
@@ -67,10 +68,12 @@ var areas = []runner.Area{
 
 	{"accounts", "1 min", "20 s", "accounts on three hosts and PostgreSQL lose and mix nothing while hosts come, drain, stop and die", with(database), nil, accounts.Main},
 	{"greedy", "10 min", "1 min", "tenants grow in every way that the API has; their host stays under its cap, and a neighbour sees no error (as root)", nil, nil, greedy.Main},
-	{"sick-hosts", "8 min", "4 min", "the clients of a host without its database, its disk or another host are served again within two to four times a plain cluster's time (as root)",
+	{"sick-hosts", "11 min", "6 min", "the clients of a host without its database, its disk or another host are served again within two to four times a plain cluster's time (as root)",
 		with(etcd, database), nil, sick.Main},
 	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.7 % succeed within 5 s (as root)",
 		with(database, apiServer), nil, storm.Main},
+	{"balancer", "1 min", "1 min", "the shipped HAProxy file frees the client of a frozen host, and closes no connection when all hosts stall or lose the database (as root)",
+		with(database, "service/balancer/install.sh"), nil, balancer.Main},
 	{"controller", "2 min", "1 min", "an Account resource gives a Secret on which an API server runs; drift, renewal, deletion policies, outages, kill -9",
 		with(apiServer+" kubectl", database, "k8s/controller/build.sh"), with(apiServer + " kube-controller-manager"), controller.Main},
 	{"regions", "5 min", "30 s", "three regions lose the one with the primary and the leader, and get it back: nothing is lost, no API server lists again",
@@ -117,6 +120,8 @@ var areas = []runner.Area{
 	{"postgres-repair", "4 min", "3 min", "running API servers and informers end up right after an asynchronous failover and `meridian repair`", with(apiServer, database), with(controlPlane), kubernetes.AfterRepair},
 	{"switchovers", "12 min", "2 min", "twenty switchovers of a real Patroni change no revision of 100 accounts; a failover that loses writes is noticed; -parts selects",
 		with(etcd, database, "data/survivors/install.sh"), nil, switchovers.Main},
+	{"patroni-partition", "2 min", "2 min", "a real Patroni keeps its living primary and replaces a dead one while the members of its store cannot reach one another",
+		with(database, "data/survivors/install.sh"), nil, switchovers.InPartition},
 	{"bucket", "20 min", "5 min", "three members on Azurite, moto, SeaweedFS and fake-gcs-server with faults; refusals; SIGTERM", with(seaweedFS + " azurite moto gcs"), nil, onBucket},
 	{"bucket-kubernetes", "5 min", "3 min", "a control plane on a bucket 20 ms away; the leader and the store killed", with(apiServer, seaweedFS), with(controlPlane), kubernetes.OnBucket},
 	{"cosmos-contract", "2 min", "2 min", "the backend's own tests of what every journal promises, on the emulated account", nil, nil, contract},
