@@ -68,6 +68,8 @@ func (r *run) rendering() {
 		}
 	}
 
+	must.Get(r.helm(someHosts, "lint", "--strict", "--kube-version", kubernetesVersion, "--values", chartFolder+"/values-fast-failover.yaml", chartFolder))
+
 	checkSchemaCoversValues()
 	r.checkAlerts()
 	r.checkSelectors()

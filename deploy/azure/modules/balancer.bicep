@@ -15,11 +15,13 @@ param hasAdminApi bool = false
 
 var internal = empty(publicAddressId)
 
+// The shortest that Azure allows. A failed probe only diverts new connections and closes none, so a
+// false alarm costs little, and the clients of a frozen machine must leave it by their own pings.
 var readiness = {
   protocol: 'Http'
   requestPath: '/readyz'
   intervalInSeconds: 5
-  probeThreshold: 2
+  probeThreshold: 1
 }
 
 // While no machine is ready the port is closed, so that clients go to another region.
