@@ -2,11 +2,12 @@
 //! revocations are commands.
 //!
 //! An acknowledged renewal is a promise that the lease lives for its whole time from then on. It is
-//! kept in the leader's memory only, so three things uphold it:
+//! mostly kept in the leader's memory only, so three things uphold it:
 //!
 //! * Only the leader ends leases, and by the same clock that takes the renewals
 //!   (`commit/lease_clock.rs`).
-//! * A new leader gives every lease its full time, which covers all renewals before its epoch.
+//! * A lease's first renewal in an epoch goes through the journal, and the next leader gives such a
+//!   lease its full time. That covers all renewals before its epoch.
 //! * A leader that was replaced may still grant renewals, of which its successor never hears. So a
 //!   renewal is acknowledged only after the journal has shown that the epoch had not ended.
 
@@ -106,7 +107,7 @@ impl Leases<'_> {
     }
 
     /// Lets no lease expire on this member any more, because it is about to stop and takes no
-    /// renewals. Whoever leads next gives every lease its full time.
+    /// renewals. Whoever leads next ends them.
     pub fn stop_expiry(self) {
         self.shared.leases.stop();
     }
@@ -139,12 +140,12 @@ impl Leases<'_> {
             // The journal is asked after the response, so it shows whatever happened before it.
             driver.catch_up().await?;
             match seconds {
-                // The epoch has lasted, so its leader granted the renewal. Any later epoch starts
-                // after the renewal and resets all leases.
+                // The epoch has lasted, so its leader granted the renewal. The next epoch starts
+                // after the renewal and resets the lease.
                 Some(seconds) if current_epoch() == epoch => return Ok(seconds),
                 Some(_) => {}
-                // The leader may have missed a grant by a detached member, so "no such lease" is
-                // believed only if the state agrees.
+                // The leader wants the renewal in the journal, or has missed a grant by a detached
+                // member, unless the state has no such lease either.
                 None => {
                     let ttl = self.shared.inspect(move |state| state.leases().ttl(id)).await?;
                     if ttl.is_none() {

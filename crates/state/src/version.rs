@@ -34,8 +34,11 @@ impl Level {
     /// From this level on, entries and archive objects may be compressed, and checkpoints in the
     /// backend and the archive are packed.
     pub const COMPRESSION: Self = Self(7);
+    /// From this level on, a leader renews a lease in memory only if the journal names it in the
+    /// same epoch, and hosts run warm followers and tell each other which backends they reach.
+    pub const FAILOVER: Self = Self(8);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self(7);
+    pub const NEWEST: Self = Self(8);
 }
 
 impl Default for Level {

@@ -270,10 +270,10 @@ fn a_checkpoint_contains_the_level_of_the_cluster() {
     assert_eq!(loaded.digest(), state.digest());
 
     let read = |level| load(&with_block(&state, &[&before[..], &[level]].concat())).map(|_| ());
-    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(8) else {
-        panic!("{:?}", read(8))
+    let Err(error @ CheckpointError::Block(DecodeError::Newer { .. })) = read(9) else {
+        panic!("{:?}", read(9))
     };
-    assert!(error.to_string().contains("level 8"), "{error}");
+    assert!(error.to_string().contains("level 9"), "{error}");
     let mut chunks = checkpoint(&state);
     chunks[0][17] = 7;
     let sum = crc32c::crc32c_append(crc32c::crc32c(&chunks[0][..5]), &chunks[0][9..]);

@@ -149,8 +149,8 @@ fn raising_the_level_requires_the_second_level() {
     assert_eq!(entry(Vec::new()).level(), Level::FIRST);
 
     let read = |level| Entry::decode(&Bytes::from(vec![0xe5, 1, 1, 2, 41, level, 0, 1]));
-    let Err(error @ DecodeError::Newer { .. }) = read(8) else { panic!("{:?}", read(8)) };
-    let words = "level 8 at byte 5 was made by a newer version; this one understands up to 7";
+    let Err(error @ DecodeError::Newer { .. }) = read(9) else { panic!("{:?}", read(9)) };
+    let words = "level 9 at byte 5 was made by a newer version; this one understands up to 8";
     assert_eq!(error.to_string(), words);
     for never in [0, 1] {
         assert!(matches!(read(never), Err(DecodeError::Damaged { .. })), "{never}");

@@ -75,10 +75,10 @@ impl Standalone {
         let epoch = node.state().epoch();
         let outcomes = node.apply(stored, entry, times);
         if node.state().epoch() != epoch {
-            // The epoch is this member's if it has appended the claim. As after any change of
-            // leader, leases get their full time.
+            // The epoch is this member's if it has appended the claim. The other process may have
+            // renewed any lease.
             node.role = if times.append.is_some() { Role::Leader } else { Role::Candidate };
-            node.shared.leases.restart(node.shared.clock.monotonic());
+            node.shared.leases.restart(stored.slot, node.shared.clock.monotonic());
         }
         outcomes
     }

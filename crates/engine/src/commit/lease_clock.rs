@@ -1,7 +1,13 @@
 //! The deadlines of leases. The state machine has the leases and their keys, but no time.
 //!
-//! Renewals are not journalled: a renewal moves a deadline in memory. After a restart every lease
-//! has its full time again, as in etcd. The time of an outage is [given
+//! Most renewals are not journalled, and only move a deadline in the leader's memory. But a leader
+//! does that only for a lease that was granted or renewed by an entry of its own epoch. When an
+//! epoch ends, every member therefore knows which leases may have been renewed unseen. Those get
+//! their full time, and the others keep their deadlines. So a lease that nobody renews is prolonged
+//! by one change of leader at most.
+//!
+//! A member that starts gives every lease its full time, as in etcd, until a leader
+//! [tells it better](LeaseClock::adopt). The time of an outage is [given
 //! back](LeaseClock::make_up_for). Every doubt is thus resolved by letting a lease live longer,
 //! because its holder may be using it as a lock, and relies on the time that it was promised.
 //!
@@ -15,7 +21,7 @@ use std::collections::{BinaryHeap, HashMap};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use state::LeaseId;
+use state::{LeaseId, Level, Slot};
 use storage::Duty;
 use tokio::sync::Notify;
 
@@ -31,11 +37,23 @@ const RETRY: Duration = Duration::from_secs(3);
 const GRACE_MARGIN: Duration = Duration::from_secs(1);
 const MAX_GRACE: Duration = Duration::from_secs(10);
 
+/// Whether an entry of the present epoch has granted or renewed a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InEpoch {
+    /// One has, so the leader may renew it unseen.
+    Recorded,
+    /// None has, so every member's deadline covers all of its renewals.
+    Untouched,
+    /// This member has not seen the whole epoch, or the leader may be of an earlier release.
+    Unknown,
+}
+
 /// The time of one lease.
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     at: Duration,
     ttl: Duration,
+    in_epoch: InEpoch,
     /// The grace that outages have added since the last renewal. It is limited, or frequent outages
     /// would keep a lease alive that nobody renews.
     grace_used: Duration,
@@ -79,6 +97,8 @@ struct Deadlines {
     /// The earliest reminder is on top. A renewal does not touch the queue: a reminder that comes
     /// up before its lease's deadline is put back then.
     queue: BinaryHeap<Reverse<Reminder>>,
+    /// This clock knows of the grants and renewals in all later slots.
+    complete_after: Slot,
     /// The number of revocations in flight.
     proposed: usize,
     /// The member shuts down, and no lease is due any more.
@@ -86,6 +106,14 @@ struct Deadlines {
 }
 
 impl Deadlines {
+    fn cover_unseen_renewals(&mut self, now: Duration) {
+        for due in self.leases.values_mut() {
+            if due.in_epoch != InEpoch::Untouched && !due.proposed {
+                due.reset(now);
+            }
+        }
+    }
+
     /// The expired lease with the earliest deadline. Drops or requeues outdated reminders until it
     /// heads the queue.
     fn first_due(&mut self, now: Duration) -> Option<LeaseId> {
@@ -160,17 +188,80 @@ impl LeaseClock {
         let ttl = Duration::from_secs(u64::try_from(ttl_seconds).unwrap_or(0));
         let at = now.saturating_add(ttl);
         let mut deadlines = self.deadlines.lock();
-        let due = Deadline { at, ttl, grace_used: Duration::ZERO, expired: false, proposed: false };
+        let due = Deadline {
+            at,
+            ttl,
+            in_epoch: InEpoch::Recorded,
+            grace_used: Duration::ZERO,
+            expired: false,
+            proposed: false,
+        };
         deadlines.leases.insert(id, due);
         deadlines.queue.push(Reverse(Reminder { at, id }));
         deadlines.shrink_queue();
     }
 
-    /// Resets all leases to their full TTL, except those whose revocation is in flight.
-    pub(crate) fn restart(&self, now: Duration) {
+    /// Resets all leases to their full TTL, for a member that does not know what was renewed up to
+    /// the slot `applied`. Those whose revocation is in flight stay expired.
+    pub(crate) fn restart(&self, applied: Slot, now: Duration) {
         let mut deadlines = self.deadlines.lock();
-        for due in deadlines.leases.values_mut().filter(|due| !due.proposed) {
-            due.reset(now);
+        deadlines.complete_after = applied;
+        deadlines.leases.values_mut().for_each(|due| due.in_epoch = InEpoch::Unknown);
+        deadlines.cover_unseen_renewals(now);
+    }
+
+    /// Gives their full TTL to the leases that the leader may have renewed unseen until now.
+    pub(crate) fn cover_unseen_renewals(&self, now: Duration) {
+        self.deadlines.lock().cover_unseen_renewals(now);
+    }
+
+    /// Every member calls this when it has applied a claim, in a cluster that has this `level`.
+    pub(crate) fn begin_epoch(&self, level: Level, now: Duration) {
+        let mut deadlines = self.deadlines.lock();
+        if !basics::planted("keepalive-lost") {
+            deadlines.cover_unseen_renewals(now);
+        }
+
+        let is_recording = level >= Level::FAILOVER && !basics::planted("leases-restart");
+        for due in deadlines.leases.values_mut() {
+            due.in_epoch = if is_recording { InEpoch::Untouched } else { InEpoch::Unknown };
+            // A renewal may have been waiting for the election.
+            if !due.expired {
+                due.make_up_for(Duration::ZERO, now);
+            }
+        }
+    }
+
+    /// True if the next leader would allow for a renewal that is not in the journal.
+    pub(crate) fn is_recorded(&self, id: LeaseId) -> bool {
+        self.deadlines.lock().leases.get(&id).is_some_and(|due| due.in_epoch == InEpoch::Recorded)
+    }
+
+    /// The time that is left to each lease that nobody has renewed in this epoch, by id.
+    pub(crate) fn untouched(&self, now: Duration) -> Vec<(LeaseId, Duration)> {
+        let deadlines = self.deadlines.lock();
+        let all = deadlines.leases.iter().filter(|(_, due)| due.in_epoch == InEpoch::Untouched);
+        let mut all = Vec::from_iter(all.map(|(id, due)| (*id, due.at.saturating_sub(now))));
+        all.sort_unstable();
+        all
+    }
+
+    /// Takes over what the leader had as [untouched](LeaseClock::untouched) at the slot `as_of`.
+    pub(crate) fn adopt(&self, as_of: Slot, untouched: &[(LeaseId, Duration)], now: Duration) {
+        let deadlines = &mut *self.deadlines.lock();
+        // Neither of the two would know of a renewal in the slots between.
+        if as_of < deadlines.complete_after {
+            return;
+        }
+
+        for &(id, left) in untouched {
+            if let Some(due) = deadlines.leases.get_mut(&id)
+                && due.in_epoch == InEpoch::Unknown
+            {
+                due.in_epoch = InEpoch::Untouched;
+                due.at = now.saturating_add(left);
+                deadlines.queue.push(Reverse(Reminder { at: due.at, id }));
+            }
         }
     }
 
@@ -206,11 +297,20 @@ impl LeaseClock {
 
     /// Schedules another revocation after one had no effect.
     pub(crate) fn postpone(&self, id: LeaseId, now: Duration) {
+        self.propose_again_at(id, now.saturating_add(RETRY));
+    }
+
+    /// Lets a revocation that has only lost its slot be proposed again at once.
+    pub(crate) fn withdraw(&self, id: LeaseId) {
+        self.propose_again_at(id, Duration::ZERO);
+    }
+
+    fn propose_again_at(&self, id: LeaseId, at: Duration) {
         let mut deadlines = self.deadlines.lock();
         let Some(due) = deadlines.leases.get_mut(&id).filter(|due| due.proposed) else { return };
         due.proposed = false;
         deadlines.proposed -= 1;
-        deadlines.queue.push(Reverse(Reminder { at: now.saturating_add(RETRY), id }));
+        deadlines.queue.push(Reverse(Reminder { at, id }));
         deadlines.shrink_queue();
     }
 
@@ -230,6 +330,7 @@ impl LeaseClock {
     pub(crate) fn renewed(&self, id: LeaseId, now: Duration) {
         let mut deadlines = self.deadlines.lock();
         let Some(due) = deadlines.leases.get_mut(&id) else { return };
+        due.in_epoch = InEpoch::Recorded;
         due.reset(now);
     }
 
@@ -364,6 +465,36 @@ mod tests {
 
         assert_eq!(clock.renew(LeaseId(7), rounds[8].1), Renewal::Renewed(5));
         assert_eq!(after_a_second_and_an_outage().0, 5);
+    }
+
+    #[test]
+    fn only_the_first_change_of_leader_prolongs_a_lease_unless_a_member_is_old() {
+        for (level, expected) in [(Level::FAILOVER, 40), (Level::COMPRESSION, 60)] {
+            let clock = LeaseClock::default();
+            clock.start(LeaseId(7), 60, Duration::ZERO);
+            for moment in [10, 20, 30] {
+                clock.begin_epoch(level, moment * SECOND);
+            }
+            assert_eq!(clock.remaining(LeaseId(7), 30 * SECOND), Some(expected));
+            assert!(!clock.is_recorded(LeaseId(7)));
+
+            clock.renewed(LeaseId(7), 30 * SECOND);
+            clock.begin_epoch(level, 50 * SECOND);
+            assert_eq!(clock.remaining(LeaseId(7), 50 * SECOND), Some(60));
+        }
+    }
+
+    #[test]
+    fn a_member_that_starts_adopts_only_deadlines_that_no_renewal_has_overtaken() {
+        let clock = LeaseClock::default();
+        (1..=3).for_each(|id| clock.start(LeaseId(id), 60, Duration::ZERO));
+        clock.restart(Slot(9), Duration::ZERO);
+        clock.renewed(LeaseId(2), Duration::ZERO);
+
+        clock.adopt(Slot(8), &[(LeaseId(1), 5 * SECOND)], Duration::ZERO);
+        clock.adopt(Slot(9), &[2, 3].map(|id| (LeaseId(id), 5 * SECOND)), Duration::ZERO);
+        clock.begin_epoch(Level::FAILOVER, SECOND);
+        assert_eq!(clock.take_due(5 * SECOND), [LeaseId(3)]);
     }
 
     #[test]

@@ -292,6 +292,14 @@ impl Node {
         if basics::planted("revoke-retried") {
             return internal.into_iter().for_each(|command| self.backlog.push(command, None));
         }
+
+        // Beside a busy detached member, a revocation that waited for a tick would always lose.
+        for command in &internal {
+            if let Command::LeaseRevoke { id } = command.bare() {
+                self.shared.leases.withdraw(*id);
+                self.leases_due = still_leading;
+            }
+        }
         self.cancel_proposals(&internal);
     }
 

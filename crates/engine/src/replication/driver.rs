@@ -24,11 +24,12 @@ use super::changes::log_own_removal;
 use super::connection::UpstreamConnection;
 use super::handle::{DriverHandle, Input, Outgoing, PeerNews, Upstream};
 use super::introduction::Introduction;
-use super::message::{FollowerMessage, LeaderMessage, LeaseRequest, LeaseResponse};
+use super::lease_service;
+use super::message::{FollowerMessage, LeaderMessage, LeaseResponse};
 use super::options::ClusterOptions;
 use super::protocol::{self, Action, Config, Event, Leadership, Local, Numbered, Protocol};
 use super::roster::{Roster, Situation};
-use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, Renewal, TICK};
+use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, TICK};
 use crate::entries::Stored;
 use crate::status::{Role, StopReason};
 
@@ -107,8 +108,9 @@ impl Driver {
         };
 
         node.role = driver.protocol.role();
-        driver.begin_epoch(node);
+        driver.take_role(node);
         let now = node.shared.clock.monotonic();
+        node.shared.leases.restart(node.state().slot(), now);
         *handle.overview.lock() = driver.protocol.overview(now, node.state().slot());
         // No follower has connected yet.
         node.admit_incarnation(|_| false);
@@ -172,7 +174,11 @@ impl Driver {
 
     fn execute(&mut self, node: &mut Node, action: Action) {
         match action {
-            Action::BeginEpoch => self.begin_epoch(node),
+            Action::BeginEpoch => {
+                let level = node.state().cluster().level();
+                node.shared.leases.begin_epoch(level, node.shared.clock.monotonic());
+                self.take_role(node);
+            }
             Action::Append(commands) => node.append(Batch::internal(commands)),
             Action::AppendBacklog => self.append_backlog(node),
             Action::AppendOneBatch if !node.may_append_detached() => {}
@@ -226,8 +232,16 @@ impl Driver {
                 }
             }
             Action::ServeLease { id, request } => {
-                let response = serve_lease(node, request);
+                let response = lease_service::respond(node, request, self.protocol.renewals());
                 self.step(node, Event::LeaseResponse { id, response });
+            }
+            Action::SendDeadlines { member, session } => {
+                for message in lease_service::deadlines(node) {
+                    self.execute(node, Action::SendToFollower { member, session, message });
+                }
+            }
+            Action::CoverUnseenRenewals => {
+                node.shared.leases.cover_unseen_renewals(node.shared.clock.monotonic());
             }
             Action::CompleteLease { id, response } => {
                 if let Some(client) = self.lease_requests.remove(&id) {
@@ -249,20 +263,14 @@ impl Driver {
     }
 
     /// Closes the connections of the epoch before, and prepares the node for its new role.
-    fn begin_epoch(&mut self, node: &mut Node) {
+    fn take_role(&mut self, node: &mut Node) {
         let leads = node.role == Role::Leader;
         self.leader.close();
         self.relay.close();
         *self.handle.relayed.lock() = None;
         *self.handle.followers.lock() = leads.then(|| broadcast::Sender::new(FOLLOWER_BUFFER));
 
-        if leads {
-            // Renewals are not in the journal, so this member's deadlines know nothing of those
-            // that the previous leader has granted. Only the full time is sure to be long enough.
-            if !basics::planted("keepalive-lost") {
-                node.shared.leases.restart(node.shared.clock.monotonic());
-            }
-        } else {
+        if !leads {
             node.step_down();
         }
         node.publish_status();
@@ -376,6 +384,11 @@ impl Driver {
             }
             PeerNews::Message(LeaderMessage::Confirmed { id, end }) => {
                 self.handle.confirmations.answered(id, end);
+                return None;
+            }
+            PeerNews::Message(LeaderMessage::Deadlines { as_of, leases }) => {
+                let shared = &self.handle.shared;
+                shared.leases.adopt(as_of, &leases, shared.clock.monotonic());
                 return None;
             }
             PeerNews::Message(message) => {
@@ -516,21 +529,6 @@ impl Driver {
             drop(shared.commit_internal(alarm).await);
             Input::Stop(StopReason::Failed, why)
         });
-    }
-}
-
-/// The local lease clock's response. It is unknown while the lease's revocation is in flight.
-fn serve_lease(node: &Node, request: LeaseRequest) -> LeaseResponse {
-    let leases = &node.shared.leases;
-    let now = node.shared.clock.monotonic();
-    match request {
-        LeaseRequest::Renew(id) => match leases.renew(id, now) {
-            Renewal::Renewed(ttl) => LeaseResponse::Seconds(Some(ttl)),
-            Renewal::Absent => LeaseResponse::Seconds(None),
-            Renewal::Expiring => LeaseResponse::Unknown,
-        },
-        LeaseRequest::Remaining(id) => LeaseResponse::Seconds(leases.remaining(id, now)),
-        LeaseRequest::Leases => LeaseResponse::Leases(leases.by_expiry()),
     }
 }
 

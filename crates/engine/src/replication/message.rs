@@ -176,6 +176,13 @@ pub enum LeaderMessage {
     Overview(Box<Overview>),
     /// The next entry on this connection follows this one in the sender's history.
     Continues(Position),
+    /// Leases that nobody has renewed in this epoch. Only from [`state::Level::FAILOVER`] on.
+    Deadlines {
+        /// The leader's newest applied entry.
+        as_of: Slot,
+        /// Each with the time that is left to it.
+        leases: Vec<(LeaseId, Duration)>,
+    },
     /// The response to [`FollowerMessage::Confirm`].
     Confirmed {
         /// The request's id.
@@ -212,7 +219,7 @@ pub enum LeaseRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseResponse {
     /// The granted TTL after a renewal, otherwise the remaining one; `None` if the lease does not
-    /// exist.
+    /// exist, or if its renewal has to go through the journal.
     Seconds(Option<i64>),
     /// The granted TTL after a renewal, which the leader has checked against the journal itself.
     Renewed(i64),

@@ -51,6 +51,7 @@ mod followers;
 mod handle;
 mod introduction;
 mod join;
+mod lease_service;
 mod membership;
 mod message;
 mod nonces;

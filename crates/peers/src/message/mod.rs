@@ -194,6 +194,15 @@ pub(super) fn encode_leader_message(message: LeaderMessage) -> Bytes {
         LeaderMessage::Heartbeat => Response::Idle(pb::Nothing {}),
         LeaderMessage::Overview(overview) => Response::Overview(places::encode_overview(*overview)),
         LeaderMessage::Continues(position) => Response::Continues(encode_position(position)),
+        LeaderMessage::Deadlines { as_of, leases } => {
+            // Rounding down could end a lease early.
+            let deadline = |(LeaseId(lease), left): (LeaseId, Duration)| pb::Deadline {
+                lease,
+                left_ms: u64::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX),
+            };
+            let leases = leases.into_iter().map(deadline).collect();
+            Response::Deadlines(pb::Deadlines { as_of: as_of.0, leases })
+        }
         LeaderMessage::Confirmed { id, end } => {
             Response::Confirmed(pb::Confirmed { id, end: end.map(encode_position) })
         }
@@ -233,6 +242,11 @@ pub fn decode_leader_message(message: Bytes) -> Result<LeaderMessage, UnknownMes
         Some(Response::Continues(position)) => {
             let position = decode_position(&position).ok_or(UnknownMessage("a position"))?;
             Ok(LeaderMessage::Continues(position))
+        }
+        Some(Response::Deadlines(pb::Deadlines { as_of, leases })) => {
+            let leases =
+                leases.iter().map(|it| (LeaseId(it.lease), Duration::from_millis(it.left_ms)));
+            Ok(LeaderMessage::Deadlines { as_of: Slot(as_of), leases: leases.collect() })
         }
         Some(Response::Confirmed(pb::Confirmed { id, end })) => {
             Ok(LeaderMessage::Confirmed { id, end: end.as_ref().and_then(decode_position) })
@@ -389,6 +403,10 @@ mod tests {
                 end: Some(Position { slot: Slot(4), nonce: Nonce(8) }),
             },
             LeaderMessage::Confirmed { id: 2, end: None },
+            LeaderMessage::Deadlines {
+                as_of: Slot(4),
+                leases: vec![(LeaseId(-7), Duration::from_millis(1500))],
+            },
         ] {
             assert_eq!(
                 decode_leader_message(bare(encode_leader_message(message.clone()))),

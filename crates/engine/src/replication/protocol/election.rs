@@ -2,15 +2,15 @@
 //!
 //! There are no votes. A follower that finds the leader dead appends a claim, and the journal
 //! grants the first that gets a slot. A mistake is therefore safe, but not free: the commands in
-//! flight are ordered again, and every lease gets its full time back. The rules here keep three
-//! situations from causing elections that would not help:
+//! flight are ordered again, and leases in use get their full time back. The rules here keep
+//! three situations from causing elections that would not help:
 //!
 //! * Several followers notice the same failure. Each waits a little longer than the one before it
 //!   ([`stagger`]).
 //! * The journal is away for all members. The leader is *excused* until it has had time to see the
 //!   journal return.
-//! * Only the network between two members is broken. A new leader that visibly appends is in
-//!   *grace*, and the follower works around it instead of taking the epoch back.
+//! * Only the network between two members is broken. A follower that has never reached a new
+//!   leader works around it instead of taking the epoch back (`detachment`).
 //!
 //! `caution` adds the rules for a leader in another region.
 
@@ -20,10 +20,6 @@ use super::catch_up::SLOW_POLL;
 use super::contact::patience;
 use super::event::{Config, Step};
 use super::geography::Geography;
-
-/// A new leader that appends is not replaced for this many election time-outs. Otherwise two
-/// members that cannot reach each other would take turns for ever.
-const GRACE_TIMEOUTS: u32 = 10;
 
 /// The reason to replace the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +37,8 @@ pub(super) enum Failure {
 
 /// The signs of life of one epoch's leader.
 pub(super) struct FailureDetector {
-    /// `None` if the member started within the epoch.
-    epoch_began: Option<Duration>,
+    /// This member has seen the epoch begin, and has had no message of its leader.
+    is_unreached: bool,
     /// True from the member's start until its first tick or message.
     is_starting: bool,
     last_message: Duration,
@@ -76,7 +72,7 @@ impl Disconnection {
 impl FailureDetector {
     pub(super) fn new(now: Duration, epoch_began: Option<Duration>) -> Self {
         Self {
-            epoch_began,
+            is_unreached: epoch_began.is_some(),
             is_starting: epoch_began.is_none(),
             last_message: now,
             last_applied: now,
@@ -98,6 +94,7 @@ impl FailureDetector {
 
     pub(super) fn message_received(&mut self, now: Duration) {
         self.is_starting = false;
+        self.is_unreached = false;
         self.last_message = now;
         self.disconnection = None;
         self.excused_until = None;
@@ -191,11 +188,10 @@ impl FailureDetector {
             && (is_alive || geography.distance_to_remote_leader().is_none())
     }
 
-    /// True if the leader is new and the journal shows that it appends.
-    pub(super) fn is_in_grace(&self, step: &Step<'_>) -> bool {
-        let timeout = step.config.election_timeout;
-        self.last_progress.is_some_and(|moment| step.since(moment) < 2 * timeout)
-            && self.epoch_began.is_some_and(|moment| step.since(moment) < GRACE_TIMEOUTS * timeout)
+    /// True if the leader has taken over while this member ran, and was never heard. Then the way
+    /// between the two is more likely at fault than the leader.
+    pub(super) const fn is_unreached(&self) -> bool {
+        self.is_unreached
     }
 
     /// True if the leader counts as silent at `moment`, unless it sends something before.

@@ -190,8 +190,8 @@ pub(crate) struct Dial {
 /// Something that the driver must do.
 #[derive(Debug)]
 pub(crate) enum Action {
-    /// Close all peer connections. A leader resets all leases to their full TTL; a follower drops
-    /// the queued commands that no local client waits for.
+    /// Close all peer connections. Leases that may have been renewed get their full TTL, and a
+    /// follower drops the queued commands that no local client waits for.
     BeginEpoch,
     /// Append these commands as an entry of their own.
     Append(Vec<Command>),
@@ -276,6 +276,13 @@ pub(crate) enum Action {
         id: u64,
         request: LeaseRequest,
     },
+    /// Tell a follower how far the leases have run down.
+    SendDeadlines {
+        member: MemberId,
+        session: u64,
+    },
+    /// Give the leases that the leader may have renewed so far their full TTL on the local clock.
+    CoverUnseenRenewals,
     /// Respond to the client of [`Event::LeaseRequest`].
     CompleteLease {
         id: u64,
@@ -335,6 +342,12 @@ impl<'a> Step<'a> {
         };
         let urls = self.cluster().peer_urls(member).unwrap_or_default().to_vec();
         Dial { member, urls, hello, timeout: self.config.election_timeout, overlap: None }
+    }
+
+    /// True if an applied entry is the leader's answer to detached members (see `detachment`).
+    pub(super) fn is_answer(&self, entry: &Entry) -> bool {
+        entry.epoch == self.epoch()
+            && matches!(entry.commands[..], [Command::Claim { epoch, .. }] if epoch == entry.epoch)
     }
 
     /// The command that makes `member` the leader of the next epoch.

@@ -4,17 +4,17 @@
 //! A follower is in one of three modes:
 //!
 //! ```text
-//!                   the leader fails, and is in grace
+//!                   a new leader cannot be reached
 //!     Forwarding -------------------------------------> Detached
 //!       |    ^   <-------------------------------------     |
 //!       |    |            a connection opens                |
-//!       |    |                                              | the leader still fails,
-//!       |    | the claim is withdrawn                       | and its grace is over
+//!       |    |                                              | the leader does not answer
+//!       |    | the claim is withdrawn                       | through the journal either
 //!       v    |                                              |
 //!     Candidate <-------------------------------------------+
 //! ```
 //!
-//! It goes straight from forwarding to candidate if the leader fails and is not in grace (see
+//! It goes straight from forwarding to candidate if a leader fails that it has reached before (see
 //! `election`). A claim that is granted, whoever made it, ends the epoch and with it this role.
 //!
 //! An observer always forwards. A far member is never detached, because from its distance it would
@@ -29,6 +29,7 @@ use state::{Entry, Outcome};
 use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
 use super::caution::Caution;
 use super::contact::{JournalContact, transfer_time};
+use super::detachment::Detached;
 use super::election::{Failure, FailureDetector};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
@@ -42,11 +43,6 @@ use crate::replication::place::Standing;
 use crate::status::Role;
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
-/// An idle detached member appends an empty entry this often, so that the leader keeps pausing for
-/// it.
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
-/// That entry is offered again after this time if it has not got a slot.
-const ANNOUNCE_RETRY: Duration = Duration::from_millis(250);
 
 /// A member's data for an epoch that another member leads.
 pub(super) struct Follower {
@@ -77,7 +73,7 @@ enum Mode {
     /// To the leader.
     Forwarding,
     /// Into the journal, in the epoch of a leader that works but cannot be reached.
-    Detached { announce_at: Duration },
+    Detached(Detached),
     /// Nowhere: they wait for the outcome of this member's claim.
     Candidate,
 }
@@ -111,7 +107,7 @@ impl Follower {
     pub(super) fn role(&self) -> Role {
         match self.mode {
             Mode::Forwarding => Role::Follower,
-            Mode::Detached { .. } => Role::Detached,
+            Mode::Detached(_) => Role::Detached,
             Mode::Candidate => Role::Candidate,
         }
     }
@@ -119,7 +115,7 @@ impl Follower {
     /// Where lease requests go at present.
     pub(super) fn lease_route(&self) -> Route {
         match (self.mode, self.connection) {
-            (Mode::Detached { .. }, _) => Route::Unreachable,
+            (Mode::Detached(detached), _) => Route::Unreachable(detached.renewals),
             (_, Connection::Open) => Route::Leader,
             _ => Route::Wait,
         }
@@ -129,6 +125,10 @@ impl Follower {
     /// in the journal are one only for a member that can append beside them. The clients of any
     /// other would wait in vain, and must be told so that they go elsewhere.
     pub(super) fn has_lost_leader(&self, step: &Step<'_>, geography: &Geography) -> bool {
+        // A detached member serves by itself, and replaces a leader that does not answer.
+        if matches!(self.mode, Mode::Detached(_)) {
+            return false;
+        }
         let can_detach = !step.config.is_observer && !geography.is_far(step.config.member);
         let since_sign = if can_detach {
             self.detector.since_last_sign(step.now)
@@ -295,12 +295,7 @@ impl Follower {
             _ if step.local.appending => {}
             _ if self.behind => catch_up.read(step),
             Mode::Candidate => step.push(Action::Append(vec![step.claim(step.config.member)])),
-            Mode::Detached { .. } if step.local.has_backlog => step.push(Action::AppendOneBatch),
-            Mode::Detached { announce_at } if *announce_at <= step.now => {
-                *announce_at = step.now + ANNOUNCE_RETRY;
-                step.push(Action::Append(Vec::new()));
-            }
-            Mode::Detached { .. } => {}
+            Mode::Detached(detached) => detached.dispatch(step, catch_up),
         }
     }
 
@@ -327,7 +322,7 @@ impl Follower {
         }
     }
 
-    /// Becomes a candidate, or detaches from a leader that is in grace.
+    /// Becomes a candidate, or detaches from a leader that it has never reached.
     fn leader_failed(&mut self, step: &mut Step<'_>, failure: Failure, parts: &mut Lasting<'_>) {
         if failure == Failure::Silent && self.connection == Connection::Open {
             // If the leader is alive, this tells it that its messages do not arrive.
@@ -352,18 +347,17 @@ impl Follower {
         }
 
         let epoch = step.epoch();
-        if failure == Failure::Removed || is_far || !self.detector.is_in_grace(step) {
+        let may_work = match self.mode {
+            Mode::Detached(detached) => !detached.is_leader_overdue(step, parts.catch_up),
+            _ => self.detector.is_unreached(),
+        };
+        if failure == Failure::Removed || is_far || !may_work {
             tracing::warn!(%epoch, ?failure, "the leader has failed, claiming the next epoch");
             self.mode = Mode::Candidate;
         } else if self.mode == Mode::Forwarding {
+            // Nothing was forwarded in this epoch, so no command can take effect twice.
             tracing::warn!(%epoch, "the leader works but cannot be reached, appending directly");
-            // The outstanding commands are not appended with the rest. The leader may have received
-            // them, and can order them for as long as its epoch lasts, so they could take effect
-            // twice.
-            self.mode = Mode::Detached { announce_at: step.now };
-            if basics::planted("detached-retries") {
-                std::mem::take(&mut self.outstanding).end_epoch(step);
-            }
+            self.mode = Mode::Detached(Detached::new(step.now));
         }
     }
 
@@ -394,7 +388,7 @@ impl Follower {
         self.caution = None;
         self.connection = Connection::Open;
         self.detector.message_received(step.now);
-        if matches!(self.mode, Mode::Detached { .. }) {
+        if matches!(self.mode, Mode::Detached(_)) {
             self.mode = Mode::Forwarding;
         }
 
@@ -425,13 +419,13 @@ impl Follower {
     }
 
     /// An entry was applied that did not end the epoch. `is_own` if this member appended it.
-    pub(super) fn applied(&mut self, step: &Step<'_>, is_own: bool) {
+    pub(super) fn applied(&mut self, step: &mut Step<'_>, entry: &Entry, is_own: bool) {
         self.detector.entry_applied(step.now);
 
         let leader_is_back = step.cluster().leader().is_some()
             && self.connection == Connection::Open
             && self.detector.has_recent_message(step);
-        match self.mode {
+        match &mut self.mode {
             // Either the claim was not granted, or it lost its slot to a leader that would also win
             // the next ones.
             Mode::Candidate if is_own || leader_is_back => {
@@ -439,10 +433,15 @@ impl Follower {
                 self.mode = Mode::Forwarding;
                 self.behind = false;
             }
-            Mode::Detached { .. } if is_own => {
-                self.mode = Mode::Detached { announce_at: step.now + ANNOUNCE_INTERVAL };
+            Mode::Detached(detached) if is_own => {
+                self.detector.journal_advanced(step.now);
+                detached.own_entry_applied(step.now);
             }
-            Mode::Candidate | Mode::Detached { .. } => self.behind = true,
+            Mode::Detached(detached) => {
+                detached.other_entry_applied(step, entry);
+                self.behind = true;
+            }
+            Mode::Candidate => self.behind = true,
             Mode::Forwarding => {}
         }
     }

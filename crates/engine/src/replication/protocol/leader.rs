@@ -8,25 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use basics::EngineError;
-use state::{Cluster, Command, MemberId, Origin};
+use state::{Cluster, Command, Entry, Level, MemberId, Origin};
 
-use super::catch_up::{CatchUp, EntrySource, SLOW_POLL};
+use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
 use super::contact::JournalContact;
+use super::detachment::DetachedMembers;
 use super::event::{Action, Event, Forwarded, Step};
 use super::geography::Geography;
+use super::leases::Renewals;
 use super::placement::Placement;
 use crate::commit::ForwardedId;
 use crate::level::{check_command, next_level};
 use crate::replication::message::{LeaderMessage, Overview};
 use crate::replication::place::Standing;
-
-/// A detached member must read the journal before each append, so it never wins a slot against a
-/// busy leader. The leader therefore pauses once in this many ticks, until `PAUSE_WINDOW` after the
-/// last sign of such a member.
-const PAUSE_EVERY_TICKS: u32 = 10;
-const PAUSE_WINDOW: Duration = Duration::from_secs(10);
-/// A pause lasts for this many of the leader's own appends, and at least until the next tick.
-const PAUSE_APPENDS: u32 = 5;
 
 /// A member's data for an epoch that it leads.
 #[derive(Default)]
@@ -44,14 +38,7 @@ pub(super) struct Leader {
     is_placing: bool,
     /// At the last tick, all members supported a higher level.
     may_raise_level: bool,
-    /// The last sign that a member may be detached.
-    detached_sign: Option<Duration>,
-    /// Set while the leader leaves the journal to detached members.
-    paused_until: Option<Duration>,
-    /// Counts the ticks outside of pauses.
-    ticks: u32,
-    /// The duration of the newest append.
-    last_append: Duration,
+    detached: DetachedMembers,
     /// The followers were sent away, because the journal does not answer.
     has_dismissed: bool,
 }
@@ -66,7 +53,15 @@ struct Sender {
 impl Leader {
     /// When an epoch begins, the previous leader may be detached.
     pub(super) fn new(epoch_began: Option<Duration>) -> Self {
-        Self { detached_sign: epoch_began, ..Self::default() }
+        let mut leader = Self::default();
+        if let Some(moment) = epoch_began {
+            leader.detached.note_sign(moment);
+        }
+        leader
+    }
+
+    pub(super) const fn renewals(&self) -> Renewals {
+        self.detached.renewals()
     }
 
     pub(super) fn is_transferring(&self) -> bool {
@@ -80,7 +75,7 @@ impl Leader {
 
     /// True if the leader has nothing of its own to append, and makes no pause.
     pub(super) fn has_no_plans(&self) -> bool {
-        self.successor.is_none() && self.paused_until.is_none() && !self.may_raise_level
+        self.successor.is_none() && !self.detached.have_turn() && !self.may_raise_level
     }
 
     /// A leader without the journal sends its followers away. Its heartbeats would tell them that
@@ -103,12 +98,11 @@ impl Leader {
     ) {
         match event {
             Event::Tick => {
-                catch_up.poll(step, SLOW_POLL);
-                self.update_pause(step, geography);
+                self.watch_for_detached(step, catch_up, geography);
                 self.may_raise_level =
                     next_level(step.cluster(), step.config.target_level).is_some();
             }
-            Event::Ready if self.paused_until.is_none() => self.dispatch(step),
+            Event::Ready if !self.detached.have_turn() => self.dispatch(step),
             Event::BatchClosed(commands) => self.transfer_before_removal(step, commands, geography),
             Event::AppendRefused(entry, error) => {
                 if std::mem::take(&mut self.is_placing) {
@@ -124,6 +118,9 @@ impl Leader {
             Event::FollowerIntroduced { member, session, is_observer } => {
                 geography.introduced(step.now, member, is_observer);
                 send_overview(step, geography, Sender { member, session }, None);
+                if step.cluster().level() >= Level::FAILOVER {
+                    step.push(Action::SendDeadlines { member, session });
+                }
             }
             Event::Reported { member, session, report } => {
                 let sent_at = report.sent_at;
@@ -140,7 +137,7 @@ impl Leader {
                 {
                     geography.disconnected(member);
                 }
-                self.detached_sign = Some(step.now);
+                self.detached.note_sign(step.now);
             }
             // With a second connection the member has already restarted.
             Event::FollowerLeaving(member) if self.connections_of(member) == 1 => {
@@ -182,8 +179,8 @@ impl Leader {
 
     /// Decides what is appended next.
     ///
-    /// A claim for the successor and a new level are appended alone, when the pipeline has drained.
-    /// An entry behind the claim would be void. And the level is raised for the members of the
+    /// A claim and a new level are appended alone, when the pipeline has drained. An entry behind
+    /// the claim for a successor would be void. And the level is raised for the members of the
     /// applied state, which an entry in flight could still change.
     fn dispatch(&mut self, step: &mut Step<'_>) {
         if self.successor.take_if(|member| !step.cluster().may_lead(*member)).is_some() {
@@ -194,6 +191,9 @@ impl Leader {
             Some(member) => Some(step.claim(member)),
             None if self.may_raise_level => next_level(step.cluster(), step.config.target_level)
                 .map(|level| Command::LevelRaise { level }),
+            None if self.detached.is_answer_due(step.now) => {
+                Some(Command::Claim { epoch: step.epoch(), member: step.config.member })
+            }
             None => None,
         };
 
@@ -288,39 +288,52 @@ impl Leader {
         self.connections.values().filter(|id| **id == member).count()
     }
 
-    /// Ends a pause that is over, and begins one if it is due and a member may be detached: one
-    /// that has started, has no connection and has not said that it shuts down, and is neither an
-    /// observer nor far.
-    fn update_pause(&mut self, step: &Step<'_>, geography: &Geography) {
-        if self.paused_until.is_some_and(|until| step.now < until) {
-            return;
-        }
+    /// The other members that could append, and have no connection.
+    fn absent(&self, step: &Step<'_>, geography: &Geography) -> impl Iterator<Item = MemberId> {
+        step.cluster().members().keys().copied().filter(|id| {
+            *id != step.config.member
+                && self.connections_of(*id) == 0
+                && !geography.is_observer(*id)
+        })
+    }
 
-        self.ticks = self.ticks.wrapping_add(1);
-        let mut started =
-            step.cluster().members().iter().filter(|(_, member)| member.version.is_some());
-        let pause = self.ticks.is_multiple_of(PAUSE_EVERY_TICKS)
-            && self.detached_sign.is_some_and(|sign| step.since(sign) < PAUSE_WINDOW)
-            && started.any(|(id, _)| {
-                *id != step.config.member
-                    && self.connections_of(*id) == 0
-                    && !self.shut_down.contains(id)
-                    && !geography.is_observer(*id)
-                    && !geography.is_far(*id)
-            });
-        self.paused_until =
-            pause.then(|| step.now + pause_length(self.last_append, step.config.election_timeout));
+    /// An absent member may be detached if it has started, has not said that it shuts down, and is
+    /// not far.
+    fn watch_for_detached(
+        &mut self,
+        step: &mut Step<'_>,
+        catch_up: &mut CatchUp,
+        geography: &Geography,
+    ) {
+        if self.absent(step, geography).next().is_none() {
+            self.detached.all_connected();
+        }
+        let may_be_any = self.absent(step, geography).any(|id| {
+            let has_started = step.cluster().members()[&id].version.is_some();
+            has_started && !self.shut_down.contains(&id) && !geography.is_far(id)
+        });
+        self.detached.tick(step, may_be_any);
+        catch_up.poll(step, if self.detached.are_at_work(step) { FAST_POLL } else { SLOW_POLL });
     }
 
     /// An entry was applied that did not end the epoch. Without `append` it is another member's.
-    pub(super) fn applied(&mut self, now: Duration, append: Option<Duration>) {
-        match append {
-            Some(append) => self.last_append = append,
-            None => {
-                // Entries do not name their author: any member may have restarted.
-                self.shut_down.clear();
-                self.detached_sign = Some(now);
-            }
+    pub(super) fn applied(
+        &mut self,
+        step: &Step<'_>,
+        entry: &Entry,
+        append: Option<Duration>,
+        geography: &mut Geography,
+    ) {
+        if let Some(took) = append {
+            return self.detached.own_entry_applied(step, entry, took);
+        }
+
+        // Entries do not name their author: any member may have restarted.
+        self.shut_down.clear();
+        geography.doubt_the_absent();
+        self.detached.note_sign(step.now);
+        if entry.epoch == step.epoch() && self.absent(step, geography).next().is_some() {
+            self.detached.note_entry(step.now);
         }
     }
 
@@ -355,23 +368,4 @@ fn send_overview(
 
 fn fail_transfer(step: &mut Step<'_>, why: &str) {
     step.push(Action::CompleteTransfer(Err(EngineError::Unavailable(why.to_owned()))));
-}
-
-/// The limit keeps a slow append during an outage from causing an election.
-fn pause_length(append: Duration, election_timeout: Duration) -> Duration {
-    append.saturating_mul(PAUSE_APPENDS).min(election_timeout / 4)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_outage_does_not_cause_a_long_pause() {
-        let millis = Duration::from_millis;
-        let timeout = Duration::from_secs(1);
-        assert_eq!(pause_length(millis(5), timeout), millis(25));
-        assert_eq!(pause_length(millis(40), timeout), millis(200));
-        assert_eq!(pause_length(Duration::from_secs(10), timeout), millis(250));
-    }
 }

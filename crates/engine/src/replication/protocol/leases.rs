@@ -22,8 +22,17 @@ pub(super) enum Route {
     Leader,
     /// Nowhere until there is a connection.
     Wait,
-    /// Back to the caller, which then renews through the journal.
-    Unreachable,
+    /// A renewal goes back to the caller, which then puts it into the journal. The local clock
+    /// tells the remaining time, once the leader puts its renewals there too.
+    Unreachable(Renewals),
+}
+
+/// Where the leader keeps the renewals that it takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Renewals {
+    /// Only the first of each lease in an epoch goes into the journal.
+    InMemory,
+    InJournal,
 }
 
 /// The lease requests without a response, by id. They outlive connections and epochs.
@@ -45,14 +54,19 @@ impl LeaseRequests {
         route: Route,
     ) {
         let is_full = route == Route::Leader && self.sent.len() >= MAX_IN_FLIGHT;
-        let route = if is_full { Route::Wait } else { route };
+        let route = match (route, request) {
+            _ if is_full => Route::Wait,
+            (Route::Unreachable(Renewals::InJournal), LeaseRequest::Remaining(_)) => Route::Local,
+            (Route::Unreachable(Renewals::InMemory), LeaseRequest::Remaining(_)) => Route::Wait,
+            _ => route,
+        };
         match route {
             Route::Local => step.push(Action::ServeLease { id, request }),
             Route::Leader => {
                 step.push(Action::SendToLeader(FollowerMessage::Lease { id, request }))
             }
             Route::Wait => {}
-            Route::Unreachable => {
+            Route::Unreachable(_) => {
                 return step.push(Action::CompleteLease { id, response: LeaseResponse::Unknown });
             }
         }

@@ -10,7 +10,8 @@
 //!
 //! * `event` lists the inputs and outputs.
 //! * `leader` and `follower` are the two roles. Their data lasts for one epoch. A follower keeps
-//!   its outstanding commands in `forwarding`, and judges the leader with `election`.
+//!   its outstanding commands in `forwarding`, and judges the leader with `election`. Where the two
+//!   cannot reach each other, `detachment` has both sides.
 //! * The rest outlives epochs and serves both roles: `catch_up` reads the journal, `contact`
 //!   watches whether it answers, `leases` routes renewals, and `digests` compares the members'
 //!   states.
@@ -21,6 +22,7 @@
 mod catch_up;
 mod caution;
 mod contact;
+mod detachment;
 mod digests;
 mod election;
 mod event;
@@ -46,6 +48,7 @@ pub(crate) use self::event::{Action, Config, Dial, Event, Forwarded, Local, Numb
 use self::follower::{Follower, Lasting};
 use self::geography::Geography;
 use self::leader::Leader;
+pub(crate) use self::leases::Renewals;
 use self::leases::{LeaseRequests, Route};
 use self::placement::Placement;
 use super::changes::REMOVED;
@@ -178,6 +181,14 @@ impl Protocol {
     /// When the journal last answered. Leases expire by that moment, not by the present time.
     pub(super) fn journal_answers(&self, now: Duration) -> JournalAnswers {
         JournalAnswers { last: self.contact.last_answer(), wait: self.contact.wait(now) }
+    }
+
+    /// Where the renewals go that this member takes.
+    pub(super) const fn renewals(&self) -> Renewals {
+        match &self.role {
+            RoleState::Leader(leader) => leader.renewals(),
+            RoleState::Follower(_) => Renewals::InJournal,
+        }
     }
 
     /// True while the leader appends nothing but the claim for its successor.
@@ -427,15 +438,10 @@ impl Protocol {
 
         match &mut self.role {
             _ if step.epoch() != self.epoch => self.begin_epoch(step),
-            RoleState::Leader(leader) => {
-                leader.applied(step.now, append);
-                if append.is_none() {
-                    self.geography.doubt_the_absent();
-                }
-            }
+            RoleState::Leader(leader) => leader.applied(step, entry, append, &mut self.geography),
             RoleState::Follower(follower) => {
                 let is_own = append.is_some();
-                follower.applied(step, is_own);
+                follower.applied(step, entry, is_own);
             }
         }
         self.digests.applied(step, &entry.commands);

@@ -312,6 +312,8 @@ impl Cluster {
             }
             // These members have no distances.
             Action::PingJournal { .. } | Action::PublishOverview(_) => {}
+            // Nor do they have leases.
+            Action::CoverUnseenRenewals => {}
             Action::DismissFollowers => {
                 self.print(id, "sends its followers away");
                 self.dismissing.insert(id);
