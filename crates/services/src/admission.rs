@@ -17,7 +17,7 @@ use state::{
 use tokio::sync::SemaphorePermit;
 
 use super::fields::count_operations;
-use super::response::Halt;
+use super::response::{Halt, Job};
 use super::{Method, ServerState};
 
 /// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
@@ -208,6 +208,12 @@ async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Resul
 struct Tombstones {
     keys: Records,
     bytes: u64,
+}
+
+impl Job for Tombstones {
+    fn held_bytes(&self) -> usize {
+        self.keys.unreserved_bytes()
+    }
 }
 
 impl Tombstones {

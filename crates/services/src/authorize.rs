@@ -20,7 +20,7 @@ use state::{
     View,
 };
 
-use super::response::{Halt, Reader};
+use super::response::{Halt, Job, Reader};
 use super::{Method, ServerState};
 
 /// Metadata keys of the token: that of gRPC clients, then that of the gateway.
@@ -290,6 +290,12 @@ pub(super) async fn may_read_selected(
         caller: Option<Identity>,
         keys: Records,
         result: Result<(), Refusal>,
+    }
+
+    impl Job for Check {
+        fn held_bytes(&self) -> usize {
+            self.keys.unreserved_bytes()
+        }
     }
 
     fn step(check: &mut Check, view: &View, turn: &mut Turn) -> Result<(), Halt> {

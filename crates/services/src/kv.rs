@@ -61,6 +61,10 @@ impl Executed {
             };
             let response = UnaryResponse::of_op(header, reply, &readers.allowance);
             let mut reader = server.reader(view, response.oldest_revision());
+            if is_committed {
+                reader.mark_committed();
+            }
+
             let measured = reader.run(response, UnaryResponse::measure).await;
             let (response, _) = measured.map_err(explain)?;
             response::deliver(reader, response, &server.metrics, explain).await

@@ -90,7 +90,7 @@ impl ServerState {
 
     /// A reader of `view`, or of a later one that has the revisions from `oldest` on.
     pub(super) fn reader(&self, view: Arc<View>, oldest: Revision) -> Reader {
-        Reader::new(view, oldest, &self.engine.readers().views, self.pacing())
+        Reader::new(view, oldest, &self.engine.readers().views, self.pacing(), self.engine.budget())
     }
 
     /// A response header with the given revision.

@@ -4,6 +4,7 @@ use prost::Message;
 use state::{Allowance, Records, Selection, Totals, Turn, Values, View};
 use wire::etcdserverpb::ResponseHeader;
 
+use super::job::Job;
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_message, put_nested, put_number,
 };
@@ -89,6 +90,14 @@ impl RangeChunks {
             put_message(self.writer.out(), 1, &self.header);
         }
         Ok(())
+    }
+}
+
+impl Job for RangeChunks {
+    fn held_bytes(&self) -> usize {
+        self.ahead.unreserved_bytes()
+            + self.behind.unreserved_bytes()
+            + self.writer.unreserved_bytes()
     }
 }
 

@@ -7,6 +7,7 @@ use prost::Message;
 use state::{Allowance, Pause, Turn, View};
 use wire::etcdserverpb::{ResponseHeader, WatchResponse};
 
+use super::job::Job;
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_after_value, put_before_value, put_message,
     put_nested, put_number,
@@ -158,6 +159,12 @@ impl EventMessages {
         put_number(out, 2, self.watch_id);
         put_number(out, 7, message.is_fragment.into());
         Ok(())
+    }
+}
+
+impl Job for EventMessages {
+    fn held_bytes(&self) -> usize {
+        self.writer.unreserved_bytes()
     }
 }
 

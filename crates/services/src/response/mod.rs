@@ -3,7 +3,8 @@
 //! Protobuf puts the length of a message before it, so each is made in two readings: one adds up
 //! lengths and reads no value, the other writes the bytes as fast as the client takes them. Both go
 //! in turns (`reader.rs`), so a response of any size needs about one piece of memory (`writer.rs`),
-//! delays no other call, and ends when its client leaves.
+//! delays no other call, and ends when its client leaves. An account pays for that memory
+//! (`job.rs`).
 //!
 //! `unary.rs` makes the responses of the KV service and of leases, whose other fields `shape.rs`
 //! encodes. `chunks.rs` makes those of `RangeStream`, and `events.rs` those of a watch. Tests check
@@ -11,6 +12,7 @@
 
 mod chunks;
 mod events;
+mod job;
 mod protobuf;
 mod reader;
 mod shape;
@@ -24,7 +26,8 @@ use std::sync::Arc;
 pub(super) use chunks::RangeChunks;
 pub(super) use events::{EventMessages, with_shared_events, without_events};
 use futures::{StreamExt, stream};
-use grpc::{Messages, Payload, Pieces, Status};
+use grpc::{Messages, Payload, Pieces, Status, TOO_MANY_REQUESTS};
+pub(super) use job::Job;
 use observe::metrics::Metrics;
 pub(super) use reader::{Failure, Halt, Reader, run_blocking, run_waiting};
 pub(super) use shape::Shape;
@@ -43,7 +46,7 @@ pub(super) async fn deliver(
     metrics: &Arc<Metrics>,
     explain: impl Fn(Failure) -> Status + Send + 'static,
 ) -> Result<Payload, Status> {
-    let (response, first) = match reader.run(response, Encoder::next_piece).await {
+    let (response, first) = match reader.next_piece(response).await {
         Ok(done) => done,
         Err(failure) => return Err(explain(failure)),
     };
@@ -71,14 +74,18 @@ pub(super) fn pieces(
     let pieces = stream::unfold(sending, |sending| async move {
         let (mut reader, encoder, mut courtesy) = sending?;
         courtesy.yield_to_writes();
-        Some(match reader.run(encoder, Encoder::next_piece).await {
+        Some(match reader.next_piece(encoder).await {
             Ok((_, Piece { bytes, remainder: Remainder::Nothing })) => (Ok(bytes), None),
             Ok((encoder, piece)) => (Ok(piece.bytes), Some((reader, encoder, courtesy))),
             Err(failure) => (Err(failure), None),
         })
     });
     // Go clients report any status that follows a part of a message as `unexpected EOF`.
-    let log =
-        |status: &Status| tracing::warn!(%status, "a response has ended before it was complete");
+    let log = |status: &Status| {
+        // A refusal comes before the first piece, and the budget counts it.
+        if *status != TOO_MANY_REQUESTS {
+            tracing::warn!(%status, "a response has ended before it was complete");
+        }
+    };
     Box::pin(pieces.map(move |piece| piece.map_err(&explain).inspect_err(log)))
 }

@@ -7,13 +7,16 @@
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 
+use budget::MemoryBudget;
 use engine::{HeldView, HeldViews};
-use grpc::{Code, Disclosure, Limit, Status};
+use grpc::{Code, Disclosure, Limit, Status, TOO_MANY_REQUESTS};
 use state::{DamagedValue, Pause, Revision, Turn, View};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
+use super::job::{CallStage, Job, JobCharge};
 use super::protobuf::MAX_MESSAGE;
+use super::writer::{Encoder, Piece, Remainder, SMALL_PIECE};
 use crate::pacing::{Pacing, cost};
 
 /// Long turns keep a core busy, so more of them at once would only delay the threads that serve
@@ -49,6 +52,8 @@ pub(crate) enum Failure {
     Unreadable(Box<DamagedValue>),
     /// The engine has taken the view away; see [`HeldView`].
     ViewLost,
+    /// The account's budget has no room for what the job keeps while it waits.
+    OverBudget,
     /// The thread of a turn has panicked, or the process is stopping.
     Interrupted,
 }
@@ -93,6 +98,7 @@ impl From<Failure> for Status {
                  meanwhile",
             )
             .at_limit(Limit::HeldViews),
+            Failure::OverBudget => TOO_MANY_REQUESTS,
             Failure::Interrupted => {
                 Self::fixed(Code::Internal, "meridian: internal error: the read task failed")
             }
@@ -100,10 +106,11 @@ impl From<Failure> for Status {
     }
 }
 
-/// The view of one response, and the pacing of its turns.
+/// The view of one response, the pacing of its turns, and the charge for its memory.
 pub(crate) struct Reader {
     source: Source,
     pacing: Pacing,
+    charge: JobCharge,
 }
 
 enum Source {
@@ -126,13 +133,23 @@ impl Reader {
         oldest: Revision,
         views: &HeldViews,
         pacing: &Pacing,
+        budget: Option<&MemoryBudget>,
     ) -> Self {
-        Self { source: Source::Own { view, oldest, views: views.clone() }, pacing: pacing.clone() }
+        Self {
+            source: Source::Own { view, oldest, views: views.clone() },
+            pacing: pacing.clone(),
+            charge: JobCharge::new(budget),
+        }
     }
 
-    /// Reads from a view that the engine may already exchange.
+    /// Reads from a view that the engine may already exchange. Its jobs are not charged.
     pub(crate) fn of_held(view: HeldView, pacing: &Pacing) -> Self {
-        Self { source: Source::Held(view), pacing: pacing.clone() }
+        Self { source: Source::Held(view), pacing: pacing.clone(), charge: JobCharge::default() }
+    }
+
+    /// Notes that the response is that of a write which has taken effect.
+    pub(crate) const fn mark_committed(&mut self) {
+        self.charge.stage = CallStage::Committed;
     }
 
     /// Lets the engine exchange the view. Call it before any wait.
@@ -151,7 +168,7 @@ impl Reader {
     }
 
     /// Calls `step` until it has a result. Returns the job too.
-    pub(crate) async fn run<J: Send + 'static, T: Send + 'static>(
+    pub(crate) async fn run<J: Job, T: Send + 'static>(
         &mut self,
         mut job: J,
         step: Step<J, T>,
@@ -169,8 +186,28 @@ impl Reader {
         }
     }
 
+    /// Makes the next piece. If another follows, charges what is kept until the client asks for it.
+    pub(super) async fn next_piece<E: Encoder>(
+        &mut self,
+        encoder: E,
+    ) -> Result<(E, Piece), Failure> {
+        let (encoder, piece) = self.run(encoder, E::next_piece).await?;
+        if piece.remainder == Remainder::Nothing {
+            return Ok((encoder, piece));
+        }
+
+        // The piece waits for the account's share before its connection counts it. The allowance
+        // covers a piece of the full size.
+        let waiting = piece.bytes.len().min(SMALL_PIECE);
+        if !self.charge.resize(encoder.held_bytes() + waiting) {
+            return Err(Failure::OverBudget);
+        }
+        self.charge.stage = CallStage::Sending;
+        Ok((encoder, piece))
+    }
+
     /// Gives a job its turns after the first.
-    async fn run_on<J: Send + 'static, T: Send + 'static>(
+    async fn run_on<J: Job, T: Send + 'static>(
         &mut self,
         mut job: J,
         step: Step<J, T>,
@@ -182,6 +219,10 @@ impl Reader {
         };
 
         loop {
+            if !self.charge.resize(job.held_bytes()) {
+                return Err(Failure::OverBudget);
+            }
+
             let (queue, mut turn, units) = if std::mem::take(&mut needs_only_disk) {
                 (&DISK_TURNS, Turn::waiting(), cost::DISK_TURN)
             } else {

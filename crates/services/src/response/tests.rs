@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use budget::{MemoryBudget, MemoryPool, Purpose};
 use bytes::Bytes;
 use engine::HeldViews;
 use engine::watch::{Create, EventKind, Events, Hub, Options};
@@ -13,12 +14,13 @@ use proptest::prelude::*;
 use prost::Message;
 use state::{
     Allowance, Command, DeleteRange, Entry, KeyRange, KeyTable, Layout, Op, OpReply, Pause, Put,
-    RangeQuery, Records, Reply, Revision, Selection, State, Turn, Txn, ValueFile, ValueReadError,
-    Values, View,
+    RangeQuery, Records, Reply, Revision, Selection, Sort, SortOrder, SortTarget, State, Turn, Txn,
+    ValueFile, ValueReadError, Values, View,
 };
 use wire::{etcdserverpb as pb, mvccpb};
 
 use super::*;
+use crate::pacing::UNPACED;
 use crate::translate::key_value;
 
 const HEADER: pb::ResponseHeader =
@@ -354,4 +356,64 @@ fn the_previous_values_of_events_are_requested_before_any_is_awaited() {
     let messages = EventMessages::new(HEADER, 0, events, &Allowance::unlimited());
     messages_of(messages, &state.view(), 1000);
     assert_eq!(file.before_first_read.get(), Some(&20));
+}
+
+/// A range of all keys by their values, in an account on a host whose allowance is used up.
+fn sorted_range(budget: &MemoryBudget) -> (Reader, UnaryResponse) {
+    let view = Arc::new(state_of(&[4096; 1024]).view());
+    let revision = view.revision();
+    let sort = Sort { order: SortOrder::Descend, target: SortTarget::Value };
+    let selection = Selection::range(RangeQuery { sort, ..everything(0) }, revision);
+
+    let response = UnaryResponse::of_op(HEADER, OpReply::Range(selection), &Allowance::new(0));
+    (Reader::new(view, revision, &HeldViews::default(), &UNPACED, Some(budget)), response)
+}
+
+/// Leaves nothing of the budget for clients until the result is dropped.
+fn use_up(budget: &MemoryBudget) -> budget::Charge {
+    let left = budget.clients_limit() - budget.client_bytes();
+    budget.charge(Purpose::Call, left as usize).unwrap()
+}
+
+#[tokio::test]
+async fn a_sort_is_charged_while_it_waits_for_a_turn() {
+    let budget = MemoryPool::new(Some(256 << 20)).budget();
+    let (mut reader, response) = sorted_range(&budget);
+
+    let mut measuring = Box::pin(reader.run(response, UnaryResponse::measure));
+    assert!(futures::poll!(&mut measuring).is_pending());
+    assert!(budget.client_bytes() >= 16 << 10, "{}", budget.client_bytes());
+
+    drop(measuring);
+    drop(reader);
+    assert_eq!(budget.client_bytes(), 0);
+}
+
+#[tokio::test]
+async fn a_full_budget_refuses_a_long_read_but_not_the_response_to_a_write() {
+    let budget = MemoryPool::new(Some(256 << 20)).budget();
+    let _others = use_up(&budget);
+
+    let (mut reader, response) = sorted_range(&budget);
+    let refusal = reader.run(response, UnaryResponse::measure).await.err();
+    assert_eq!(refusal, Some(Failure::OverBudget));
+
+    let (mut reader, response) = sorted_range(&budget);
+    reader.mark_committed();
+    assert!(reader.run(response, UnaryResponse::measure).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_response_that_has_begun_is_charged_and_completes_on_a_full_budget() {
+    let budget = MemoryPool::new(Some(256 << 20)).budget();
+    let (mut reader, response) = sorted_range(&budget);
+    let (response, _) = reader.run(response, UnaryResponse::measure).await.unwrap();
+
+    let (mut response, mut piece) = reader.next_piece(response).await.unwrap();
+    assert!(budget.client_bytes() >= 32 << 10, "{}", budget.client_bytes());
+
+    let _others = use_up(&budget);
+    while piece.remainder != Remainder::Nothing {
+        (response, piece) = reader.next_piece(response).await.unwrap();
+    }
 }

@@ -7,6 +7,7 @@ use prost::Message;
 use state::{Allowance, KvRef, OpReply, Pause, Records, Revision, Selection, Turn, Values, View};
 use wire::etcdserverpb::ResponseHeader;
 
+use super::job::Job;
 use super::protobuf::{
     key_value_length, nested_length, number_length, put_after_value, put_before_value, put_bytes,
     put_message, put_number,
@@ -148,10 +149,22 @@ impl UnaryResponse {
                         writer.check_room().map(|()| put_bytes(writer.out(), field, kv.key))
                     }
                 })?;
+                // This frees the buffers of the search. A transaction may have thousands of lists.
+                records.rewind();
             }
             self.written_lists += 1;
         }
         Ok(())
+    }
+}
+
+impl Job for UnaryResponse {
+    fn held_bytes(&self) -> usize {
+        // Only the list that is being measured or written has a search in progress.
+        let current = self.lists.get(self.measured).or(self.lists.get(self.written_lists));
+        let search = current.map_or(0, |list| list.records.unreserved_bytes());
+        let outline = self.lists.len() * size_of::<List>() + self.skeleton.bytes.len();
+        search + outline + self.writer.unreserved_bytes()
     }
 }
 

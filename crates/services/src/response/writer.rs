@@ -7,6 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use grpc::{PREFIX, put_prefix};
 use state::{Allowance, KvRef, Pause, Reservation, Turn, View};
 
+use super::job::Job;
 use super::protobuf::{MAX_MESSAGE, put_after_value, put_before_value};
 use super::reader::{Failure, Halt};
 
@@ -20,7 +21,7 @@ pub(super) const SMALL_PIECE: usize = 16 << 10;
 const OVERHANG: usize = 4 << 10;
 
 /// Makes the pieces of one or more messages.
-pub(crate) trait Encoder: Send + 'static {
+pub(crate) trait Encoder: Job {
     /// Goes on with the next piece.
     fn next_piece(&mut self, view: &View, turn: &mut Turn) -> Result<Piece, Halt>;
 }
@@ -97,6 +98,11 @@ impl Writer {
 
     pub(super) const fn is_in_message(&self) -> bool {
         self.left > 0
+    }
+
+    /// The memory of the piece, unless the allowance covers it.
+    pub(super) fn unreserved_bytes(&self) -> usize {
+        if self.memory.is_some() { 0 } else { self.out.capacity() }
     }
 
     /// Begins a message of `length` bytes.

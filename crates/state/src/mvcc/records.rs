@@ -99,6 +99,18 @@ impl Records {
         self.taken
     }
 
+    /// The memory that it keeps between turns, besides what it has from the allowance. That is tens
+    /// of kilobytes, and for a sort up to two more bytes for each key of the range.
+    #[must_use]
+    pub fn unreserved_bytes(&self) -> usize {
+        let sort = match &self.finder {
+            Some(Finder::Sorted(sorter)) => sorter.unreserved_bytes(),
+            _ => 0,
+        };
+        let locations = if self.keeping.is_some() { 0 } else { self.located.capacity() };
+        sort + locations * size_of::<Location>() + self.window.capacity() * size_of::<ModRevision>()
+    }
+
     /// Passes the remaining records to `take`, in their order. A record for which `take` fails is
     /// the first of the next call.
     ///

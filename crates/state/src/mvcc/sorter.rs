@@ -34,7 +34,8 @@ pub(super) struct Sorter {
     /// The last record of the pass before.
     after: Option<ModRevision>,
     pass: Pass,
-    _memory: Option<Reservation>,
+    /// Present if the allowance covers the records of a pass.
+    memory: Option<Reservation>,
 }
 
 #[derive(Debug)]
@@ -99,11 +100,19 @@ impl Sorter {
 
         let mut pass = Pass::new(candidates.clone());
         pass.best.reserve_exact(bytes(per_pass) / size_of::<Ranked>());
-        Self { sort, candidates, per_pass, left: most, after: None, pass, _memory: memory }
+        Self { sort, candidates, per_pass, left: most, after: None, pass, memory }
     }
 
     pub(super) const fn has_ended(&self) -> bool {
         self.left == 0
+    }
+
+    /// The memory of the sort that the allowance does not cover.
+    pub(super) fn unreserved_bytes(&self) -> usize {
+        let ranked = if self.memory.is_some() { 0 } else { self.pass.best.capacity() };
+        size_of::<Self>()
+            + ranked * size_of::<Ranked>()
+            + self.pass.found.capacity() * size_of::<ModRevision>()
     }
 
     /// The next records in their order, which are none only at the end. After an error the work so

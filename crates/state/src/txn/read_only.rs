@@ -67,6 +67,12 @@ impl ReadOnlyTxn {
         read.map(|query| self.revision_of(query)).fold(self.revision, Revision::min)
     }
 
+    /// As [`Records::unreserved_bytes`], for the condition that is being evaluated.
+    #[must_use]
+    pub fn unreserved_bytes(&self) -> usize {
+        self.keys.as_ref().map_or(0, Records::unreserved_bytes)
+    }
+
     /// Goes on evaluating the conditions. At the end, returns true if all of them hold.
     ///
     /// # Errors
