@@ -142,6 +142,11 @@ impl MemoryBudget {
     pub fn admit(&self, bytes: u64) -> Option<Seat> {
         let mut data = self.0.data.lock();
         assert!(!data.is_seated, "an account has one member on a host");
+
+        // A store that is past its own limit may use the reserve, as may the host's own work.
+        if bytes <= self.limit() && self.pool().is_overrun() {
+            return None;
+        }
         if !self.take_free(&mut data, bytes.max(MEMBER_BYTES)) {
             return None;
         }
@@ -278,8 +283,7 @@ impl MemoryBudget {
         let pool = self.pool();
         let mut ledger = pool.ledger();
         let before = self.clients_claim();
-        let available = pool.room_with_reserve().saturating_sub(ledger.claimed - before);
-        let most = pool.largest_claim(available).min(self.clients_limit());
+        let most = pool.largest_clients_claim(&ledger, before).min(self.clients_limit());
         let claim = with_headroom(wanted).min(most).max(before);
         self.0.clients_claim.store(claim, Relaxed);
         pool.exchange(&mut ledger, before, claim);

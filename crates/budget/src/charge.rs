@@ -69,9 +69,10 @@ impl Charge {
     #[must_use]
     pub fn most(&self) -> u64 {
         let pool = self.budget.pool();
-        let free = pool.room_with_reserve().saturating_sub(pool.claimed());
+        let ledger = pool.ledger();
         let claim = self.budget.clients_claim();
-        let claim = pool.largest_claim(free + claim).min(self.budget.clients_limit()).max(claim);
+        let largest = pool.largest_clients_claim(&ledger, claim);
+        let claim = largest.min(self.budget.clients_limit()).max(claim);
         self.bytes + claim.saturating_sub(self.budget.client_bytes())
     }
 

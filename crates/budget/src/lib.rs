@@ -13,6 +13,9 @@
 //! its own limit, and only if enough stays free for smaller accounts.
 //!
 //! What nobody has claimed is lent out for values, which can move to disk when it is needed.
+//!
+//! Charges are estimates, so the host also tells the pool what the process really uses
+//! ([`MemoryPool::record_use`]).
 
 mod budget;
 mod charge;

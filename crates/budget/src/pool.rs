@@ -12,6 +12,8 @@ use crate::MIB;
 const UNLIMITED: u64 = 1 << 52;
 /// On a small host, an account may have this much although it is more than its usual part.
 pub(crate) const MIN_LIMIT: u64 = 16 * MIB;
+/// A claim for clients of up to this part of the room may always use the reserve.
+const SMALL_CLAIM_DIVISOR: u64 = 32;
 
 /// The memory that the stores of one process share. Clones are the same pool.
 #[derive(Clone, Debug)]
@@ -31,6 +33,16 @@ pub(crate) struct Ledger {
     pub(crate) claimed: u64,
     /// The number of stores that are loaded.
     pub(crate) stores: u64,
+    /// What the process used beyond the program and all claims when it was last measured: lent
+    /// values, buffers that nobody is charged for, and what the allocator has not returned yet.
+    uncharged: u64,
+}
+
+impl Ledger {
+    /// The part of the room that is claimed or in use.
+    const fn taken(&self) -> u64 {
+        self.claimed + self.uncharged
+    }
 }
 
 impl MemoryPool {
@@ -59,6 +71,23 @@ impl MemoryPool {
         self.ledger().claimed
     }
 
+    /// Notes that the whole process uses `bytes`. Until the next call, what the claims do not
+    /// explain is neither lent for values nor granted to clients.
+    ///
+    /// The claims for data do not depend on it, because a peak that passes must not make an account
+    /// answer that its database is full.
+    pub fn record_use(&self, bytes: u64) {
+        let mut ledger = self.ledger();
+        ledger.uncharged = bytes.saturating_sub(PROGRAM_MEMORY + ledger.claimed);
+        self.exchange(&mut ledger, 0, 0);
+    }
+
+    /// True if memory that nobody has claimed takes the process past its limit.
+    pub(crate) fn is_overrun(&self) -> bool {
+        let ledger = self.ledger();
+        ledger.uncharged > 0 && ledger.taken() > self.room()
+    }
+
     /// The limit on the data of an account that declares none.
     #[must_use]
     pub fn default_limit(&self) -> u64 {
@@ -68,7 +97,11 @@ impl MemoryPool {
     /// The reserve is half of the quarter by which a process may exceed its limit. No store can
     /// grow into it, so the accounts of a full host can still be reached, emptied and rolled back.
     pub(crate) fn room_with_reserve(&self) -> u64 {
-        self.room() + self.0.limit.unwrap_or(0) / 8
+        self.room() + self.reserve_bytes()
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        self.0.limit.unwrap_or(0) / 8
     }
 
     /// The largest claim that is granted when the others leave `available` bytes. As much as the
@@ -76,6 +109,17 @@ impl MemoryPool {
     /// first to be refused, and each leaves room for smaller ones.
     pub(crate) fn largest_claim(&self, available: u64) -> u64 {
         (available / 2).max(available.saturating_sub(self.room() / 8))
+    }
+
+    /// The largest claim for the clients of an account, which have claimed `own` bytes so far.
+    pub(crate) fn largest_clients_claim(&self, ledger: &Ledger, own: u64) -> u64 {
+        let available = self.room_with_reserve().saturating_sub(ledger.taken() - own);
+        let small = self.largest_claim(available).min(self.room() / SMALL_CLAIM_DIVISOR);
+
+        // Uncharged memory most likely grows with the large claims. So they lose as much of the
+        // reserve, and stop about where the process reaches its limit.
+        let withheld = ledger.uncharged.min(self.reserve_bytes());
+        self.largest_claim(available.saturating_sub(withheld)).max(small)
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -87,7 +131,7 @@ impl MemoryPool {
         ledger.claimed = ledger.claimed - old + new;
 
         // A quarter is lent, because values may take twice their share while they move.
-        let share = self.room().saturating_sub(ledger.claimed) / 4 / ledger.stores.max(1);
+        let share = self.room().saturating_sub(ledger.taken()) / 4 / ledger.stores.max(1);
         self.0.value_share.send_if_modified(|known| {
             // Every store that rests is woken for a smaller share, so small losses are collected.
             let has_shrunk = share < *known - *known / 8;

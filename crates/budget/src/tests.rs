@@ -140,3 +140,35 @@ proptest! {
         prop_assert_eq!(pool.claimed(), 0);
     }
 }
+
+#[test]
+fn calls_that_take_far_more_than_their_charge_stop_near_the_limit() {
+    let pool = pool();
+    let flooding = pool.budget();
+    let mut used = 32 * MIB;
+    let mut calls = Vec::new();
+    while let Some(call) = flooding.charge(Purpose::Call, 4 << 10) {
+        calls.push(call);
+        used += 40 * KIB;
+        pool.record_use(used);
+    }
+
+    assert!(used > 128 * MIB && used < 168 * MIB, "{} MiB", used / MIB);
+    assert!(pool.budget().charge(Purpose::Call, 1 << 20).is_some(), "a small account is served");
+}
+
+#[test]
+fn a_host_past_its_limit_lends_and_loads_nothing_until_its_use_falls() {
+    let pool = pool();
+    let quiet = pool.budget();
+    let _seat = quiet.admit(0).unwrap();
+
+    pool.record_use(161 * MIB);
+    assert_eq!(quiet.value_share(), 0);
+    assert!(pool.budget().admit(0).is_none());
+    assert!(quiet.may_grow(MIB));
+
+    pool.record_use(100 * MIB);
+    assert!(quiet.value_share() > 0);
+    assert!(pool.budget().admit(0).is_some());
+}

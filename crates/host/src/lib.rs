@@ -31,6 +31,7 @@ mod loads;
 mod locator;
 mod measurement;
 mod members;
+mod memory_monitor;
 mod neighbours;
 mod pass_through;
 mod presence;

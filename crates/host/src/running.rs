@@ -27,7 +27,7 @@ use crate::door::{ClientDoor, Links, PeerPort};
 use crate::host::Host;
 use crate::locator::ByCatalogue;
 use crate::recorder::Recorder;
-use crate::service;
+use crate::{memory_monitor, service};
 
 /// Of the descriptors that a single server has for connections, a third are for clients, because
 /// each may need a second one for its link. A quarter are for incoming links. The rest are left for
@@ -146,6 +146,9 @@ impl Running {
             drop(origin.wait_for(Option::is_some).await);
             match site.backends().keep_checking().await {}
         });
+        if let Some(limit) = self.site.memory_limit() {
+            background.spawn(memory_monitor::run(self.host.memory().clone(), limit));
+        }
 
         let mut refusal = None;
         let stop = async {

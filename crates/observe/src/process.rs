@@ -136,11 +136,19 @@ pub fn open_descriptors() -> Option<usize> {
 /// Returns virtual and resident bytes. `statm` would give pages, whose size varies on ARM.
 pub fn memory() -> Option<(u64, u64)> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
-    let bytes = |field: &str| {
-        let value = status.lines().find_map(|line| line.strip_prefix(field))?;
-        Some(value.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
-    };
-    Some((bytes("VmSize:")?, bytes("VmRSS:")?))
+    Some((size_in(&status, "VmSize:")?, size_in(&status, "VmRSS:")?))
+}
+
+/// The resident bytes that no file backs, which the kernel cannot reclaim without swap.
+#[must_use]
+pub fn anonymous_memory() -> Option<u64> {
+    size_in(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// The bytes that a field of `/proc/self/status` gives.
+fn size_in(status: &str, field: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix(field))?;
+    Some(value.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
 /// The CPU time that this process has used, in user mode and in the kernel.
