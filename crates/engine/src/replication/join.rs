@@ -26,6 +26,7 @@ use state::{
 };
 use storage::OpenError;
 use storage::entries::{check_stored, decode};
+use storage::values::ValueFolder;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::changes::log_own_removal;
@@ -74,7 +75,7 @@ pub(crate) struct Joined {
 /// Adds this member if the cluster lacks it, publishes its attributes if they have changed, and
 /// registers its process.
 pub(crate) async fn join(
-    Recovered { state, provenance, last, .. }: &mut Recovered,
+    Recovered { state, values, provenance, last, .. }: &mut Recovered,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     options: &ClusterOptions,
@@ -87,6 +88,7 @@ pub(crate) async fn join(
     let mut seat = Seat::new(options, levels, random_id);
     let mut joiner = Joiner {
         state,
+        values,
         provenance,
         journal,
         clock,
@@ -193,6 +195,7 @@ enum NoLeader {
 /// The I/O of a process that joins. Its commit loop does not run yet.
 struct Joiner<'a> {
     state: &'a mut State,
+    values: &'a mut ValueFolder,
     provenance: &'a Provenance,
     journal: &'a Arc<dyn Journal>,
     clock: &'a dyn Clock,
@@ -465,6 +468,12 @@ impl Joiner<'_> {
                 OpenError::check_decided(self.state)?;
                 self.heard.extend(entry.commands.iter().filter_map(registered_member));
                 found |= !is_void(&outcomes) && wanted(&entry, &outcomes)?;
+
+                // These are all entries that the leader has written since the replay began, and no
+                // commit loop moves their values to disk yet.
+                if self.state.superseded().is_none() {
+                    self.values.make_room((&mut *self.state).into())?;
+                }
             }
         }
         Ok(Read::Found)
