@@ -168,11 +168,22 @@ impl Archiver {
     }
 
     /// Checks that the archive answers and is this cluster's, and takes it if it is empty.
+    async fn reach(&self) -> Result<(), Error> {
+        self.context.binding.owner.claim(&self.context.binding.store).await
+    }
+
+    /// Checks before [`Archiver::flush`] that the archive answers and is this cluster's.
     ///
     /// # Errors
-    /// If not.
-    pub async fn reach(&self) -> Result<(), Error> {
-        self.context.binding.owner.claim(&self.context.binding.store).await
+    /// If not. A follower does not take an empty archive: it has no state to begin one with, and
+    /// its store may have been erased while it was cut off.
+    pub async fn reach_for_flush(&self) -> Result<(), Error> {
+        let binding = &self.context.binding;
+        if self.last_state.lock().is_some() {
+            return self.reach().await;
+        }
+        let is_owned = binding.owner.is_in(&binding.store).await?;
+        is_owned.then_some(()).ok_or_else(|| Error::Unavailable("it has no owner".to_owned()))
     }
 
     /// Keeps the leader's state for [`Archiver::flush`]. Call it just before the engine is stopped.

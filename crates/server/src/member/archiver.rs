@@ -139,7 +139,7 @@ async fn flush(archiver: &Archiver, answering: oneshot::Sender<()>) -> Result<()
     if !archiver.must_flush() {
         return Ok(());
     }
-    archiver.reach().await?;
+    archiver.reach_for_flush().await?;
     drop(answering);
     archiver.flush().await
 }
