@@ -30,6 +30,12 @@ components:
           description: "If it is deleted, until when it can be brought back, at least."
           format: "date-time"
           type: ["string","null"]
+        followers:
+          additionalProperties:
+            $ref: "#/components/schemas/Resident"
+          default: {}
+          description: "Its warm followers on further hosts, by the host's name."
+          type: "object"
         id:
           description: "Names its journal, archive and folders."
           type: "string"
@@ -70,6 +76,10 @@ components:
         placement:
           $ref: "#/components/schemas/Texts"
           description: "The hosts that are meant to run it, the first choice first."
+        preferred_endpoints:
+          $ref: "#/components/schemas/Texts"
+          default: []
+          description: "The URLs of the hosts that keep it in memory for the clients that enter there."
         regions:
           $ref: "#/components/schemas/Regions"
           default: []
@@ -942,6 +952,10 @@ components:
         id:
           description: "The account's id."
           type: "string"
+        is_spare:
+          default: false
+          description: "It is a warm follower, which its host keeps only while it has memory to spare."
+          type: "boolean"
         memory:
           default: null
           description: "Known only while it serves."
@@ -978,7 +992,7 @@ components:
           type: "string"
         obstacle:
           default: null
-          description: "Why it is not admitted yet. Its state is then `loading`, which every release can read."
+          description: "Why it is not admitted yet, in the state `loading`, or lacks its backend, in `serving`."
           type: ["string","null"]
         state:
           description: "What the member does.\n\n- `loading`: It is starting.\n- `serving`: It serves.\n- `leaving`: It is stopping in order.\n- `failed`: It has stopped by itself, or could not start."

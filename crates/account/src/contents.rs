@@ -23,6 +23,9 @@ const FOOTPRINTS: &str = "footprints/";
 const LOADS: &str = "loads/";
 const PROTECTED: &str = "protected/";
 
+/// By the name of a backend, the hosts that are to leave its accounts to others.
+pub type Exclusions = BTreeMap<String, BTreeSet<String>>;
+
 /// All records of the catalogue.
 ///
 /// A clone shares them, and also the maps that grow with the accounts. Every host makes one for
@@ -41,6 +44,8 @@ pub struct Contents {
     pub footprints: SharedMap<AccountId, Arc<Footprint>>,
     /// The keys whose values cannot be read, each with the reason. The other records still count.
     pub unreadable: BTreeMap<String, String>,
+    /// These are not stored. Each host's failure detector adds them to its own view.
+    pub exclusions: Exclusions,
     accounts: SharedMap<Name, Arc<Account>>,
     by_id: SharedMap<AccountId, Arc<Account>>,
     erased: Arc<BTreeSet<AccountId>>,
@@ -135,6 +140,7 @@ impl Contents {
     #[must_use]
     pub fn places_like(&self, earlier: &Self) -> bool {
         self.hosts == earlier.hosts
+            && self.exclusions == earlier.exclusions
             && self.service == earlier.service
             && self.processes_with_load().eq(earlier.processes_with_load())
             && (self.footprints.ptr_eq(&earlier.footprints)

@@ -32,7 +32,7 @@ pub struct Host {
     pub detour_ms: Option<u32>,
     /// Why it was marked down although its process runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ailment: Option<Ailment>,
+    pub ailment: Option<HostFault>,
     /// The addresses that it has for the backends, by their names and without parameters.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub backends: BTreeMap<String, String>,
@@ -41,7 +41,7 @@ pub struct Host {
 /// Why a host that runs cannot serve its accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Ailment {
+pub enum HostFault {
     /// It cannot read from the journals' backend.
     Database,
     /// The disk of its data directory is full, fails or hangs.
@@ -81,6 +81,12 @@ impl Host {
             ailment: None,
             backends: BTreeMap::new(),
         }
+    }
+
+    /// True if it is down, and not merely for a [`HostFault`], with which its process goes on.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.presence == Presence::Down && self.ailment.is_none()
     }
 
     /// True unless it is known to be stopping or stopped.

@@ -22,9 +22,9 @@ pub mod service_record;
 pub mod trust;
 mod usage;
 
-pub use contents::{Change, Contents};
+pub use contents::{Change, Contents, Exclusions};
 pub use document::{Clients, Document, Retention, Throughput};
-pub use host::{Ailment, Host, Presence};
+pub use host::{Host, HostFault, Presence};
 pub use id::AccountId;
 pub use name::{Name, NameError};
 pub use record::{Account, AccountKey, KeyPair, Phase, Secret};

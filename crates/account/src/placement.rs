@@ -33,6 +33,9 @@ pub const FAR_MS: u32 = 20;
 /// moving count twice.
 const MAX_MEMBERS: usize = 80;
 
+/// Warm followers bring an account's members up to this number.
+pub const WARM_MEMBERS: usize = 3;
+
 /// The hosts for the copies of `account`. There are fewer if fewer run, and none if no host of its
 /// regions does.
 ///
@@ -41,6 +44,35 @@ const MAX_MEMBERS: usize = 80;
 #[must_use]
 pub fn hosts<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
     winners(account, candidates(contents, account))
+}
+
+/// The hosts besides [`hosts`] that may run a warm follower of `account`, the best first. They
+/// could take the lead without making its writes slower.
+#[must_use]
+pub fn followers<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
+    let mut others = candidates(contents, account);
+    let placed = winners(account, others.clone());
+
+    // Each host would allow the whole of a ceiling.
+    let has_room = placed.len() < WARM_MEMBERS && account.document.throughput.ceiling.is_none();
+    let Some(first) = placed.first().filter(|_| has_room) else { return Vec::new() };
+    let detours = Detours::new(contents);
+    others.retain(|host| {
+        let is_placed = placed.iter().any(|it| it.name == host.name);
+        let is_far = exceeds(detours.of(host), detours.of(first));
+        !(is_placed || is_far || host.is_observer || host.is_drained)
+    });
+    others
+}
+
+/// The [`hosts`] of `account`, and those of its [`followers`] that go before all others. Clients
+/// that enter only there are not forwarded while those hosts have memory to spare.
+#[must_use]
+pub fn preferred<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
+    let mut preferred = hosts(contents, account);
+    let missing = WARM_MEMBERS.saturating_sub(preferred.len());
+    preferred.extend(followers(contents, account).into_iter().take(missing));
+    preferred
 }
 
 /// As [`hosts`], if the host with this name were down.
@@ -67,7 +99,7 @@ pub fn hosts_before_crashes<'a>(contents: &'a Contents, account: &Account) -> Ve
 /// True if `host` is down, and has neither stopped in order nor given its accounts up.
 #[must_use]
 pub fn has_crashed(contents: &Contents, host: &Host) -> bool {
-    host.presence == Presence::Down && host.ailment.is_none() && contents.load_of(host).is_some()
+    host.has_ended() && contents.load_of(host).is_some()
 }
 
 /// All hosts that may run `account`, the best first.
@@ -125,6 +157,9 @@ fn ranked<'a>(
     if hosts.iter().any(|host| !host.is_observer && may_use_backend(contents, account, host)) {
         hosts.retain(|host| may_use_backend(contents, account, host));
     }
+    if hosts.iter().any(|host| !host.is_observer && !is_excluded(contents, account, &host.name)) {
+        hosts.retain(|host| !is_excluded(contents, account, &host.name));
+    }
     leave_out_drained(&mut hosts);
 
     let detours = Detours::new(contents);
@@ -137,6 +172,12 @@ fn ranked<'a>(
         (host.is_observer, is_far, region_of(document, host), declined, score)
     });
     hosts
+}
+
+/// True if `host` has failed for the account's backend, although it is not marked down.
+#[must_use]
+pub fn is_excluded(contents: &Contents, account: &Account, host: &str) -> bool {
+    contents.exclusions.get(&account.place.backend).is_some_and(|hosts| hosts.contains(host))
 }
 
 /// False if the account is in a named backend for which `host` has no recorded address.
@@ -416,6 +457,35 @@ mod tests {
         assert_eq!(in_use(&contents), ["b", "c"]);
         contents.apply(&Change::RemoveHost("a".into()));
         assert_eq!(names(&contents, &account).len(), 2);
+    }
+
+    #[test]
+    fn a_host_that_lacks_a_backend_loses_only_its_accounts_and_only_to_one_that_has_it() {
+        let mut contents = service([host("a", ""), host("b", "")]);
+        let mut account = Account { place: Place::at("east"), ..account(1) };
+        account.document.copies = 2;
+
+        contents.exclusions.insert("east".into(), ["a".into()].into());
+        assert_eq!(names(&contents, &account), ["b"]);
+        assert_eq!(in_use(&contents), ["a", "b"]);
+        contents.exclusions.insert("east".into(), ["a".into(), "b".into()].into());
+        assert_eq!(names(&contents, &account).len(), 2);
+    }
+
+    #[test]
+    fn followers_are_near_hosts_that_may_lead_up_to_three_members() {
+        let near = ["a", "b", "c", "d"].map(|name| host(name, ""));
+        let contents = service(near.into_iter().chain([far("e", ""), observer("f", "")]));
+        let mut account = account(1);
+        for (copies, may_follow, expected) in [(1, 3, 3), (2, 2, 3), (3, 0, 3), (4, 0, 4)] {
+            account.document.copies = copies;
+            assert_eq!(followers(&contents, &account).len(), may_follow);
+            assert_eq!(preferred(&contents, &account), candidates(&contents, &account)[..expected]);
+        }
+
+        account.document.copies = 1;
+        account.document.throughput.ceiling = Some(100);
+        assert_eq!(preferred(&contents, &account).len(), 1);
     }
 
     #[test]

@@ -195,7 +195,7 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
             Some(Ok(HostReport { mut residents, journal_distance_seconds, .. })) => {
                 view.journal_distance_seconds = journal_distance_seconds;
                 residents.retain(|resident| resident.state != ResidentState::Failed);
-                residents.retain(|resident| resident.obstacle.is_none());
+                residents.retain(|it| it.obstacle.is_none() || it.state == ResidentState::Serving);
                 view.loaded = Some(residents.len() as u64);
                 view.connections = Some(residents.iter().map(|it| it.connections).sum());
             }

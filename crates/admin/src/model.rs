@@ -88,6 +88,10 @@ pub struct AccountView {
     /// Where its clients connect.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub endpoints: Vec<String>,
+    /// The URLs of the hosts that keep it in memory for the clients that enter there.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
+    pub preferred_endpoints: Vec<String>,
     /// It has an encryption key.
     pub is_encrypted: bool,
     /// The certificates that were issued before the last rotation are still trusted.
@@ -115,6 +119,9 @@ pub struct AccountView {
     pub regions: Vec<RegionView>,
     /// Its member on each host that has one.
     pub members: BTreeMap<String, ResidentReport>,
+    /// Its warm followers on further hosts, by the host's name.
+    #[serde(default)]
+    pub followers: BTreeMap<String, ResidentReport>,
     /// Why this may be incomplete or out of date, and what holds up its erasure or its move.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
@@ -141,14 +148,19 @@ impl AccountView {
     /// Its store as the leader has it, or else as another member does.
     #[must_use]
     pub fn store(&self) -> Option<&StoreReport> {
-        let stores = self.members.values().filter_map(|member| member.store.as_ref());
+        let stores = self
+            .members
+            .values()
+            .chain(self.followers.values())
+            .filter_map(|member| member.store.as_ref());
         stores.max_by_key(|store| (store.is_leader, store.revision))
     }
 
     /// The connections of its clients, as far as its hosts have answered.
     #[must_use]
     pub fn connections(&self) -> Option<u64> {
-        let connections = self.members.values().map(|member| member.connections);
+        let connections =
+            self.members.values().chain(self.followers.values()).map(|member| member.connections);
         (self.state != AccountState::Unknown).then(|| connections.sum())
     }
 }
@@ -303,9 +315,12 @@ pub struct ResidentReport {
     pub state: ResidentState,
     /// Why it has failed.
     pub failure: Option<String>,
-    /// Why it is not admitted yet. Its state is then `loading`, which every release can read.
+    /// Why it is not admitted yet, in the state `loading`, or lacks its backend, in `serving`.
     #[serde(default)]
     pub obstacle: Option<String>,
+    /// It is a warm follower, which its host keeps only while it has memory to spare.
+    #[serde(default)]
+    pub is_spare: bool,
     /// Known only while it serves.
     #[serde(default)]
     pub memory: Option<MemoryUse>,

@@ -49,6 +49,7 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
             state: ResidentState::Failed,
             failure: Some(why),
             obstacle: None,
+            is_spare: false,
             memory: None,
             connections: 0,
             store: None,
@@ -56,7 +57,14 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
         });
     }
     for resident in api.host.residents().iter().filter(|it| is_wanted(it.id)) {
-        residents.push(describe_resident(resident, name(resident.id)));
+        let mut report = describe_resident(resident, name(resident.id));
+        if let Some(backend) = contents.account_by_id(resident.id).map(|it| &it.place.backend)
+            && report.state == ResidentState::Serving
+            && api.host.lacks_backend(backend)
+        {
+            report.obstacle = Some(format!("its backend {backend} does not answer"));
+        }
+        residents.push(report);
     }
 
     let mut erasures = api.life.obstacles.all();
@@ -86,6 +94,7 @@ fn describe_resident(resident: &Resident, name: String) -> ResidentReport {
         state: ResidentState::Loading,
         failure: None,
         obstacle: None,
+        is_spare: resident.is_spare,
         memory: None,
         connections: resident.connections as u64,
         store: None,

@@ -90,13 +90,13 @@ pub(crate) fn state(
         Phase::Active if account.is_suspended && !has(ResidentState::Failed) => {
             AccountState::Suspended
         }
+        Phase::Active if !members.is_empty() && members.iter().all(|it| it.is_waiting) => {
+            AccountState::Waiting
+        }
         Phase::Active if members.iter().any(may_lead) => AccountState::Serving,
         Phase::Active if has(ResidentState::Serving) => AccountState::Leaderless,
         // A host tries a failed account again, which must not hide the failure on another.
         Phase::Active if has(ResidentState::Failed) => AccountState::Failed,
-        Phase::Active if !members.is_empty() && members.iter().all(|it| it.is_waiting) => {
-            AccountState::Waiting
-        }
         Phase::Active if has(ResidentState::Loading) => AccountState::Loading,
         Phase::Active if hosts == Hosts::None => AccountState::Unplaced,
         Phase::Active if !account.is_founded => AccountState::New,
@@ -158,6 +158,7 @@ impl Survey {
         let state = state(contents, account, hosts, &briefs);
         let regions = regions::describe(contents, account, &briefs, &self.answered);
 
+        let (followers, members) = members.into_iter().partition(|(_, member)| member.is_spare);
         let size = contents.footprint(account.id).size;
         AccountView {
             name: account.name().to_string(),
@@ -170,6 +171,7 @@ impl Survey {
                 _ => None,
             },
             endpoints: api.host.endpoints(account),
+            preferred_endpoints: api.host.preferred_endpoints(account),
             is_encrypted: account.key.is_some(),
             is_rotating: account.authorities.len() > 1,
             signer: signer(contents, account),
@@ -180,6 +182,7 @@ impl Survey {
             placement,
             regions,
             members,
+            followers,
             warnings,
         }
     }

@@ -124,6 +124,12 @@ impl MemoryBudget {
         self.0.data.lock().used
     }
 
+    /// What the pool counts for the data and the clients together.
+    #[must_use]
+    pub fn claimed(&self) -> u64 {
+        self.0.data.lock().counted() + self.clients_claim()
+    }
+
     /// What the clients take now.
     #[must_use]
     pub fn client_bytes(&self) -> u64 {

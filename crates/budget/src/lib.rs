@@ -20,12 +20,14 @@
 mod budget;
 mod charge;
 mod pool;
+mod spare;
 #[cfg(test)]
 mod tests;
 
 pub use budget::{MEMBER_BYTES, MemoryBudget, Seat};
 pub use charge::{Charge, Purpose};
 pub use pool::MemoryPool;
+pub use spare::Spare;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;

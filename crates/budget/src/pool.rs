@@ -7,12 +7,13 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::MIB;
+use crate::spare::Spare;
 
 /// The room of a host that has no limit. It is small enough for any sum, and for JSON's numbers.
 const UNLIMITED: u64 = 1 << 52;
 /// On a small host, an account may have this much although it is more than its usual part.
 pub(crate) const MIN_LIMIT: u64 = 16 * MIB;
-/// A claim for clients of up to this part of the room may always use the reserve.
+/// A claim for clients of up to this part of the room does not depend on what is measured.
 const SMALL_CLAIM_DIVISOR: u64 = 32;
 
 /// The memory that the stores of one process share. Clones are the same pool.
@@ -36,6 +37,8 @@ pub(crate) struct Ledger {
     /// What the process used beyond the program and all claims when it was last measured: lent
     /// values, buffers that nobody is charged for, and what the allocator has not returned yet.
     uncharged: u64,
+    /// Stands in for the room of a pool without a limit, where followers are concerned.
+    machine: Option<Spare>,
 }
 
 impl Ledger {
@@ -72,7 +75,7 @@ impl MemoryPool {
     }
 
     /// Notes that the whole process uses `bytes`. Until the next call, what the claims do not
-    /// explain is neither lent for values nor granted to clients.
+    /// explain is neither lent for values nor granted to clients that need much.
     ///
     /// The claims for data do not depend on it, because a peak that passes must not make an account
     /// answer that its database is full.
@@ -80,6 +83,25 @@ impl MemoryPool {
         let mut ledger = self.ledger();
         ledger.uncharged = bytes.saturating_sub(PROGRAM_MEMORY + ledger.claimed);
         self.exchange(&mut ledger, 0, 0);
+    }
+
+    /// Notes the memory of the machine, for a pool without a limit.
+    pub fn record_machine(&self, total: u64, available: u64) {
+        self.ledger().machine =
+            Some(Spare { room: total, unclaimed: available, unused: available });
+    }
+
+    /// What is left for members that no account is owed.
+    #[must_use]
+    pub fn spare(&self) -> Spare {
+        let ledger = self.ledger();
+        let room = self.room();
+        let unclaimed = room.saturating_sub(ledger.claimed);
+        ledger.machine.unwrap_or(Spare {
+            room,
+            unclaimed,
+            unused: room.saturating_sub(ledger.taken()),
+        })
     }
 
     /// True if memory that nobody has claimed takes the process past its limit.
@@ -113,13 +135,14 @@ impl MemoryPool {
 
     /// The largest claim for the clients of an account, which have claimed `own` bytes so far.
     pub(crate) fn largest_clients_claim(&self, ledger: &Ledger, own: u64) -> u64 {
-        let available = self.room_with_reserve().saturating_sub(ledger.taken() - own);
-        let small = self.largest_claim(available).min(self.room() / SMALL_CLAIM_DIVISOR);
+        // A peak that others have caused must not shut out the accounts that need little.
+        let unclaimed = self.room_with_reserve().saturating_sub(ledger.claimed - own);
+        let small = self.largest_claim(unclaimed).min(self.room() / SMALL_CLAIM_DIVISOR);
 
         // Uncharged memory most likely grows with the large claims. So they lose as much of the
         // reserve, and stop about where the process reaches its limit.
-        let withheld = ledger.uncharged.min(self.reserve_bytes());
-        self.largest_claim(available.saturating_sub(withheld)).max(small)
+        let withheld = ledger.uncharged + ledger.uncharged.min(self.reserve_bytes());
+        self.largest_claim(unclaimed.saturating_sub(withheld)).max(small)
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {

@@ -154,6 +154,7 @@ fn calls_that_take_far_more_than_their_charge_stop_near_the_limit() {
     }
 
     assert!(used > 128 * MIB && used < 168 * MIB, "{} MiB", used / MIB);
+    pool.record_use(190 * MIB);
     assert!(pool.budget().charge(Purpose::Call, 1 << 20).is_some(), "a small account is served");
 }
 

@@ -22,8 +22,8 @@ pub(crate) const GATES: &[Gate] = &[
     gate("CompactHashCheck", false, "members compare digests of their states"),
     gate("FastLeaseKeepAlive", true, "keep-alives never wait for the journal here"),
     gate("InitialCorruptCheck", false, "every journal entry is checked when it is read at start"),
-    gate("LeaseCheckpoint", false, "a leader change resets every lease to its full TTL"),
-    gate("LeaseCheckpointPersist", false, "a leader change resets every lease to its full TTL"),
+    gate("LeaseCheckpoint", false, "a leader change resets only leases that are in use"),
+    gate("LeaseCheckpointPersist", false, "a leader change resets only leases that are in use"),
     gate("PriorityRequest", false, "expiry of leases is ordered with all other requests"),
     gate("SetMemberLocalAddr", false, "the system chooses the source address of peer traffic"),
     gate(

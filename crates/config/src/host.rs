@@ -53,6 +53,8 @@ pub struct HostSettings {
     pub domain: Option<String>,
     /// An account without connections and leases is unloaded after this time.
     pub unload_after: Duration,
+    /// Accounts whose clients enter at this host get a follower here, out of spare memory.
+    pub warm_followers: bool,
 }
 
 /// Completes the command-line `flags` from `env`, and validates the result.
@@ -89,6 +91,7 @@ pub(crate) fn load(
         peer_problem,
         domain: domain(&flags)?,
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
+        warm_followers: flags.switch("warm-followers"),
         member,
         tls_versions,
         cipher_suites,

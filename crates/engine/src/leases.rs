@@ -235,11 +235,13 @@ impl Leases<'_> {
 
     /// All leases, ordered by the leader's deadlines if it can be reached.
     pub async fn list(self) -> Vec<LeaseId> {
-        if let Some(driver) = self.driver.get()
-            && let Ok(LeaseResponse::Leases(leases)) =
-                driver.lease_request(LeaseRequest::Leases).await
-        {
-            return leases;
+        if let Some(driver) = self.driver.get() {
+            match driver.lease_request(LeaseRequest::Leases).await {
+                Ok(LeaseResponse::Leases(leases)) => return leases,
+                // A detached member learns of grants only from the journal.
+                Ok(_) => drop(driver.catch_up().await),
+                Err(_) => {}
+            }
         }
         self.by_expiry()
     }

@@ -41,6 +41,7 @@ pub mod replication;
 mod status;
 mod store_id;
 pub mod timeline;
+mod verdicts;
 pub mod watch;
 
 pub use basics::EngineError;

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use crate::incarnation::Database;
 use crate::level::Levels;
 use crate::readers::Readers;
+use crate::verdicts::Verdicts;
 
 /// Limits and intervals. The defaults are etcd's where etcd has one.
 #[derive(Clone, Debug)]
@@ -87,10 +88,12 @@ pub struct Options {
     /// Stops the engine when any part of the store fails. The caller opens the journal with the
     /// same value, and makes a new one for each start.
     pub failure: FailureSignal,
-    /// While this is true, a member that is alone and has nothing to do stops its timers and does
-    /// not read its journal. It then notices neither an outage nor a successor by itself, so the
+    /// While this is true, a member that has nothing to do stops its timers and does not read its
+    /// journal. It then notices neither an outage nor a successor by itself, so the
     /// sender must say false whenever either is possible. With `None` the member never rests.
     pub may_rest: Option<watch::Receiver<bool>>,
+    /// Present on a host. Without them, only a member that is alone rests.
+    pub verdicts: Option<watch::Receiver<Verdicts>>,
 }
 
 impl Default for Options {
@@ -124,6 +127,7 @@ impl Default for Options {
             encryption: Encryption::default(),
             failure: FailureSignal::default(),
             may_rest: None,
+            verdicts: None,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Change, Contents, Host};
+use account::{Change, Contents, Exclusions, Host};
 use bytes::Bytes;
 use engine::watch::Create;
 use engine::{Engine, EngineError};
@@ -147,6 +147,11 @@ impl Catalogue {
         *self.level.borrow() >= Level::INTRODUCTIONS
     }
 
+    /// True if every host knows of warm followers and of exclusions.
+    pub(crate) fn has_failover_level(&self) -> bool {
+        *self.level.borrow() >= Level::FAILOVER
+    }
+
     /// Follows the level of the service.
     pub(crate) fn subscribe_to_level(&self) -> watch::Receiver<Level> {
         self.level.subscribe()
@@ -265,7 +270,18 @@ impl Catalogue {
         self.contents()
     }
 
-    fn publish(&self, contents: Contents) {
+    /// Has the placement leave these hosts out, and wakes whoever waits for a change of the hosts.
+    pub(crate) fn exclude(&self, exclusions: Exclusions) {
+        let _publishing = self.member.lock();
+        if self.contents().exclusions != exclusions {
+            self.contents.send_modify(|contents| Arc::make_mut(contents).exclusions = exclusions);
+            *self.hosts_changed_at.lock() = Some(Instant::now());
+            self.hosts.send_modify(|_| {});
+        }
+    }
+
+    fn publish(&self, mut contents: Contents) {
+        contents.exclusions.clone_from(&self.contents().exclusions);
         if is_back_from_crash(&self.contents(), &contents) {
             *self.crash_ended_at.lock() = Some(Instant::now());
         }

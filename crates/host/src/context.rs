@@ -6,25 +6,27 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use account::place::DEFAULT;
 use account::{Account, AccountId, Contents, Host, Phase, Presence, allotment, placement};
 use budget::{MemoryBudget, MemoryPool};
 use config::Url;
+use engine::replication::Verdicts;
 use fairness::Scheduler;
 use parking_lot::Mutex;
 use peers::Network;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::Instant;
 
 use crate::catalogue::Catalogue;
-use crate::health::Health;
-use crate::link::{LinkError, Links, Purpose, Stream};
-use crate::loads::Loads;
-use crate::measurement::Measurement;
+use crate::detector::Health;
+use crate::links::link::{LinkError, Links, Purpose, Stream};
+use crate::links::shares::Shares;
 use crate::members::Members;
-use crate::neighbours::Neighbours;
-use crate::refusals::Refusals;
-use crate::residents::{Orders, Residents};
-use crate::shares::Shares;
-use crate::witness::Witness;
+use crate::tables::call_log::CallLog;
+use crate::tables::loads::Loads;
+use crate::tables::measurement::Measurement;
+use crate::tables::refusals::Refusals;
+use crate::tables::residents::{Entry, Orders, Residents, send_if_new};
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.
@@ -51,6 +53,8 @@ pub struct Parts {
     pub memory_limit: Option<u64>,
     /// How long an account stays loaded without a connection.
     pub unload_after: Duration,
+    /// Accounts whose clients enter here get a warm follower.
+    pub runs_followers: bool,
     /// The most links that other hosts can have open to this one.
     pub incoming_links: usize,
 }
@@ -86,13 +90,17 @@ pub(crate) enum Stage {
 pub(crate) struct Context {
     pub(crate) parts: Parts,
     pub(crate) catalogue: Arc<Catalogue>,
-    pub(crate) neighbours: Arc<Neighbours>,
+    pub(crate) health: Arc<Health>,
+    /// The verdicts for the catalogue's member.
+    pub(crate) catalogue_verdicts: watch::Sender<Verdicts>,
+    /// Held from taking verdicts until the members have them, so that none is left with old ones.
+    pub(crate) telling_members: Mutex<()>,
     pub(crate) links: Links,
     pub(crate) residents: Residents,
     pub(crate) link_shares: Shares,
     pub(crate) scheduler: Scheduler,
     pub(crate) counters: Counters,
-    pub(crate) witness: Witness,
+    pub(crate) call_log: CallLog,
     pub(crate) stage: watch::Sender<Stage>,
     /// True while this host would hear of it if another took over one of its accounts. An idle
     /// member then need not watch its journal.
@@ -102,7 +110,10 @@ pub(crate) struct Context {
     pub(crate) moves: Semaphore,
     pub(crate) far_loads: Semaphore,
     pub(crate) loads: Loads,
-    pub(crate) health: Health,
+    /// The accounts that could not have a follower here, and when to try again.
+    pub(crate) follower_retries: Mutex<BTreeMap<AccountId, Instant>>,
+    /// Notified when a member begins to live on spare memory.
+    pub(crate) has_new_follower: Notify,
     pub(crate) pool: MemoryPool,
     /// The budgets of the accounts that have a member or a client here.
     budgets: Mutex<BTreeMap<AccountId, Weak<MemoryBudget>>>,
@@ -118,12 +129,15 @@ impl Context {
         let links = Links {
             network: Arc::clone(&parts.network),
             catalogue: Arc::default(),
-            neighbours: Arc::default(),
+            health: Arc::new(Health::new(&parts.identity)),
             process: parts.identity.process,
         };
         Self {
             loads: Loads::new(pool.room()),
-            health: Health::default(),
+            catalogue_verdicts: watch::Sender::default(),
+            telling_members: Mutex::default(),
+            follower_retries: Mutex::default(),
+            has_new_follower: Notify::new(),
             pool,
             budgets: Mutex::default(),
             last_measurements: Mutex::default(),
@@ -132,12 +146,12 @@ impl Context {
             is_alone: watch::Sender::new(!parts.is_shared),
             parts,
             catalogue: Arc::clone(&links.catalogue),
-            neighbours: Arc::clone(&links.neighbours),
+            health: Arc::clone(&links.health),
             links,
             residents: Residents::default(),
             scheduler: Scheduler::new(),
             counters: Counters::default(),
-            witness: Witness::default(),
+            call_log: CallLog::default(),
             stage: watch::Sender::new(Stage::Starting),
             may_rest: watch::Sender::new(true),
             moves: Semaphore::new(MOVES),
@@ -180,7 +194,8 @@ impl Context {
             account.phase == Phase::Active || allotment::destination(contents, account).is_some()
         })?;
         // Without the database, this host's contents may never show that it was marked down.
-        let hosts = match self.health.has_given_up() {
+        let has_given_up = self.health.verdicts().has_given_up;
+        let hosts = match has_given_up {
             true => placement::hosts_without(contents, account, self.name()),
             false => placement::hosts(contents, account),
         };
@@ -257,7 +272,26 @@ impl Context {
 
     /// True if no member with these orders may run here, because this host cannot serve.
     pub(crate) fn has_given_up(&self, orders: &Orders) -> bool {
-        self.health.has_given_up() && !self.is_placed_here(orders)
+        let contents = self.catalogue.contents();
+        let is_excluded = placement::is_excluded(&contents, &orders.account, self.name());
+        (is_excluded || self.health.verdicts().has_given_up) && !self.is_placed_here(orders)
+    }
+
+    /// Gives the member of `account` the verdicts for the backend in which it is now.
+    pub(crate) fn tell_member(&self, entry: &Entry, account: &Account) {
+        let _alone = self.telling_members.lock();
+        let verdicts = self.health.verdicts().for_member(&account.place.backend);
+        send_if_new(&entry.verdicts, verdicts);
+    }
+
+    /// The backends beside that of the catalogue.
+    pub(crate) fn named_backends(&self) -> impl Iterator<Item = String> + use<> {
+        self.parts.members.backend_addresses().into_keys().filter(|name| name != DEFAULT)
+    }
+
+    /// The listed host that has this process.
+    pub(crate) fn host_of(&self, process: Option<u64>) -> Option<Arc<Host>> {
+        self.catalogue.contents().hosts.values().find(|host| Some(host.process) == process).cloned()
     }
 
     /// The URLs of the hosts through which the clients of an account may come.

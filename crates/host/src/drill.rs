@@ -14,8 +14,8 @@ use recovery::drill::{Drill, Recovered};
 use server::archive;
 use server::hosted::StoreName;
 
+use crate::accounts::tenant::keys_of;
 use crate::catalogue::read_all;
-use crate::tenant::keys_of;
 
 /// The `--service` of hosts that are given none.
 pub const DEFAULT_NAME: &str = "meridian";

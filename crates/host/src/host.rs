@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use account::{Account, AccountId, Presence};
+use account::{Account, AccountId, Presence, placement};
 use boxed::boxed;
 use budget::MemoryPool;
 use futures::FutureExt;
@@ -21,12 +21,15 @@ use server::member::{Member, MemberError, Stopped};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{sleep, timeout};
 
+use crate::accounts::{changes, spare, tenant, usage, visits};
 use crate::catalogue::Catalogue;
 use crate::context::{Context, Counters, Parts, Stage};
-use crate::link::{self, Purpose, Stream};
+use crate::detector::{Condition, Observation, Resource};
+use crate::health::{checks, distance, presence, probes, verdicts};
+use crate::links::link::{self, Purpose, Stream};
 use crate::members::run_beside;
-use crate::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
-use crate::{checks, detour, incoming, presence, probes, residence, route, steward, tenant, usage};
+use crate::routing::{incoming, route};
+use crate::tables::residents::{Entry, Resident, ResidentState, Unavailable, Visit};
 
 // The limits on the steps of a shutdown. Together they leave the catalogue's member time to stop
 // within the ten seconds that the process has.
@@ -76,7 +79,27 @@ impl Host {
         &self,
         stop: impl Future<Output = &'static str> + Send,
     ) -> Result<&'static str, MemberError> {
-        self.run_until(Box::pin(stop)).await
+        tokio::select! {
+            biased;
+            ended = self.run_until(Box::pin(stop)) => ended,
+            never = self.watch_health() => match never {},
+        }
+    }
+
+    /// Runs the failure detector. It outlasts the catalogue's member, because those of accounts
+    /// rely on it. A host that has only its own files needs none.
+    #[boxed]
+    async fn watch_health(&self) -> Infallible {
+        let context = &self.context;
+        context.reached(Stage::Serving).await;
+        if context.named_backends().next().is_none() {
+            context.shared().await;
+        }
+        let probe = async {
+            context.shared().await;
+            tokio::join!(probes::probe_others(context), verdicts::keep_marking(context)).0
+        };
+        tokio::join!(probe, checks::keep_checking(context), verdicts::keep_current(context)).0
     }
 
     #[boxed]
@@ -150,15 +173,14 @@ impl Host {
             context.reached(Stage::Serving).await;
             tokio::select! {
                 biased;
-                never = probes::watch_others(context) => never,
-                never = checks::keep_checking(context) => never,
-                never = detour::keep_published(context) => never,
-                never = steward::tidy_folders(context) => never,
+                never = spare::keep_free(context) => never,
+                never = distance::keep_published(context) => never,
+                never = changes::tidy_folders(context) => never,
             }
         };
         let stay_up = async {
             if context.is_shared() {
-                detour::measure_first(context).await;
+                distance::measure_first(context).await;
             }
             presence::stay_up(context).await
         };
@@ -166,14 +188,15 @@ impl Host {
             biased;
             stopped = run_beside(member, stop) => stopped,
             never = follow => match never {},
-            never = steward::pass_on_changes(context) => match never {},
+            never = changes::pass_on_changes(context) => match never {},
             never = usage::keep_published(context) => match never {},
             never = stay_up => match never {},
             never = among_others => match never {},
         };
         context.catalogue.detach();
-        // Nobody watches the journal for the accounts now.
-        context.may_rest.send_replace(!context.is_shared());
+        if context.is_shared() {
+            context.health.observe(Observation::Doubted);
+        }
         stopped
     }
 
@@ -181,7 +204,7 @@ impl Host {
     /// then belong elsewhere, and move as they would to a new host.
     async fn leave(&self) {
         let context = &self.context;
-        let travel = PUBLISH_ROUND_TRIPS * context.neighbours.own_detour();
+        let travel = PUBLISH_ROUND_TRIPS * context.health.own_extra_rtt();
         let publish =
             |presence| timeout(PUBLISH_TIMEOUT + travel, presence::publish(context, presence));
         context.advance(Stage::Leaving);
@@ -288,7 +311,7 @@ impl Host {
     /// The time that the distance adds to a request to the admin API of `host`.
     #[must_use]
     pub fn travel_time(&self, host: &str) -> Duration {
-        let round_trip = self.listed(host).map(|host| self.context.neighbours.round_trip(&host));
+        let round_trip = self.listed(host).map(|host| self.context.health.round_trip(&host));
         (link::ROUND_TRIPS + 1) * round_trip.unwrap_or_default()
     }
 
@@ -307,7 +330,13 @@ impl Host {
     /// The names of the hosts that this one reaches only through another.
     #[must_use]
     pub fn bypassed(&self) -> Vec<String> {
-        self.context.neighbours.bypassed()
+        self.context.health.bypassed()
+    }
+
+    /// True if this host's checks of the backend with this name fail.
+    #[must_use]
+    pub fn lacks_backend(&self, name: &str) -> bool {
+        self.context.health.verdicts().condition(&Resource::backend(name)) == Condition::Failed
     }
 
     /// The memory that the accounts share.
@@ -354,6 +383,16 @@ impl Host {
         urls
     }
 
+    /// The URLs of the [preferred](placement::preferred) hosts of `account`. They are each host's
+    /// own, because a name below `--domain` stands for all.
+    #[must_use]
+    pub fn preferred_endpoints(&self, account: &Account) -> Vec<String> {
+        let contents = self.catalogue().contents();
+        let hosts = placement::preferred(&contents, account);
+        let urls = BTreeSet::from_iter(hosts.iter().flat_map(|host| &host.client_urls).cloned());
+        urls.into_iter().collect()
+    }
+
     /// Serves the connection of a client that the account trusts, here or through the host that
     /// has the account. Dropping the future closes the connection.
     #[boxed]
@@ -376,7 +415,7 @@ impl Host {
     /// If the account is not active or has failed, or the host is closing.
     #[boxed]
     pub async fn open(&self, id: AccountId) -> Result<Visit, Unavailable> {
-        residence::open(&self.context, id).await
+        visits::open(&self.context, id).await
     }
 
     /// Waits until no host has a member of an account that is no longer active. Hosts that are
@@ -408,7 +447,7 @@ impl Host {
     pub async fn connect_admin(&self, host: &str) -> io::Result<Box<dyn ByteStream>> {
         let down = || io::Error::new(io::ErrorKind::NotConnected, "the host is down");
         let host = self.listed(host).ok_or_else(down)?;
-        let limit = ADMIN_TIMEOUT + link::ROUND_TRIPS * self.context.neighbours.round_trip(&host);
+        let limit = ADMIN_TIMEOUT + link::ROUND_TRIPS * self.context.health.round_trip(&host);
         Ok(timeout(limit, self.context.link(&host, Purpose::Admin)).await??)
     }
 

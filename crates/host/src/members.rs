@@ -7,7 +7,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use server::hosted::{DiskError, Site, StoreName, Tenant};
 use server::member::{Member, MemberError, Stopped};
+use server::start::StartError;
 use tokio::sync::oneshot;
+
+use crate::catalogue::Catalogue;
 
 /// Starts the members of one host, and keeps their folders.
 pub trait Members: Send + Sync + 'static {
@@ -38,6 +41,21 @@ pub trait Members: Send + Sync + 'static {
     /// See [`Backends::outage_of`](server::hosted::Backends::outage_of).
     fn outage_of(&self, _store: StoreName) -> BoxFuture<'_, String> {
         pending().boxed()
+    }
+
+    /// See [`Backends::check`](server::hosted::Backends::check).
+    fn check_backend<'a>(
+        &'a self,
+        name: &'a str,
+        catalogue: &'a Catalogue,
+    ) -> BoxFuture<'a, Result<(), StartError>>;
+
+    /// See [`Backends::note_default`](server::hosted::Backends::note_default).
+    fn note_default_backend(&self, _error: Option<String>) {}
+
+    /// See [`Site::free_disk`].
+    fn free_disk(&self) -> Option<u64> {
+        None
     }
 
     /// See [`Site::check_disk`].
@@ -75,6 +93,26 @@ impl Members for Site {
 
     fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>> {
         Site::check_disk(self).boxed()
+    }
+
+    fn check_backend<'a>(
+        &'a self,
+        name: &'a str,
+        catalogue: &'a Catalogue,
+    ) -> BoxFuture<'a, Result<(), StartError>> {
+        Box::pin(async move {
+            // The first check notes the database in the service's record.
+            drop(catalogue.subscribe().wait_for(|contents| contents.service.is_some()).await);
+            self.backends().check(name).await
+        })
+    }
+
+    fn note_default_backend(&self, error: Option<String>) {
+        self.backends().note_default(error);
+    }
+
+    fn free_disk(&self) -> Option<u64> {
+        Site::free_disk(self)
     }
 }
 

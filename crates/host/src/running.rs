@@ -23,11 +23,12 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::context::Parts;
-use crate::door::{ClientDoor, Links, PeerPort};
+use crate::health::memory;
 use crate::host::Host;
+use crate::listeners::{ClientListener, Links, PeerPort};
 use crate::locator::ByCatalogue;
 use crate::recorder::Recorder;
-use crate::{memory_monitor, service};
+use crate::service;
 
 /// Of the descriptors that a single server has for connections, a third are for clients, because
 /// each may need a second one for its link. A quarter are for incoming links. The rest are left for
@@ -42,7 +43,7 @@ pub struct Running {
     settings: HostSettings,
     site: Arc<Site>,
     host: Host,
-    door: Arc<ClientDoor>,
+    listener: Arc<ClientListener>,
     links: Links,
     recorder: Arc<Recorder>,
     pub(crate) peer_port: Arc<PeerPort>,
@@ -94,14 +95,15 @@ impl Running {
             domain: settings.domain.clone(),
             memory_limit: site.memory_limit(),
             unload_after: settings.unload_after,
+            runs_followers: settings.warm_followers,
             incoming_links,
         });
         links.attach(&host);
         site.backends().locate_by(Box::new(ByCatalogue(Arc::clone(&host.context().catalogue))));
-        let door = ClientDoor::new(host.clone(), &settings, files, clients);
+        let listener = ClientListener::new(host.clone(), &settings, files, clients);
 
         Ok(Self {
-            door: Arc::new(door.map_err(MemberError::refused)?),
+            listener: Arc::new(listener.map_err(MemberError::refused)?),
             has_run_before: site.local_stores().contains(&StoreName::Catalogue),
             recorder: Arc::new(Recorder::new(host.clone(), Arc::clone(&site))),
             gates: Mutex::new(gates),
@@ -135,20 +137,19 @@ impl Running {
         // Other hosts probe this one as soon as it has registered, and need its links until its
         // last account has moved.
         let mut background = JoinSet::new();
-        background.spawn(Arc::clone(&self.door).follow_catalogue());
+        background.spawn(Arc::clone(&self.listener).follow_catalogue());
         let (port, links, host) =
             (Arc::clone(&self.peer_port), self.links.clone(), self.host.clone());
         background.spawn(async move { port.serve(&links, &host).await });
-        let site = Arc::clone(&self.site);
-        let mut origin = self.origin.subscribe();
-        background.spawn(async move {
-            // A check needs the service's record.
-            drop(origin.wait_for(Option::is_some).await);
-            match site.backends().keep_checking().await {}
-        });
-        if let Some(limit) = self.site.memory_limit() {
-            background.spawn(memory_monitor::run(self.host.memory().clone(), limit));
-        }
+        let pool = self.host.memory().clone();
+        let host = self.host.clone();
+        match self.site.memory_limit() {
+            Some(limit) => background.spawn(memory::run(pool, limit)),
+            None => background.spawn(async move {
+                host.context().shared().await;
+                memory::follow_machine(pool).await;
+            }),
+        };
 
         let mut refusal = None;
         let stop = async {
@@ -184,7 +185,7 @@ impl Running {
 
         let mut acceptors = JoinSet::new();
         for gate in gates {
-            acceptors.spawn(Arc::clone(&self.door).accept(gate));
+            acceptors.spawn(Arc::clone(&self.listener).accept(gate));
         }
         self.origin.send_replace(Some(origin));
         tokio::select! {

@@ -145,7 +145,24 @@ pub fn anonymous_memory() -> Option<u64> {
     size_in(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
 }
 
-/// The bytes that a field of `/proc/self/status` gives.
+/// The memory of the whole machine, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct MachineMemory {
+    /// All that the kernel can use.
+    pub total: u64,
+    /// What it could give to programs without swapping.
+    pub available: u64,
+}
+
+/// `None` without `/proc`.
+#[must_use]
+pub fn machine_memory() -> Option<MachineMemory> {
+    let info = fs::read_to_string("/proc/meminfo").ok()?;
+    let available = size_in(&info, "MemAvailable:")?;
+    Some(MachineMemory { total: size_in(&info, "MemTotal:")?, available })
+}
+
+/// The bytes that a field of a file in `/proc` gives.
 fn size_in(status: &str, field: &str) -> Option<u64> {
     let value = status.lines().find_map(|line| line.strip_prefix(field))?;
     Some(value.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)

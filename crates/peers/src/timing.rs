@@ -10,6 +10,10 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// leader.
 pub const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The heartbeat of an account's member. Its host notices a failed peer, so this only has to find a
+/// single connection that has broken.
+const ACCOUNT_HEARTBEAT: Duration = Duration::from_secs(10);
+
 /// The two flags from which all times of a peer connection follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
@@ -26,17 +30,23 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// The timing for the member of an account, on a host with these flags.
+    #[must_use]
+    pub const fn of_account(self) -> Self {
+        Self { heartbeat: ACCOUNT_HEARTBEAT, ..self }
+    }
+
     /// A connection that delivers nothing for this long, not even the response to a ping, is
     /// closed.
     #[must_use]
     pub fn idle_timeout(self) -> Duration {
-        self.election_timeout.max(MIN_TIMEOUT)
+        self.election_timeout.max(MIN_TIMEOUT).max(2 * self.heartbeat)
     }
 
     /// The time to open a connection to one URL. A long election time-out leaves room for a second
     /// URL.
     pub(super) fn open_timeout(self) -> Duration {
-        (self.election_timeout / 2).max(MIN_TIMEOUT)
+        (self.election_timeout.max(self.heartbeat) / 2).max(MIN_TIMEOUT)
     }
 
     /// An idle connection is pinged after this long.

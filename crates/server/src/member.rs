@@ -186,6 +186,11 @@ impl Member {
         self.on_stopping = Box::new(notify);
     }
 
+    /// Sets the times of the connections that this member serves as the leader.
+    pub fn set_peer_timing(&mut self, timing: peers::Timing) {
+        self.serving.peers = self.serving.peers.take().map(|peers| peers.timed(timing));
+    }
+
     /// Adds a task that runs while the member serves. If it panics, the member stops and names
     /// `part`.
     pub fn add_task(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use account::{Ailment, Contents, Host, Presence};
+use account::{Contents, Host, HostFault, Presence};
 use diagnosis::{Check as MemberCheck, Subject};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
@@ -52,14 +52,14 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
     let is_full = || answers.values().flatten().any(|it| it.journal_is_full);
     let mut out = out.about(Owner::Host(&host.name), "");
     match (host.presence, answers.get(&host.name)) {
-        (Presence::Down, _) if host.ailment == Some(Ailment::Database) => out.add(
+        (Presence::Down, _) if host.ailment == Some(HostFault::Database) => out.add(
             Warning,
             Check::HostDown,
             "It cannot reach the database, so it serves no accounts now.",
             "Fix its network or its credentials; its log has the error. If it still runs, it \
              takes its accounts back by itself.",
         ),
-        (Presence::Down, _) if host.ailment == Some(Ailment::Disk) => out.add(
+        (Presence::Down, _) if host.ailment == Some(HostFault::Disk) => out.add(
             Warning,
             Check::HostDown,
             "It serves no accounts now, because its disk is full, fails or hangs.",

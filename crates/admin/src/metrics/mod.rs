@@ -172,16 +172,21 @@ fn catalogue(api: &Api, out: &mut Exposition) {
     }
 }
 
+/// The sums over all backends that are a PostgreSQL.
 fn pool(api: &Api, out: &mut Exposition) {
-    let Some(pool) = api.site.backends().pool(account::place::DEFAULT) else { return };
-    let stats = pool.stats();
+    let backends = api.site.backends();
+    let pools = backends.addresses().into_keys().filter_map(|name| backends.pool(&name));
+    let all = Vec::from_iter(pools.map(|pool| pool.stats()));
+    if all.is_empty() {
+        return;
+    }
 
-    out.write(series::POOL_CONNECTIONS, stats.connections);
-    out.write(series::POOL_RECONNECTS_TOTAL, stats.reconnects);
-    out.write(series::POOL_COMMITS_TOTAL, stats.commits);
-    out.write(series::POOL_APPENDS_TOTAL, stats.appends);
-    out.write(series::POOL_BARRIERS_TOTAL, stats.barriers);
-    out.write(series::POOL_READS_TOTAL, stats.reads);
+    out.write(series::POOL_CONNECTIONS, all.iter().map(|it| it.connections).sum::<u64>());
+    out.write(series::POOL_RECONNECTS_TOTAL, all.iter().map(|it| it.reconnects).sum::<u64>());
+    out.write(series::POOL_COMMITS_TOTAL, all.iter().map(|it| it.commits).sum::<u64>());
+    out.write(series::POOL_APPENDS_TOTAL, all.iter().map(|it| it.appends).sum::<u64>());
+    out.write(series::POOL_BARRIERS_TOTAL, all.iter().map(|it| it.barriers).sum::<u64>());
+    out.write(series::POOL_READS_TOTAL, all.iter().map(|it| it.reads).sum::<u64>());
 }
 
 /// Writes a gauge with the label `state`: how often each of `states` occurs in `found`.

@@ -81,7 +81,8 @@ async fn check(api: Option<&Api>) -> Result<(), Unready> {
         return failed("the host could not register, because the journal takes no write");
     }
     match timeout(READ_TIMEOUT, engine.linearizable_view()).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) | Err(_) => failed("the catalogue cannot be read from the journal"),
+        // The read also succeeds through the leader.
+        Ok(Ok(_)) if !host.lacks_backend(account::place::DEFAULT) => Ok(()),
+        _ => failed("the catalogue cannot be read from the journal"),
     }
 }

@@ -30,6 +30,7 @@ pub(crate) const OWN: &[Flag] = &[
     used("backends", Path, "", "File that names further backends"),
     used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
     used("unload-after", Duration, "5m", "Unload an account without connections"),
+    used("warm-followers", Bool, "true", "Keep replicas where clients enter"),
     used("listen-admin-urls", Urls, "http://127.0.0.1:2383", "For the admin API"),
     used("admin-cert-file", Path, "", "Certificate of an https admin URL"),
     used("admin-key-file", Path, "", "Key of --admin-cert-file"),

@@ -75,9 +75,9 @@ fn hold_level_accepts_only_known_levels() {
     assert_eq!(shared(&["--hold-level=1"]).0.level, Level(1));
     let env = [("MERIDIAN_HOLD_LEVEL", "1")];
     assert_eq!(served(run(&["--data-dir=/d", JOURNAL], &env, None)).0.level, Level(1));
-    for unknown in ["8", "18446744073709551615"] {
+    for unknown in ["9", "18446744073709551615"] {
         let (_, actual) = refused(&[&format!("--hold-level={unknown}")]);
-        assert!(actual.contains("knows 1 to 7") && actual.contains(unknown), "{actual}");
+        assert!(actual.contains("knows 1 to 8") && actual.contains(unknown), "{actual}");
     }
 }
 

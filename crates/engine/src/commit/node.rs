@@ -268,6 +268,19 @@ impl Node {
         }
     }
 
+    /// Concludes the appends that were set aside, as far as the entry just applied decides them.
+    pub(crate) fn decide_by(&mut self, stored: Stored<'_>, outcomes: &[Outcome]) {
+        for append in self.pipeline.take_decided(stored.slot, self.state().epoch()) {
+            match stored.nonce {
+                Some(nonce) if nonce == append.record.nonce => {
+                    self.respond(append, outcomes.to_vec(), self.shared.clock.monotonic());
+                }
+                Some(_) => self.retry(append.entry.epoch, append.into_batch()),
+                None => self.fail(append, &EngineError::outcome_unknown()),
+            }
+        }
+    }
+
     /// Takes an entry without commands of this member's clients. Without authentication, an expiry
     /// looks like a client's revocation in the journal, so only its proposer can tell them apart.
     fn note_expiries(&self, commands: &[Command], outcomes: &[Outcome]) {
@@ -379,14 +392,17 @@ impl Node {
         self.shared.ticked.notify_waiters();
     }
 
-    /// True if this member leads and has no command, query or compaction in progress.
+    /// True if this member leads or follows, and has no command, query or compaction in progress.
     pub(super) fn is_idle(&self) -> bool {
         let has_work = self.backlog.pending() > 0
             || !self.queries.is_empty()
             || self.leases_due
             || self.state().needs_maintenance();
         let is_ending = self.stopped || self.shared.inbox.is_closed();
-        self.role == Role::Leader && self.is_at_tail() && !has_work && !is_ending
+        matches!(self.role, Role::Leader | Role::Follower)
+            && self.is_at_tail()
+            && !has_work
+            && !is_ending
     }
 
     /// When the next tick is needed, as of the one that has just ended.
@@ -396,7 +412,8 @@ impl Node {
             return Duty::Busy;
         }
 
-        let leases = self.shared.leases.next_duty();
+        let leases =
+            if self.role == Role::Leader { self.shared.leases.next_duty() } else { Duty::None };
         leases.min(self.kept_deletions.next_duty(now)).min(self.applier.next_duty(now))
     }
 

@@ -8,6 +8,10 @@
 //! slot n+1 stays in flight: either it takes effect, or the winner has ended the epoch and it is
 //! void. The commands of slot n then come after it, which is allowed because none of their clients
 //! has a response yet.
+//!
+//! A member that has lost the journal learns no outcome from it. If a new leader sends it the
+//! entries instead, it [sets its appends aside](Pipeline::set_aside), and those entries decide
+//! them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -57,6 +61,8 @@ pub(crate) struct Pipeline {
     /// One for each future of `outcomes`.
     appends: VecDeque<InFlight>,
     outcomes: FuturesOrdered<BoxFuture<'static, AppendOutcome>>,
+    /// Appends for which the journal is no longer asked. They may still land.
+    undecided: Vec<InFlight>,
     /// The slot of the next append: the one after all that are applied or in flight.
     pub(super) next_slot: Slot,
 }
@@ -68,6 +74,7 @@ impl Pipeline {
             journal,
             appends: VecDeque::new(),
             outcomes: FuturesOrdered::new(),
+            undecided: Vec::new(),
             next_slot,
         }
     }
@@ -82,7 +89,8 @@ impl Pipeline {
 
     /// True if an entry in flight has more to do than to claim an epoch or to begin a timeline.
     pub(super) fn may_change_keys(&self) -> bool {
-        let mut commands = self.appends.iter().flat_map(|append| &append.entry.commands);
+        let mut commands =
+            self.appends.iter().chain(&self.undecided).flat_map(|append| &append.entry.commands);
         commands.any(|it| !matches!(it.bare(), Command::Claim { .. } | Command::Timeline(_)))
     }
 
@@ -195,7 +203,8 @@ impl Pipeline {
     /// Fails the clients that have waited longer than `timeout`. Their appends go on, because the
     /// slots need an outcome, so their commands may still take effect.
     pub(super) fn expire(&mut self, timeout: Duration, now: Duration) {
-        for waiter in self.appends.iter_mut().flat_map(|append| &mut append.waiters) {
+        let appends = self.appends.iter_mut().chain(&mut self.undecided);
+        for waiter in appends.flat_map(|append| &mut append.waiters) {
             if let Some(late) = waiter.take_if(|waiter| waiter.has_waited(timeout, now)) {
                 late.respond(Err(EngineError::Timeout));
             }
@@ -205,7 +214,19 @@ impl Pipeline {
     /// Stops waiting for the journal. The returned entries may still become durable.
     pub(super) fn abandon(&mut self) -> VecDeque<InFlight> {
         self.outcomes = FuturesOrdered::new();
-        std::mem::take(&mut self.appends)
+        self.undecided.drain(..).chain(self.appends.drain(..)).collect()
+    }
+
+    /// Stops asking the journal, so that the entries after the slot `applied` can come from a peer.
+    pub(crate) fn set_aside(&mut self, applied: Slot) {
+        self.undecided = self.abandon().into();
+        self.next_slot = applied.next();
+    }
+
+    /// Takes those appends that were set aside whose slot is filled by now, or that would be void.
+    pub(super) fn take_decided(&mut self, applied: Slot, epoch: Epoch) -> Vec<InFlight> {
+        let is_decided = |it: &mut InFlight| it.record.slot <= applied || it.entry.epoch < epoch;
+        self.undecided.extract_if(.., is_decided).collect()
     }
 }
 

@@ -49,12 +49,19 @@ pub(super) fn check_shortage(shared: &Shared) -> Result<(), EngineError> {
     match shared.options.reserve.shortage() {
         None => Ok(()),
         Some(Shortage::Space) if basics::planted("puts-take-reserve") => Ok(()),
+        Some(Shortage::Space) if expects_relief(shared) => Ok(()),
         Some(Shortage::Space) => Err(EngineError::NoSpace),
         Some(Shortage::Descriptors) => Err(EngineError::Unavailable(
             "no file descriptor is left for its next file; raise the limit of open files"
                 .to_owned(),
         )),
     }
+}
+
+/// With a shared journal the disk is only a cache, which a write can do without for a moment.
+fn expects_relief(shared: &Shared) -> bool {
+    let is_shared = !shared.status.lock().cluster.members().is_empty();
+    is_shared && shared.options.verdicts.as_ref().is_some_and(|it| it.borrow().expects_relief)
 }
 
 /// Commits the NOSPACE alarm, unless there is room or an alarm by now.

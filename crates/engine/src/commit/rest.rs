@@ -1,6 +1,7 @@
 //! Lets the commit loop of an idle member stop its ticks, so that a process can hold many stores.
 //!
-//! A member may rest if its owner allows it, it leads, and no other member is listed. After each
+//! A member may rest if its owner allows it, and it is either alone, or connected to members whose
+//! hosts its own host watches. After each
 //! tick the loop asks all parts for their next [`Duty`]. If none is busy, it waits in
 //! [`Rest::wait`], with one timer for the earliest duty, or with none. Whatever ends that wait is
 //! followed by a tick before the next rest, so no part misses a change.
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use super::coordinator::Coordinator;
 use super::node::Node;
 use crate::options::Options;
+use crate::status::Role;
 
 /// A later duty is waited for in several steps, because a lease may last longer than a timer can.
 const LONGEST_REST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -71,7 +73,7 @@ impl Rest {
         let mut input = None;
         let waking = tokio::select! {
             biased;
-            () = withdrawn(&mut self.allowed) => Waking::Duty,
+            () = withdrawn(&mut self.allowed), if node.role != Role::Follower => Waking::Duty,
             () = changed(self.level_limit.as_mut()) => Waking::Duty,
             () = ring(alarm) => Waking::Duty,
             () = failed_reads.reported() => Waking::Duty,
@@ -85,7 +87,7 @@ impl Rest {
         node.shared.resting.send_replace(false);
 
         node.end_rest(alarm);
-        if *self.allowed.borrow() {
+        if self.is_allowed(node) {
             coordinator.end_rest(node);
         }
         if let Some(input) = input {
@@ -94,13 +96,18 @@ impl Rest {
         Some(if coordinator.is_idle(node) { waking } else { Waking::Duty })
     }
 
+    /// A follower needs no permission, because a leader that stays awake wakes it with any news.
+    fn is_allowed(&self, node: &Node) -> bool {
+        *self.allowed.borrow() || node.role == Role::Follower
+    }
+
     fn next_duty(
         &self,
         node: &mut Node,
         coordinator: &mut impl Coordinator,
         now: Duration,
     ) -> Duty {
-        if !*self.allowed.borrow() || !node.is_idle() {
+        if !self.is_allowed(node) || !node.is_idle() {
             return Duty::Busy;
         }
 

@@ -28,12 +28,13 @@ pub(super) async fn admits(driver: &DriverHandle, hello: Hello) -> bool {
         let standing = Familiarity::of(driver, hello);
         standing.is_listed && standing.is_registered && standing.means_this_process
     };
-    if is_familiar() {
+    let knows_epoch = hello.epoch <= driver.shared.status.lock().epoch;
+    if knows_epoch && is_familiar() {
         return true;
     }
 
-    // The caller may have added or registered itself in an entry that this member has not applied
-    // yet. If it were refused, it would take the leader for dead and claim the next epoch.
+    // An entry that this member has not applied yet may add or register the caller, or make this
+    // one the leader. If the caller were refused, it would take the leader for dead.
     let is_ahead = || hello.applied > *driver.applied.borrow();
     if is_ahead() && driver.catch_up_with_journal().await.is_err() {
         return false;

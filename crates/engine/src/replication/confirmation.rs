@@ -1,4 +1,5 @@
-//! The read barrier of a far member, which asks the leader where the journal ends.
+//! The read barrier of a member that is far from the journal or has lost it, which asks the leader
+//! where the journal ends.
 //!
 //! The member's own request to a distant journal can take several round trips, and a read first
 //! waits for the request before it (`barrier`). The leader is beside the journal. It passes the
@@ -15,7 +16,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::message::{FollowerMessage, Position};
@@ -30,7 +32,10 @@ type Answer = Shared<BoxFuture<'static, Option<Position>>>;
 
 /// The requests of a member to its leader. The driver says when there is a leader to ask.
 #[derive(Default)]
-pub(super) struct Confirmations(Arc<Mutex<Requests>>);
+pub(super) struct Confirmations {
+    requests: Arc<Mutex<Requests>>,
+    opened: Notify,
+}
 
 #[derive(Default)]
 struct Requests {
@@ -51,27 +56,35 @@ struct FarLeader {
 impl Confirmations {
     /// Lets reads ask over this connection.
     pub(super) fn open(&self, connection: mpsc::Sender<FollowerMessage>, distance: Duration) {
-        self.0.lock().leader = Some(FarLeader { connection, distance });
+        let before = self.requests.lock().leader.replace(FarLeader { connection, distance });
+        if before.is_none() {
+            self.opened.notify_waiters();
+        }
+    }
+
+    /// Completes when reads next begin to ask a leader.
+    pub(super) fn opened(&self) -> Notified<'_> {
+        self.opened.notified()
     }
 
     /// Sends all reads to the journal, also those that wait.
     pub(super) fn close(&self) {
-        let mut requests = self.0.lock();
+        let mut requests = self.requests.lock();
         requests.leader = None;
         requests.in_flight.clear();
     }
 
     /// The distance of the leader, if reads should ask it.
     pub(super) fn distance(&self) -> Option<Duration> {
-        self.0.lock().leader.as_ref().map(|leader| leader.distance)
+        self.requests.lock().leader.as_ref().map(|leader| leader.distance)
     }
 
     /// An entry of the leader's, after which none was acknowledged before this call.
     pub(super) fn ask(&self) -> Answer {
-        let mut requests = self.0.lock();
+        let mut requests = self.requests.lock();
         let send_at = requests.next_send;
         // The request is stored in what it refers to, so a strong reference would never be freed.
-        let weak = Arc::downgrade(&self.0);
+        let weak = Arc::downgrade(&self.requests);
         let request = async move {
             if let Some(send_at) = send_at.filter(|at| *at > Instant::now()) {
                 sleep_until(send_at).await;
@@ -84,7 +97,7 @@ impl Confirmations {
 
     /// Takes the leader's response.
     pub(super) fn answered(&self, id: u64, end: Option<Position>) {
-        let reply = self.0.lock().in_flight.remove(&id);
+        let reply = self.requests.lock().in_flight.remove(&id);
         if let Some((reply, end)) = reply.zip(end) {
             // The reads may have given up.
             reply.send(end).ok();

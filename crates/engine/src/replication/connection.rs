@@ -12,9 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::handle::{DriverHandle, Input, PeerNews, Upstream};
-use super::message::{FollowerMessage, Hello, Reach, Wants};
+use super::message::{FollowerMessage, Hello, LeaderMessage, Reach, Wants};
 use super::options::{ConnectError, PeerConnection};
-use super::protocol::Dial;
+use super::protocol::{Dial, Event};
 
 /// One attempt tries several times, because a new leader may not have applied its claim yet. The
 /// attempt has failed when the pause between its tries would reach the limit.
@@ -96,6 +96,24 @@ impl UpstreamConnection {
         });
     }
 
+    /// Acts on the news of a connection that only brings entries, and returns what the protocol
+    /// must know: a `message`, or that the connection is `lost`.
+    pub(super) fn event_of(
+        &mut self,
+        news: PeerNews,
+        message: fn(LeaderMessage) -> Event<'static>,
+        lost: Event<'static>,
+    ) -> Option<Event<'static>> {
+        match news {
+            PeerNews::Opened(connection) => {
+                self.attach(connection);
+                None
+            }
+            PeerNews::Message(received) => Some(message(received)),
+            PeerNews::Failed(_) | PeerNews::StillFailing(_) | PeerNews::Closed => Some(lost),
+        }
+    }
+
     /// Queues a message without waiting, because the commit loop calls this. False if the
     /// connection is congested or closed.
     pub(super) fn send(&self, message: FollowerMessage) -> bool {
@@ -132,6 +150,9 @@ struct Attempt {
 impl Attempt {
     async fn run(&self) -> Opened {
         let opened = match self.dial.overlap {
+            None if self.dial.is_single => {
+                timeout(self.dial.timeout, self.try_once(self.dial.hello)).await
+            }
             None => timeout(self.dial.timeout, self.try_in_turn()).await,
             Some(pause) => timeout(OVERLAPPING_LIMIT, self.try_overlapping(pause)).await,
         };

@@ -12,11 +12,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use basics::EngineError;
+use futures::future::OptionFuture;
 use journal::{Journal, JournalError, Record, Slot};
 use state::{AlarmAction, AlarmType, Cluster, Command, Entry, MemberId, Outcome};
 use storage::Spawner;
 use storage::entries::decode;
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::attendance::Attendance;
@@ -32,6 +33,7 @@ use super::roster::{Roster, Situation};
 use crate::commit::{Batch, Coordinator, EntryTimes, InFlight, Node, TICK};
 use crate::entries::Stored;
 use crate::status::{Role, StopReason};
+use crate::verdicts::Verdicts;
 
 /// The messages buffered for slow followers. One that lags further reads the journal.
 const FOLLOWER_BUFFER: usize = 256;
@@ -51,6 +53,11 @@ pub(crate) struct Driver {
     inputs: mpsc::Receiver<Input>,
     leader: UpstreamConnection,
     relay: UpstreamConnection,
+    successor: UpstreamConnection,
+    /// The host's verdicts as of the last tick.
+    verdicts: Verdicts,
+    /// Absent while the member is alone. A host has many of those, and none could act on a verdict.
+    new_verdicts: Option<watch::Receiver<Verdicts>>,
     spawner: Arc<dyn Spawner>,
     /// The clients of lease requests, by the id under which the protocol knows the request.
     lease_requests: BTreeMap<u64, LeaseClient>,
@@ -83,6 +90,7 @@ impl Driver {
             lacks_claim: std::mem::take(&mut node.lacks_claim),
             // A host has hundreds of members, whose tries together would be a flood.
             may_overlap_tries: !options.joining.takes_over,
+            relies_on_host: options.joining.takes_over && node.shared.options.verdicts.is_some(),
             election_timeout: options.election_timeout,
             request_timeout: node.shared.options.request_timeout,
             digest_interval: options.digest_every,
@@ -101,6 +109,9 @@ impl Driver {
             inputs,
             leader: connection(Upstream::Leader),
             relay: connection(Upstream::Relay),
+            successor: connection(Upstream::Successor),
+            verdicts: Verdicts::default(),
+            new_verdicts: None,
             spawner,
             lease_requests: BTreeMap::new(),
             last_lease_request: 0,
@@ -126,6 +137,7 @@ impl Driver {
         let applied = node.state().slot();
         let local = Local {
             state: node.state(),
+            verdicts: &self.verdicts,
             last_nonce: node.last_nonce().or_else(|| self.handle.nonces.lock().get(applied)),
             has_backlog: !node.backlog.is_empty(),
             appending: !node.pipeline.is_empty(),
@@ -215,6 +227,9 @@ impl Driver {
             Action::Disconnect => self.leader.close(),
             Action::ConnectToRelay(dial) => self.relay.connect(dial),
             Action::DisconnectFromRelay => self.relay.close(),
+            Action::Search(dial) => self.successor.connect(dial),
+            Action::EndSearch => self.successor.close(),
+            Action::SetAppendsAside => node.pipeline.set_aside(node.state().slot()),
             Action::StartRelaying => {
                 *self.handle.relayed.lock() = Some(broadcast::Sender::new(FOLLOWER_BUFFER))
             }
@@ -267,6 +282,7 @@ impl Driver {
         let leads = node.role == Role::Leader;
         self.leader.close();
         self.relay.close();
+        self.successor.close();
         *self.handle.relayed.lock() = None;
         *self.handle.followers.lock() = leads.then(|| broadcast::Sender::new(FOLLOWER_BUFFER));
 
@@ -312,6 +328,7 @@ impl Driver {
         // count shows at once.
         move |cluster| {
             self.protocol.is_followed_by_all(cluster)
+                && !self.verdicts.has_silent_member(cluster)
                 && self.handle.has_followers(self.protocol.connected_members(cluster))
         }
     }
@@ -363,8 +380,22 @@ impl Driver {
 
         // After a start, the first read and the first entry would each wait for this nonce.
         if is_new {
-            let handle = Arc::clone(&self.handle);
-            tokio::spawn(async move { handle.nonce_of(handle.applied()).await });
+            self.fetch_last_nonce();
+        }
+    }
+
+    fn fetch_last_nonce(&self) {
+        let handle = Arc::clone(&self.handle);
+        tokio::spawn(async move { handle.nonce_of(handle.applied()).await });
+    }
+
+    fn take_verdicts(&mut self, node: &Node) {
+        if node.state().cluster().members().len() < 2 {
+            self.new_verdicts = None;
+            self.verdicts = Verdicts::default();
+        } else if let Some(verdicts) = &node.shared.options.verdicts {
+            let new = self.new_verdicts.get_or_insert_with(|| verdicts.clone());
+            self.verdicts.clone_from(&new.borrow_and_update());
         }
     }
 
@@ -374,6 +405,10 @@ impl Driver {
         Some(match news {
             PeerNews::Opened(connection) => {
                 self.leader.attach(connection);
+                // Without it, a member that loses the journal could not trust the leader's entries.
+                if self.new_verdicts.is_some() {
+                    self.fetch_last_nonce();
+                }
                 Event::Connected
             }
             PeerNews::Failed(error) | PeerNews::StillFailing(error) => {
@@ -399,20 +434,6 @@ impl Driver {
             }
             PeerNews::Closed => Event::Disconnected,
         })
-    }
-
-    /// As [`Driver::leader_news`], for the connection to a relay.
-    fn relay_news(&mut self, news: PeerNews) -> Option<Event<'static>> {
-        match news {
-            PeerNews::Opened(connection) => {
-                self.relay.attach(connection);
-                None
-            }
-            PeerNews::Message(message) => Some(Event::Relayed(message)),
-            PeerNews::Failed(_) | PeerNews::StillFailing(_) | PeerNews::Closed => {
-                Some(Event::RelayLost)
-            }
-        }
     }
 
     fn read_journal(&self, from: Slot) {
@@ -476,6 +497,7 @@ impl Driver {
         }
 
         self.step(node, Event::Applied { entry, outcomes: &outcomes, append: times.append });
+        node.decide_by(stored, &outcomes);
         outcomes
     }
 
@@ -538,12 +560,18 @@ impl Coordinator for Driver {
     const TICK: Option<Duration> = Some(protocol::TICK);
 
     async fn next_input(&mut self) -> Input {
-        self.inputs.recv().await.expect("the driver's own handle holds a sender")
+        let changed = OptionFuture::from(self.new_verdicts.as_mut().map(watch::Receiver::changed));
+        tokio::select! {
+            biased;
+            input = self.inputs.recv() => input.expect("the driver's own handle holds a sender"),
+            Some(Ok(())) = changed => Input::Verdicts,
+        }
     }
 
     fn handle(&mut self, node: &mut Node, input: Input) {
         let event = match input {
             Input::Event(event) => event,
+            Input::Verdicts => return self.tick(node),
             Input::Records(result) => return self.journal_read(node, result),
             Input::Stop(reason, why) => return drop(node.stop(reason, why)),
             // The tasks of a connection outlive it. What they still deliver would be taken for news
@@ -553,7 +581,12 @@ impl Coordinator for Driver {
                     Upstream::Leader if self.leader.is_current(generation) => {
                         self.leader_news(news)
                     }
-                    Upstream::Relay if self.relay.is_current(generation) => self.relay_news(news),
+                    Upstream::Relay if self.relay.is_current(generation) => {
+                        self.relay.event_of(news, Event::Relayed, Event::RelayLost)
+                    }
+                    Upstream::Successor if self.successor.is_current(generation) => {
+                        self.successor.event_of(news, Event::Found, Event::SearchFailed)
+                    }
                     _ => None,
                 };
                 let Some(event) = event else { return };
@@ -581,6 +614,7 @@ impl Coordinator for Driver {
     }
 
     fn tick(&mut self, node: &mut Node) {
+        self.take_verdicts(node);
         // Appends that wait for a changed database have no outcome, so only a tick can help them.
         node.admit_incarnation(self.is_followed_by_all());
         if node.stopped {
@@ -620,7 +654,7 @@ impl Coordinator for Driver {
         let has_work = !node.pipeline.is_empty()
             || node.backlog.pending() > 0
             || !self.lease_requests.is_empty();
-        if has_work {
+        if has_work || self.verdicts.own.is_some() {
             return false;
         }
 
@@ -632,7 +666,8 @@ impl Coordinator for Driver {
 
     fn is_idle(&self, node: &Node) -> bool {
         let cluster = node.state().cluster();
-        self.protocol.is_idle(cluster)
+        self.protocol.is_idle(node.state(), &self.verdicts)
+            && Slot(self.handle.announced.load(Ordering::Acquire)) <= node.state().slot()
             && self.attendance.is_registered(cluster)
             && self.lease_requests.is_empty()
     }

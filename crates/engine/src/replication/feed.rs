@@ -87,7 +87,9 @@ impl<'a> Feed<'a> {
             }
             // An entry is announced just before it counts as applied. A wish that came in between
             // has missed it both ways.
-            (LeaderMessage::Heartbeat, _) => self.fill_up_to(self.driver.applied()).await?,
+            (LeaderMessage::Heartbeat | LeaderMessage::Overview(_), _) => {
+                self.fill_up_to(self.driver.applied()).await?
+            }
             _ => {}
         }
         self.to_follower.send(message).await?;

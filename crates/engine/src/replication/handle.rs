@@ -45,6 +45,8 @@ pub(crate) enum Input {
     Lease(LeaseRequest, oneshot::Sender<LeaseResponse>),
     /// A request to hand the leadership to this follower, or to any.
     Transfer(Option<MemberId>, oneshot::Sender<Result<MemberId, EngineError>>),
+    /// The host has new verdicts.
+    Verdicts,
     /// Another task has found a reason why the member must stop.
     Stop(StopReason, String),
 }
@@ -54,6 +56,8 @@ pub(crate) enum Input {
 pub(crate) enum Upstream {
     Leader,
     Relay,
+    /// One that may have become the leader while this member lacked the journal.
+    Successor,
 }
 
 /// What has happened to a peer connection of a follower.
@@ -284,8 +288,20 @@ impl DriverHandle {
         self.shared.check_not_diverged()
     }
 
-    /// Finds the end of the journal by the quicker way, and waits until it is applied.
+    /// Finds the end of the journal, and waits until it is applied. A read that waits for the
+    /// journal begins again when it can ask a leader, because the journal may never answer.
     async fn reach_end(&self) -> Result<Slot, EngineError> {
+        loop {
+            let opened = self.confirmations.opened();
+            tokio::select! {
+                biased;
+                end = self.reach_end_by_quicker_way() => return end,
+                () = opened, if self.shared.options.verdicts.is_some() => {}
+            }
+        }
+    }
+
+    async fn reach_end_by_quicker_way(&self) -> Result<Slot, EngineError> {
         let Some(distance) = self.confirmations.distance() else {
             return self.reach_end_by_journal().await;
         };

@@ -62,6 +62,8 @@ const MIN_SILENCE: Duration = Duration::from_secs(1);
 const CALL_TIMEOUTS: u32 = 2;
 /// The reads of the journal over which that time is spread.
 const CALL_READS: u32 = 20;
+/// The slots that a process which takes over tries for in a row, before it asks the leader again.
+const APPEND_ATTEMPTS: u32 = 16;
 /// The attempts to register a process whose member is listed as it is.
 const REGISTER_ATTEMPTS: u32 = 2;
 
@@ -240,6 +242,21 @@ impl Joiner<'_> {
             commands.push(Command::Claim { epoch: Epoch(self.state.epoch().0 + 1), member });
         }
 
+        // Another try of the leader would take a time-out, in which the next slot is lost as well.
+        let epoch = self.state.epoch();
+        let attempts = if self.options.joining.takes_over { APPEND_ATTEMPTS } else { 1 };
+        for _ in 0..attempts {
+            match self.append(commands.clone()).await? {
+                Attempt::Missed
+                    if *self.state.cluster() == planned_for && self.state.epoch() == epoch => {}
+                attempt => return Ok(attempt),
+            }
+        }
+        Ok(Attempt::Missed)
+    }
+
+    /// Offers `commands` to the next slot.
+    async fn append(&mut self, commands: Vec<Command>) -> Result<Attempt, OpenError> {
         let Self { provenance, journal, clock, level, .. } = *self;
         match append_and_note(self.state, provenance, journal, clock, commands, level).await {
             Ok(Some(outcomes)) => {

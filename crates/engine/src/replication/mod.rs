@@ -85,3 +85,4 @@ pub(crate) use reshare::keep_shared_checkpoint;
 
 pub use crate::level::held_back;
 pub use crate::status::Role;
+pub use crate::verdicts::{OwnFault, PeerFault, Verdicts};

@@ -15,8 +15,8 @@ use super::agenda::Agenda;
 use super::error::LifeError;
 use super::jobs::{Jobs, Progress, Reports};
 use super::obstacles::Obstacles;
-use crate::door::PeerPort;
 use crate::host::Host;
+use crate::listeners::PeerPort;
 use crate::running::Running;
 
 /// How long a request waits for a host that is starting, and for the catalogue's journal.

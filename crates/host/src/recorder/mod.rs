@@ -1,11 +1,11 @@
 //! Keeps the [service records](account::service_record) of the accounts.
 //!
-//! The `witness` has what this host has seen, and the `lookout` adds the outages for which no
-//! client is waiting. The recorder gives all that its time of day, and adds it to the catalogue now
-//! and then (`stored`). What it has not written when the host dies is lost, and the time since its
-//! last write counts as an outage unless another host ran.
+//! The `call_log` has what this host has seen, and the `outage_detector` adds the outages for which
+//! no client is waiting. The recorder gives all that its time of day, and adds it to the catalogue
+//! now and then (`stored`). What it has not written when the host dies is lost, and the time since
+//! its last write counts as an outage unless another host ran.
 
-mod lookout;
+mod outage_detector;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -13,14 +13,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use account::place::DEFAULT;
 use account::service_record::{Period, ServiceRecord, Spans, Tally};
 use account::{Account, AccountId, Contents};
 use parking_lot::Mutex;
 use server::hosted::Site;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use self::lookout::Lookout;
+use self::outage_detector::OutageDetector;
 pub(crate) use self::stored::remove_tallies;
 use crate::catalogue::CatalogueError;
 use crate::host::Host;
@@ -29,8 +28,6 @@ use crate::host::Host;
 const TICK: Duration = Duration::from_millis(500);
 /// A process that is late for a look by this much has not been serving either.
 const FROZEN: Duration = Duration::from_secs(3);
-/// The time for a read that shows that the default backend answers.
-const READ_LIMIT: Duration = Duration::from_secs(2);
 /// The pause between two writes for each loaded account, and its bounds. So the catalogue's load
 /// grows with the hosts, and hardly with the accounts.
 const PAUSE_PER_ACCOUNT: Duration = Duration::from_secs(3);
@@ -79,33 +76,22 @@ impl Recorder {
 
     /// Runs while the host accepts clients. Looks go on while a write waits for the catalogue.
     pub(crate) async fn run(&self) -> Infallible {
-        tokio::join!(self.keep_looking(), self.keep_checking_backends(), self.keep_writing()).0
+        tokio::join!(self.keep_looking(), self.keep_writing()).0
     }
 
     async fn keep_looking(&self) -> Infallible {
-        let mut lookout = Lookout::default();
+        let mut outage_detector = OutageDetector::default();
         loop {
-            lookout.look(self.host.context());
-            self.note_uptime(None);
+            outage_detector.look(self.host.context());
+            self.note_uptime(Some(self.answering_backends()));
             sleep(TICK).await;
         }
     }
 
-    async fn keep_checking_backends(&self) -> Infallible {
-        loop {
-            // Without a leader the catalogue may only be electing one.
-            let door = self.host.catalogue_door();
-            let has_leader = door.is_some_and(|door| door.services().engine.cluster().has_leader());
-            let read = timeout(READ_LIMIT, self.host.catalogue().fresh());
-            let has_default = has_leader || matches!(read.await, Ok(Ok(_)));
-
-            let outages = self.site.backends().outages();
-            let mut answering = Vec::from_iter(self.site.backends().addresses().into_keys());
-            answering
-                .retain(|name| !outages.contains_key(name) && (has_default || name != DEFAULT));
-            self.note_uptime(Some(answering));
-            sleep(TICK).await;
-        }
+    fn answering_backends(&self) -> Vec<String> {
+        let mut backends = Vec::from_iter(self.site.backends().addresses().into_keys());
+        backends.retain(|name| !self.host.lacks_backend(name));
+        backends
     }
 
     /// Extends the uptime of the backends that answer, and returns the time. `answering` says which
@@ -129,9 +115,9 @@ impl Recorder {
         now
     }
 
-    /// Takes over what the witness has seen.
+    /// Takes over what the call log has seen.
     fn collect(&self) {
-        let seen = self.host.context().witness.take();
+        let seen = self.host.context().call_log.take();
         let (instant, now) = (Instant::now(), now_ms());
         let time_of = |at: &Instant| now.saturating_sub((instant - *at).as_millis() as u64);
 

@@ -6,6 +6,7 @@ mod commands;
 mod description;
 mod diagnosis;
 mod door;
+mod followers;
 mod history;
 mod idle_backups;
 mod isolation;

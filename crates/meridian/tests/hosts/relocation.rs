@@ -9,7 +9,7 @@ use crate::flags::bucket::Bucket;
 use crate::process::running::{free_address, run};
 use crate::support::soon;
 
-fn move_to(host: &Host, journal: &str) -> Result<String, String> {
+pub(super) fn move_to(host: &Host, journal: &str) -> Result<String, String> {
     meridian(host, &format!("move --admin=http://{} --to={journal}", host.setup.admin))
 }
 

@@ -78,6 +78,9 @@ impl Setup {
         command.arg(format!("--listen-client-urls=https://{}", self.client));
         command.arg(format!("--listen-admin-urls=http://{}", self.admin));
         command.arg(format!("--listen-peer-urls=https://{}", self.peer));
+        // A client that arrives before its follower is ready gets a GOAWAY later, and those of
+        // these tests do not connect again. So a test that wants followers asks and waits for them.
+        command.arg("--warm-followers=false");
         command.args(&self.flags);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         command

@@ -54,6 +54,7 @@ fn account(id: u64, founding: Founding) -> Tenant {
         auto_compaction: AutoCompaction::Off,
         backup_retention: None,
         network: Arc::new(NoOtherHost),
+        verdicts: None,
         may_rest: Some(watch::channel(true).1),
         level_limit: None,
         expected: None,

@@ -13,7 +13,7 @@ use config::{AuthToken, Config, InitialClusterState};
 use encryption::{Encryption, unblock};
 use engine::{JournalContents, Readers};
 use futures::FutureExt;
-use journal::file::{RealDisk, Reserve};
+use journal::file::{Disk, RealDisk, Reserve};
 use journal::{FailureSignal, StoreFailure};
 use offline::data_dir::DataDir;
 use parking_lot::Mutex;
@@ -62,6 +62,7 @@ struct Shared {
     passwords: Passwords,
     /// The disk space that lets accounts delete and compact when the disk is full.
     reserve: Reserve,
+    free_disk: Mutex<Option<u64>>,
     commit_threads: CommitThreads,
     /// `None` without an archive.
     archive_threads: Option<ArchiveThreads>,
@@ -112,6 +113,7 @@ impl Site {
             reserve: Reserve::for_many(Arc::new(RealDisk), &config.data_dir),
             archive_threads: archive_threads.map_err(no_thread)?,
             clearance: Clearance::default(),
+            free_disk: Mutex::default(),
             catalogue_archive: Mutex::default(),
             readers: Readers::new(start::values::options(config).memory_limit),
             commit_threads: CommitThreads::start().map_err(no_thread)?,
@@ -273,6 +275,7 @@ impl Site {
             readers: self.0.readers.clone(),
             auto_compaction: tenant.auto_compaction,
             may_rest: tenant.may_rest.clone(),
+            verdicts: tenant.verdicts.clone(),
             level_limit: tenant.level_limit.clone(),
             expected: tenant.expected.clone(),
             // The accounts cannot use up the space with which the catalogue deletes one of them.
@@ -482,12 +485,20 @@ impl Site {
     pub async fn check_disk(&self) -> Result<(), DiskError> {
         let site = self.clone();
         let check = move || {
+            let free = RealDisk.available(&site.0.template.data_dir);
+            *site.0.free_disk.lock() = free;
             if site.0.reserve.looks_full() {
                 return Err(DiskError::Full);
             }
             site.0.directory.try_writing().map_err(DiskError::NoWrite)
         };
         spawn_blocking(check).await.unwrap_or(Ok(()))
+    }
+
+    /// The free bytes of the disk at its last [check](Site::check_disk), if they are known.
+    #[must_use]
+    pub fn free_disk(&self) -> Option<u64> {
+        *self.0.free_disk.lock()
     }
 
     /// The backends of the service.

@@ -12,7 +12,7 @@ use config::{
     ArchiveUrl, ByteSize, Config, Identity, InitialClusterState, InitialMember, Membership, Url,
 };
 use engine::AutoCompaction;
-use engine::replication::Listing;
+use engine::replication::{Listing, Verdicts};
 use observe::logs::{account_span, catalogue_span};
 use state::Level;
 use tokio::sync::watch;
@@ -83,6 +83,8 @@ pub struct Tenant {
     pub network: Arc<dyn peers::Network>,
     /// True while the member may rest; `None` if it never may.
     pub may_rest: Option<watch::Receiver<bool>>,
+    /// What the host knows of failures, for the store's backend.
+    pub verdicts: Option<watch::Receiver<Verdicts>>,
     /// The level of the service, above which an account must not rise; `None` for the catalogue.
     pub level_limit: Option<watch::Receiver<Level>>,
     /// For the catalogue: the names of the listed hosts, which hold its level even while down.

@@ -84,9 +84,9 @@ impl Assembly<'_> {
         let mut storage = Storage::open(directory, keys, context, clearance, waits_for).await?;
 
         let known = storage.shared.as_ref().map(|shared| shared.known.clone()).unwrap_or_default();
-        let peers = cluster::client(config, known.clone(), &metrics.peers, dialer.clone());
-        let mut engine =
-            storage.engine_parts(peers, cluster::process(config, hosting.map(Hosting::tenancy)));
+        let tenancy = hosting.map(Hosting::tenancy);
+        let peers = cluster::client(config, known.clone(), &metrics.peers, dialer.clone(), tenancy);
+        let mut engine = storage.engine_parts(peers, cluster::process(config, tenancy));
         engine.observer = Arc::<StoreMetrics>::clone(&metrics.store);
 
         waits_for(WaitsFor::Recovery);
@@ -105,8 +105,8 @@ impl Assembly<'_> {
         })
         .await?;
         storage.record(member.engine()).await?;
-        let peers = member.serving.peers.map(|peers| peers.timed(cluster::timing(config)));
-        member.serving.peers = peers.map(|peers| peers.of_store(known));
+        member.set_peer_timing(cluster::timing(config, tenancy));
+        member.serving.peers = member.serving.peers.map(|peers| peers.of_store(known));
 
         let encryption = storage.encrypted.encryption.clone();
         let bases = storage.bases();

@@ -49,9 +49,10 @@ pub(super) fn client(
     store: KnownStore,
     metrics: &PeerMetrics,
     dialer: Dialer,
+    tenancy: Option<Tenancy>,
 ) -> Arc<dyn Peers> {
     let client = PeerClient::new(config.identity.cluster_id, dialer, Handle::current());
-    Arc::new(client.of_store(store).counting(metrics.clone()).timed(timing(config)))
+    Arc::new(client.of_store(store).counting(metrics.clone()).timed(timing(config, tenancy)))
 }
 
 pub(super) fn options(
@@ -96,8 +97,10 @@ pub(super) fn options(
     }
 }
 
-pub(super) fn timing(config: &Config) -> Timing {
-    Timing { heartbeat: config.heartbeat_interval, election_timeout: config.election_timeout }
+pub(super) fn timing(config: &Config, tenancy: Option<Tenancy>) -> Timing {
+    let timing =
+        Timing { heartbeat: config.heartbeat_interval, election_timeout: config.election_timeout };
+    if tenancy.is_some_and(|tenancy| tenancy.is_account) { timing.of_account() } else { timing }
 }
 
 /// What the diagnosis of a member looks at besides its memory.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use backup::Binding;
 use budget::MemoryBudget;
-use engine::replication::Joining;
+use engine::replication::{Joining, Verdicts};
 use engine::{AutoCompaction, Options, Readers};
 use journal::file::Reserve;
 use state::Level;
@@ -21,8 +21,8 @@ use crate::member::ArchiveThreads;
 const CHECKPOINT_AFTER: u64 = 1 << 20;
 /// Each record costs a thread and two syncs, which a thousand busy accounts cannot afford often.
 const RECORD_APPLIED_EVERY: Duration = Duration::from_secs(60);
-/// Longer than the three seconds after which a follower without a connection shows that it runs.
-const RETIRE_AFTER: Duration = Duration::from_secs(5);
+/// Longer than a follower waits for a connection, before it shows through the journal that it runs.
+const RETIRE_AFTER: Duration = Duration::from_secs(12);
 
 /// The part of a hosted member's settings that a [`config::Config`] cannot express.
 pub(crate) struct Hosting {
@@ -42,6 +42,7 @@ pub(crate) struct Hosting {
     pub(crate) readers: Readers,
     pub(crate) auto_compaction: AutoCompaction,
     pub(crate) may_rest: Option<watch::Receiver<bool>>,
+    pub(crate) verdicts: Option<watch::Receiver<Verdicts>>,
     pub(crate) level_limit: Option<watch::Receiver<Level>>,
     pub(crate) expected: Option<watch::Receiver<BTreeSet<String>>>,
     pub(crate) reserve: Reserve,
@@ -58,6 +59,7 @@ impl Hosting {
         options.budget.clone_from(&self.budget);
         options.shared_readers = Some(self.readers.clone());
         options.may_rest.clone_from(&self.may_rest);
+        options.verdicts.clone_from(&self.verdicts);
         options.level_limit.clone_from(&self.level_limit);
         options.expected.clone_from(&self.expected);
         if self.is_account {

@@ -46,7 +46,7 @@ pub(super) async fn deliver(
     metrics: &Arc<Metrics>,
     explain: impl Fn(Failure) -> Status + Send + 'static,
 ) -> Result<Payload, Status> {
-    let (response, first) = match reader.next_piece(response).await {
+    let (response, first) = match next_piece(&mut reader, response).await {
         Ok(done) => done,
         Err(failure) => return Err(explain(failure)),
     };
@@ -74,7 +74,7 @@ pub(super) fn pieces(
     let pieces = stream::unfold(sending, |sending| async move {
         let (mut reader, encoder, mut courtesy) = sending?;
         courtesy.yield_to_writes();
-        Some(match reader.next_piece(encoder).await {
+        Some(match next_piece(&mut reader, encoder).await {
             Ok((_, Piece { bytes, remainder: Remainder::Nothing })) => (Ok(bytes), None),
             Ok((encoder, piece)) => (Ok(piece.bytes), Some((reader, encoder, courtesy))),
             Err(failure) => (Err(failure), None),
@@ -88,4 +88,16 @@ pub(super) fn pieces(
         }
     };
     Box::pin(pieces.map(move |piece| piece.map_err(&explain).inspect_err(log)))
+}
+
+/// Makes the next piece. If another follows, charges what is kept until the client asks for it.
+async fn next_piece<E: Encoder>(reader: &mut Reader, encoder: E) -> Result<(E, Piece), Failure> {
+    let (encoder, piece) = reader.run(encoder, E::next_piece).await?;
+    if piece.remainder != Remainder::Nothing {
+        // The piece waits for the account's share before its connection counts it. The allowance
+        // covers a piece of the full size.
+        let waiting = piece.bytes.len().min(writer::SMALL_PIECE);
+        reader.charge_while_sending(encoder.held_bytes() + waiting)?;
+    }
+    Ok((encoder, piece))
 }

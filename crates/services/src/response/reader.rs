@@ -16,7 +16,6 @@ use tokio::sync::Semaphore;
 
 use super::job::{CallStage, Job, JobCharge};
 use super::protobuf::MAX_MESSAGE;
-use super::writer::{Encoder, Piece, Remainder, SMALL_PIECE};
 use crate::pacing::{Pacing, cost};
 
 /// Long turns keep a core busy, so more of them at once would only delay the threads that serve
@@ -186,24 +185,13 @@ impl Reader {
         }
     }
 
-    /// Makes the next piece. If another follows, charges what is kept until the client asks for it.
-    pub(super) async fn next_piece<E: Encoder>(
-        &mut self,
-        encoder: E,
-    ) -> Result<(E, Piece), Failure> {
-        let (encoder, piece) = self.run(encoder, E::next_piece).await?;
-        if piece.remainder == Remainder::Nothing {
-            return Ok((encoder, piece));
-        }
-
-        // The piece waits for the account's share before its connection counts it. The allowance
-        // covers a piece of the full size.
-        let waiting = piece.bytes.len().min(SMALL_PIECE);
-        if !self.charge.resize(encoder.held_bytes() + waiting) {
+    /// Charges the `bytes` that are kept while a piece of the response is on its way.
+    pub(super) fn charge_while_sending(&mut self, bytes: usize) -> Result<(), Failure> {
+        if !self.charge.resize(bytes) {
             return Err(Failure::OverBudget);
         }
         self.charge.stage = CallStage::Sending;
-        Ok((encoder, piece))
+        Ok(())
     }
 
     /// Gives a job its turns after the first.

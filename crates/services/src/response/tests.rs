@@ -409,11 +409,11 @@ async fn a_response_that_has_begun_is_charged_and_completes_on_a_full_budget() {
     let (mut reader, response) = sorted_range(&budget);
     let (response, _) = reader.run(response, UnaryResponse::measure).await.unwrap();
 
-    let (mut response, mut piece) = reader.next_piece(response).await.unwrap();
+    let (mut response, mut piece) = next_piece(&mut reader, response).await.unwrap();
     assert!(budget.client_bytes() >= 32 << 10, "{}", budget.client_bytes());
 
     let _others = use_up(&budget);
     while piece.remainder != Remainder::Nothing {
-        (response, piece) = reader.next_piece(response).await.unwrap();
+        (response, piece) = next_piece(&mut reader, response).await.unwrap();
     }
 }

@@ -149,7 +149,8 @@ fn engines(service: &Service, account: &Tenancy) -> Vec<Engine> {
     service.machines.iter().filter_map(|machine| machine.engine(account.id)).collect()
 }
 
-/// True if all hosts are up, and each runs the account exactly if its catalogue says so.
+/// True if all hosts are up, and each runs the account exactly if its catalogue says so, apart from
+/// warm followers.
 fn is_placed(service: &Service, account: &Tenancy) -> bool {
     service.machines.iter().all(|machine| {
         let Some(host) = machine.host() else { return false };
@@ -159,10 +160,11 @@ fn is_placed(service: &Service, account: &Tenancy) -> bool {
         let up = contents.hosts.values().filter(|host| host.presence == Presence::Up);
         let belongs_here =
             placement::hosts(&contents, record).iter().any(|it| it.name == host.name());
+        let is_spare = host.residents().iter().any(|it| it.id == account.id && it.is_spare);
         machine.stays()
             && up.count() == service.machines.len()
             && record.document == account.document
-            && belongs_here == machine.engine(account.id).is_some()
+            && belongs_here == (machine.engine(account.id).is_some() && !is_spare)
     })
 }
 

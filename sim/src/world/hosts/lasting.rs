@@ -77,8 +77,8 @@ impl Case {
         }
 
         let pause = match (self.fault, self.has_spare_memory) {
-            // Requests that were lost in the outage are sent again only after their time-out.
-            (Fault::CutAfterHiccup, true) => return Some(Promise::Served(HICCUP + 3 * SECOND)),
+            // After an outage for all, every host gets 3 s to connect again.
+            (Fault::CutAfterHiccup, true) => return Some(Promise::Served(HICCUP + COLD)),
             (Fault::CutAfterHiccup, false) => HICCUP + SECOND + COLD,
             // The two sides compete for slots.
             (Fault::CutFromHosts, true) => 2 * SECOND,

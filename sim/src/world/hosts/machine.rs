@@ -184,6 +184,7 @@ impl Machine {
                 domain: None,
                 memory_limit: self.stores.memory.limit(),
                 unload_after: UNLOAD_AFTER,
+                runs_followers: true,
                 incoming_links: usize::MAX,
             })
         });

@@ -13,13 +13,15 @@ use budget::MemoryBudget;
 use engine::replication::Joining;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
-use host::Members;
+use host::{Catalogue, Members};
+use journal::Journal;
 use observe::metrics::Settings as MetricsSettings;
 use parking_lot::Mutex;
-use peers::{Dialer, PeerClient};
+use peers::{Dialer, PeerClient, Timing};
 use server::hosted::{DiskError, Founding, StoreName, Tenant};
 use server::http::Access;
 use server::member::{Member, MemberError, Setup};
+use server::start::StartError;
 use services::{Authentication, Identity, Limits, Services};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -27,6 +29,7 @@ use tokio::sync::watch;
 use super::memory::Memory;
 use crate::machine::addresses::CLUSTER;
 use crate::machine::database::Database;
+use crate::machine::journal::SimJournal;
 use crate::machine::journal_message::JournalMessage;
 use crate::machine::net::{Event, Net};
 use crate::member::server::Spec;
@@ -46,7 +49,8 @@ pub(super) const fn backend_of(number: usize) -> &'static str {
 #[derive(Clone)]
 pub(super) struct Stores {
     accounts: Vec<AccountId>,
-    /// In the order of the accounts, and then that of the catalogue.
+    /// In the order of the accounts, then that of the catalogue, and an empty one by which the
+    /// second backend is checked.
     databases: Vec<Arc<Mutex<Database>>>,
     pub(super) memory: Memory,
 }
@@ -54,7 +58,7 @@ pub(super) struct Stores {
 impl Stores {
     pub(super) fn new(accounts: Vec<AccountId>, memory: Memory) -> Self {
         let database = |number| Arc::new(Mutex::new(Database::numbered(number)));
-        Self { databases: (0..=accounts.len()).map(database).collect(), accounts, memory }
+        Self { databases: (0..accounts.len() + 2).map(database).collect(), accounts, memory }
     }
 
     pub(super) fn accounts(&self) -> &[AccountId] {
@@ -68,7 +72,9 @@ impl Stores {
     /// From now on, exactly these machines do not reach `backend`.
     pub(super) fn cut_off(&self, backend: &str, nodes: &[Node]) {
         for (number, database) in self.databases.iter().enumerate() {
-            if backend_of(number) == backend {
+            let its =
+                if number > self.accounts.len() { SECOND_BACKEND } else { backend_of(number) };
+            if its == backend {
                 database.lock().cut_off = nodes.to_vec();
             }
         }
@@ -160,13 +166,19 @@ impl Site {
         let metrics = Arc::new(Services::metrics(MetricsSettings::default()));
         let mut parts = spec.parts(self.spawner.clone(), Arc::clone(&metrics.store));
         parts.options.may_rest.clone_from(&tenant.may_rest);
+        parts.options.verdicts.clone_from(&tenant.verdicts);
         parts.options.level_limit.clone_from(&tenant.level_limit);
         parts.options.expected.clone_from(&tenant.expected);
         parts.options.quota = tenant.quota;
         parts.options.auto_compaction = tenant.auto_compaction;
+        let timing = match store {
+            StoreName::Catalogue => Timing::default(),
+            StoreName::Account(_) => Timing::default().of_account(),
+        };
         if let Some(cluster) = &mut parts.cluster {
             let dialer = Dialer::on(Arc::clone(&tenant.network));
-            cluster.peers = Arc::new(PeerClient::new(cluster_id, dialer, Handle::current()));
+            cluster.peers =
+                Arc::new(PeerClient::new(cluster_id, dialer, Handle::current()).timed(timing));
             if store != StoreName::Catalogue {
                 let retire_after = Some(RETIRE_AFTER);
                 cluster.joining = Joining {
@@ -191,6 +203,7 @@ impl Site {
             gateway: false,
         };
         let mut member = Box::pin(Member::open(setup)).await?;
+        member.set_peer_timing(timing);
 
         self.folders.lock().insert(store, Some(member.engine().status().member.0));
         let resting = member.engine().resting();
@@ -214,6 +227,20 @@ impl Members for Site {
         self.folders.lock().remove(&store);
         drop(std::fs::remove_dir_all(self.spec.folder.join(store.to_string())));
         ready(Ok(())).boxed()
+    }
+
+    fn backend_addresses(&self) -> BTreeMap<String, String> {
+        [DEFAULT, SECOND_BACKEND].map(|name| (name.to_owned(), name.to_owned())).into()
+    }
+
+    fn check_backend<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a Catalogue,
+    ) -> BoxFuture<'a, Result<(), StartError>> {
+        let database = self.stores.databases.last().expect("the journal for checks");
+        let journal = SimJournal::new(self.spec.node, &self.spec.net, database);
+        Box::pin(async move { Ok(journal.ping().await.map(drop)?) })
     }
 
     fn check_disk(&self) -> BoxFuture<'_, Result<(), DiskError>> {

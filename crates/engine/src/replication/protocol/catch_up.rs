@@ -34,7 +34,12 @@ use crate::status::StopReason;
 /// How often a member reads the journal if it expects to find nothing new there.
 pub(super) const SLOW_POLL: Duration = Duration::from_secs(1);
 /// How often a member reads the journal if no leader sends it entries.
-pub(super) const FAST_POLL: Duration = Duration::from_millis(50);
+const FAST_POLL: Duration = Duration::from_millis(50);
+
+/// A fault strikes all members of a host at once, so each of those reads less often.
+pub(super) fn fast_poll(config: &super::Config) -> Duration {
+    if config.relies_on_host { SLOW_POLL / 4 } else { FAST_POLL }
+}
 /// The journal counts as reachable for this long after a successful read.
 const REACHABLE_FOR: Duration = SLOW_POLL.saturating_add(Duration::from_millis(500));
 /// How long a read waits for an entry before the member looks for it in the journal.
@@ -236,6 +241,11 @@ impl CatchUp {
         self.deferred > step.applied()
     }
 
+    /// True if an entry after `applied` is known to exist.
+    pub(super) fn lacks_entries(&self, applied: Slot) -> bool {
+        self.deferred.max(self.wanted) > applied
+    }
+
     /// True if the leader has entries that this member's journal lacks and does not get.
     pub(super) fn is_split(&self, step: &Step<'_>) -> bool {
         self.is_split && self.needs_journal(step)
@@ -290,7 +300,20 @@ impl CatchUp {
     /// Takes an entry that the relay has sent. Returns false if it leaves a gap or a doubt, which
     /// the leader can settle sooner than the journal.
     pub(super) fn entry_relayed(&mut self, step: &mut Step<'_>, stored: Stored<'_>) -> bool {
-        let predecessor = Predecessor::on_connection(&mut self.last_relayed, stored);
+        let mut last = self.last_relayed;
+        let fits = self.apply_if_fitting(step, &mut last, stored);
+        self.last_relayed = last;
+        fits
+    }
+
+    /// As [`CatchUp::entry_relayed`], for any connection and its `last` entry.
+    pub(super) fn apply_if_fitting(
+        &mut self,
+        step: &mut Step<'_>,
+        last: &mut Option<EntryId>,
+        stored: Stored<'_>,
+    ) -> bool {
+        let predecessor = Predecessor::on_connection(last, stored);
         if stored.slot <= step.applied() {
             return true;
         }
@@ -342,7 +365,10 @@ impl CatchUp {
         // While an append is in flight, the next slot belongs to the pipeline: the append's
         // outcome applies whatever that slot holds. Here the entry would be applied a second time.
         if step.local.appending {
-            return;
+            if !step.lacks_journal() {
+                return;
+            }
+            step.push(Action::SetAppendsAside);
         }
         step.push(Action::Apply { slot, nonce, body: body.clone() });
 
@@ -469,6 +495,7 @@ mod tests {
 
         let local = Local {
             state: &state,
+            verdicts: &Default::default(),
             last_nonce: Some(Nonce(1)),
             has_backlog: false,
             appending: false,

@@ -20,8 +20,6 @@ use super::leases::Renewals;
 
 /// An idle detached member appends an empty entry this often.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
-/// That entry is offered again after this time if it has not got a slot.
-const ANNOUNCE_RETRY: Duration = Duration::from_millis(250);
 /// The leader pauses once in this many ticks, until `PAUSE_WINDOW` after the last sign of a
 /// detached member.
 const PAUSE_EVERY_TICKS: u32 = 10;
@@ -71,7 +69,6 @@ impl Detached {
         if step.local.has_backlog {
             step.push(Action::AppendOneBatch);
         } else {
-            self.announce_at = step.now + ANNOUNCE_RETRY;
             step.push(Action::Append(Vec::new()));
         }
     }

@@ -123,6 +123,7 @@ mod tests {
         let state = State::new();
         let now = Duration::ZERO;
         let local = Local {
+            verdicts: &Default::default(),
             state: &state,
             last_nonce: None,
             has_backlog: false,

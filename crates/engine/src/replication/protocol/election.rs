@@ -12,7 +12,8 @@
 //! * Only the network between two members is broken. A follower that has never reached a new
 //!   leader works around it instead of taking the epoch back (`detachment`).
 //!
-//! `caution` adds the rules for a leader in another region.
+//! `caution` adds the rules for a leader in another region. On a host, the leader is also judged by
+//! the host's verdicts, which come sooner than any time-out here.
 
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use super::catch_up::SLOW_POLL;
 use super::contact::patience;
 use super::event::{Config, Step};
 use super::geography::Geography;
+use crate::verdicts::PeerFault;
 
 /// The reason to replace the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +35,8 @@ pub(super) enum Failure {
     /// It sends heartbeats but appends nothing: it is cut off from the journal, and this member is
     /// not.
     Stalled,
+    /// Its host says that it lacks the journal or its disk.
+    Unfit,
 }
 
 /// The signs of life of one epoch's leader.
@@ -42,6 +46,8 @@ pub(super) struct FailureDetector {
     /// True from the member's start until its first tick or message.
     is_starting: bool,
     last_message: Duration,
+    /// The last message, or the last moment at which the leader's host stood in for one.
+    last_heard: Duration,
     last_applied: Duration,
     /// When a read of the journal last found new entries.
     last_progress: Option<Duration>,
@@ -75,6 +81,7 @@ impl FailureDetector {
             is_unreached: epoch_began.is_some(),
             is_starting: epoch_began.is_none(),
             last_message: now,
+            last_heard: now,
             last_applied: now,
             last_progress: None,
             disconnection: None,
@@ -89,6 +96,7 @@ impl FailureDetector {
     pub(super) fn ticked(&mut self, now: Duration) {
         if std::mem::take(&mut self.is_starting) {
             self.last_message = now;
+            self.last_heard = now;
         }
     }
 
@@ -96,9 +104,15 @@ impl FailureDetector {
         self.is_starting = false;
         self.is_unreached = false;
         self.last_message = now;
+        self.last_heard = now;
         self.disconnection = None;
         self.excused_until = None;
         self.is_excuse_final = false;
+    }
+
+    /// The connection is open or opening, and the leader's host has been answering until `now`.
+    pub(super) fn host_answered(&mut self, now: Duration) {
+        self.last_heard = now;
     }
 
     /// Notes for how long this member has been waiting for the journal. If the journal is away for
@@ -126,6 +140,10 @@ impl FailureDetector {
         self.disconnection.is_some()
     }
 
+    pub(super) fn has_failed_to_connect(&self) -> bool {
+        self.disconnection.is_some_and(|it| it.failed_attempts > 0)
+    }
+
     pub(super) fn disconnected(&mut self, now: Duration) {
         self.disconnection = Some(Disconnection::since(now));
     }
@@ -150,13 +168,17 @@ impl FailureDetector {
         let timeout = step.config.election_timeout;
         let delay = stagger(step, geography)?;
         let staggered = |limit: Duration| limit.saturating_add(delay);
-        let silence = step.since(self.last_message);
+        let silence = step.since(self.last_heard);
 
         // The state itself says that nobody leads, so there is no leader to wait for or to excuse.
         if step.cluster().leader().is_none() && silence >= staggered(timeout / 20) {
             return Some(Failure::Removed);
         }
-        if self.is_excused(step, geography) {
+        if let Some(failure) = self.reported_failure(step, geography) {
+            return Some(failure);
+        }
+        // A claim would only wait for the journal, and depose a healthy leader when that is back.
+        if step.lacks_journal() || self.is_excused(step, geography) {
             return None;
         }
         if silence >= staggered(timeout) {
@@ -179,6 +201,26 @@ impl FailureDetector {
         (!overdue.is_zero() && overdue > expected()).then_some(Failure::Stalled)
     }
 
+    /// The failure that this member's host has found. It is not staggered, because a follower
+    /// that loses the slot thereby learns the winner soonest.
+    fn reported_failure(&self, step: &Step<'_>, geography: &Geography) -> Option<Failure> {
+        if step.local.verdicts.own.is_some() {
+            return None;
+        }
+
+        // A long link loses a packet now and then, and a message proves the verdict out of date.
+        let timeout = step.config.election_timeout;
+        let is_quiet = match geography.distance_to_remote_leader() {
+            Some(_) => step.since(self.last_heard) >= timeout / 2,
+            None => self.has_lost_connection() || step.since(self.last_message) >= timeout / 5,
+        };
+        match step.leader_fault()? {
+            PeerFault::Silent if is_quiet => Some(Failure::Silent),
+            PeerFault::Unfit if !geography.is_far(step.config.member) => Some(Failure::Unfit),
+            _ => None,
+        }
+    }
+
     /// A leader in another region may have vanished together with the database's primary, and then
     /// every moment counts. So it is excused only while it shows that it runs.
     fn is_excused(&self, step: &Step<'_>, geography: &Geography) -> bool {
@@ -196,22 +238,37 @@ impl FailureDetector {
 
     /// True if the leader counts as silent at `moment`, unless it sends something before.
     pub(super) fn is_silent_by(&self, config: &Config, moment: Duration) -> bool {
-        moment.saturating_sub(self.last_message) >= config.election_timeout
+        moment.saturating_sub(self.last_heard) >= config.election_timeout
     }
 
     pub(super) fn has_recent_message(&self, step: &Step<'_>) -> bool {
-        step.since(self.last_message) < step.config.election_timeout
+        step.since(self.last_heard) < step.config.election_timeout
     }
 
     /// The time since the leader's last message.
     pub(super) fn silence(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.last_message)
+        now.saturating_sub(self.last_heard)
     }
 
     /// The time since a message or the journal has shown a leader at work.
     pub(super) fn since_last_sign(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.last_message.max(self.last_progress.unwrap_or_default()))
+        now.saturating_sub(self.last_heard.max(self.last_progress.unwrap_or_default()))
     }
+}
+
+/// How long a follower on a host puts up with a failure while none of its clients needs a leader.
+///
+/// Elections in hundreds of accounts at once would delay those that are waited for, and make
+/// further hosts look silent. So the others are spread out, and most never take place, because the
+/// host was only busy or is reached another way.
+pub(super) fn idle_delay(config: &Config, failure: Failure) -> Duration {
+    let least = match failure {
+        Failure::Removed | Failure::Stalled => Duration::ZERO,
+        // The leader's own clients may be waiting.
+        Failure::Unfit => config.election_timeout / 3,
+        Failure::Silent | Failure::Unreachable => config.election_timeout * 3,
+    };
+    least + least * (config.session % 100) as u32 / 100
 }
 
 /// This member's extra wait by its rank among those that may lead, so that two rarely claim at

@@ -14,6 +14,7 @@ use crate::replication::message::{
 };
 use crate::replication::place::Standing;
 use crate::status::StopReason;
+use crate::verdicts::{OwnFault, PeerFault, Verdicts};
 
 /// The constants of one process of a member.
 #[derive(Clone, Copy)]
@@ -31,6 +32,8 @@ pub(crate) struct Config {
     pub(crate) lacks_claim: bool,
     /// See [`Dial::overlap`].
     pub(crate) may_overlap_tries: bool,
+    /// The heartbeats between the hosts stand for those of this store's members.
+    pub(crate) relies_on_host: bool,
     /// In a [`Step`], this includes the allowance for the leader's distance.
     pub(crate) election_timeout: Duration,
     pub(crate) request_timeout: Duration,
@@ -39,10 +42,16 @@ pub(crate) struct Config {
     pub(crate) max_message_bytes: usize,
 }
 
+/// The election time-outs that a connection gets on a host, where hundreds may open at once. Giving
+/// one up would only put another at the end of that queue.
+const HOSTED_DIAL_TIMEOUTS: u32 = 4;
+
 /// A read-only view of the member's commit path at the time of an event.
 #[derive(Clone, Copy)]
 pub(crate) struct Local<'a> {
     pub(crate) state: &'a State,
+    /// Empty unless the member runs on a host.
+    pub(crate) verdicts: &'a Verdicts,
     /// The nonce of the last applied entry. It may be `None` until one is applied after the start,
     /// and if the entry came without a nonce.
     pub(crate) last_nonce: Option<Nonce>,
@@ -105,6 +114,10 @@ pub(crate) enum Event<'a> {
     Relayed(LeaderMessage),
     /// [`Action::ConnectToRelay`] has failed, or its connection has closed.
     RelayLost,
+    /// The member that [`Action::Search`] has called leads, and has sent a message.
+    Found(LeaderMessage),
+    /// [`Action::Search`] has failed, or its connection has closed.
+    SearchFailed,
     /// The commands that [`Action::ForwardBacklog`] asked for.
     Forward(Vec<Numbered>),
 
@@ -185,6 +198,8 @@ pub(crate) struct Dial {
     pub(crate) timeout: Duration,
     /// Begin a new try this often, without waiting for those before it.
     pub(crate) overlap: Option<Duration>,
+    /// Make one try, because each costs a handshake and a host has many members.
+    pub(crate) is_single: bool,
 }
 
 /// Something that the driver must do.
@@ -249,6 +264,12 @@ pub(crate) enum Action {
     ConnectToRelay(Dial),
     /// Close the connection to the relay. No event of it may follow.
     DisconnectFromRelay,
+    /// Call a member that may have become the leader, in place of the last such one.
+    Search(Dial),
+    /// Close that connection. No event of it may follow.
+    EndSearch,
+    /// Let the next entries decide the appends in flight, and no longer ask the journal.
+    SetAppendsAside,
     /// Pass the applied entries on to the members that ask for them.
     StartRelaying,
     /// Close their connections, and refuse new ones.
@@ -329,6 +350,20 @@ impl<'a> Step<'a> {
         self.local.state.slot()
     }
 
+    /// True if this member's host says that the journal does not answer.
+    pub(super) fn lacks_journal(&self) -> bool {
+        self.local.verdicts.own == Some(OwnFault::Backend)
+    }
+
+    /// What this member's host says of the host of `member`.
+    pub(super) fn fault_of(&self, member: MemberId) -> Option<PeerFault> {
+        self.local.verdicts.on(self.cluster(), member)
+    }
+
+    pub(super) fn leader_fault(&self) -> Option<PeerFault> {
+        self.fault_of(self.cluster().leader()?)
+    }
+
     /// The order to call `member`, once.
     pub(super) fn dial(&self, member: MemberId, reach: Reach) -> Dial {
         let hello = Hello {
@@ -341,7 +376,10 @@ impl<'a> Step<'a> {
             processes: None,
         };
         let urls = self.cluster().peer_urls(member).unwrap_or_default().to_vec();
-        Dial { member, urls, hello, timeout: self.config.election_timeout, overlap: None }
+        let is_hosted = self.config.relies_on_host;
+        let timeout =
+            self.config.election_timeout * if is_hosted { HOSTED_DIAL_TIMEOUTS } else { 1 };
+        Dial { member, urls, hello, timeout, overlap: None, is_single: is_hosted }
     }
 
     /// True if an applied entry is the leader's answer to detached members (see `detachment`).

@@ -26,11 +26,11 @@ use basics::EngineError;
 use journal::{JournalError, Slot};
 use state::{Entry, Outcome};
 
-use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
+use super::catch_up::{CatchUp, EntrySource, SLOW_POLL, fast_poll};
 use super::caution::Caution;
 use super::contact::{JournalContact, transfer_time};
 use super::detachment::Detached;
-use super::election::{Failure, FailureDetector};
+use super::election::{Failure, FailureDetector, idle_delay};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
 use super::geography::Geography;
@@ -41,6 +41,7 @@ use crate::entries::Stored;
 use crate::replication::message::{FollowerMessage, LeaderMessage, Overview, Reach};
 use crate::replication::place::Standing;
 use crate::status::Role;
+use crate::verdicts::PeerFault;
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -58,6 +59,12 @@ pub(super) struct Follower {
     /// Another member has taken a slot. An append can succeed only after reading to the end of the
     /// journal.
     behind: bool,
+    /// At the last event, the leader's host stood in for its heartbeats.
+    is_vouched_for: bool,
+    /// Since when the leader has counted as failed.
+    failed_since: Option<Duration>,
+    /// At the last tick, this member was within its [`idle_delay`].
+    is_delaying: bool,
 }
 
 /// The parts of the protocol that outlive the epoch, for the time of one event.
@@ -101,6 +108,9 @@ impl Follower {
             reports: None,
             sources: Sources::new(),
             behind: false,
+            is_vouched_for: false,
+            failed_since: None,
+            is_delaying: false,
         }
     }
 
@@ -125,10 +135,6 @@ impl Follower {
     /// in the journal are one only for a member that can append beside them. The clients of any
     /// other would wait in vain, and must be told so that they go elsewhere.
     pub(super) fn has_lost_leader(&self, step: &Step<'_>, geography: &Geography) -> bool {
-        // A detached member serves by itself, and replaces a leader that does not answer.
-        if matches!(self.mode, Mode::Detached(_)) {
-            return false;
-        }
         let can_detach = !step.config.is_observer && !geography.is_far(step.config.member);
         let since_sign = if can_detach {
             self.detector.since_last_sign(step.now)
@@ -139,11 +145,36 @@ impl Follower {
         has_resigned || since_sign > 2 * step.config.election_timeout
     }
 
-    /// True if the leader cannot be found at fault before `until`, unless the connection breaks.
+    /// True if nothing about the leader is urgent before `until`, unless the connection breaks.
     pub(super) fn is_calm(&self, config: &Config, until: Duration) -> bool {
-        self.mode == Mode::Forwarding
-            && self.is_connected()
-            && !self.detector.is_silent_by(config, until)
+        let is_in_touch = (self.is_connected() || self.is_vouched_for)
+            && !self.detector.is_silent_by(config, until);
+        self.mode == Mode::Forwarding && (is_in_touch || self.is_delaying)
+    }
+
+    /// True if this member waits for nothing, and its host would tell it of the leader's failure.
+    pub(super) fn is_idle(&self) -> bool {
+        // The first overview of a connection says whether any entry is missing from before it.
+        self.mode == Mode::Forwarding && self.reports.is_some() && self.outstanding.is_empty()
+    }
+
+    /// Call this before each event. The time since the last one is no silence if the leader's host
+    /// has been answering.
+    pub(super) fn follow_host(&mut self, step: &Step<'_>) {
+        let is_first_try =
+            self.connection == Connection::Connecting && !self.detector.has_failed_to_connect();
+        let is_vouched_for = step.config.relies_on_host
+            && (self.is_connected() || is_first_try)
+            && step.leader_fault() != Some(PeerFault::Silent);
+        if std::mem::replace(&mut self.is_vouched_for, is_vouched_for) || is_vouched_for {
+            self.detector.host_answered(step.now);
+        }
+    }
+
+    /// True while a member without the journal may yet find the successor of its leader.
+    pub(super) fn is_changing_leader(&self, step: &Step<'_>) -> bool {
+        let is_recent = self.detector.has_recent_message(step);
+        step.lacks_journal() && is_recent && step.leader_fault() != Some(PeerFault::Troubled)
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -181,7 +212,8 @@ impl Follower {
             Event::ConnectFailed { is_refusal, is_over } => {
                 self.detector.connect_failed(step.now, is_refusal);
                 if is_over {
-                    self.connection = Connection::Closed { retry_at: step.now + RECONNECT_PAUSE };
+                    let retry_at = step.now + self.reconnect_pause(step);
+                    self.connection = Connection::Closed { retry_at };
                 }
             }
             Event::Disconnected if connected => {
@@ -189,6 +221,10 @@ impl Follower {
                 self.detector.disconnected(step.now);
                 self.disconnect(step, parts);
                 self.connect_if_due(step, parts.geography);
+                // The leader may have been replaced, and on a host the regular read comes late.
+                if step.config.relies_on_host {
+                    parts.catch_up.read(step);
+                }
             }
             Event::Received(message) => {
                 self.detector.message_received(step.now);
@@ -222,6 +258,11 @@ impl Follower {
         }
     }
 
+    fn reconnect_pause(&self, step: &Step<'_>) -> Duration {
+        let longest = if step.config.relies_on_host { SLOW_POLL } else { RECONNECT_PAUSE };
+        (self.detector.silence(step.now) / 2).clamp(RECONNECT_PAUSE, longest)
+    }
+
     /// Takes the result of [`Event::JournalRead`]. It must come before the next read begins,
     /// because `began` is the start of the read that has ended.
     pub(super) fn journal_read(
@@ -251,6 +292,7 @@ impl Follower {
         let is_far = parts.geography.is_far(step.config.member);
         step.push(match parts.geography.distance_to_remote_leader() {
             Some(distance) if is_far => Action::ConfirmByLeader { distance },
+            _ if step.lacks_journal() => Action::ConfirmByLeader { distance: Duration::ZERO },
             _ => Action::ConfirmByJournal,
         });
     }
@@ -301,11 +343,20 @@ impl Follower {
 
     fn tick(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
         self.detector.ticked(step.now);
+        // A detached member serves by itself, and replaces a leader that does not answer.
+        if matches!(self.mode, Mode::Detached(_)) {
+            self.detector.journal_advanced(step.now);
+        }
+        if step.lacks_journal() && self.reports.is_some() {
+            let distance = parts.geography.distance_to_remote_leader().unwrap_or_default();
+            step.push(Action::ConfirmByLeader { distance });
+        }
         self.review_sources(step, parts);
 
         let interval = match (self.mode, self.connection) {
             (Mode::Forwarding, Connection::Open) | (Mode::Candidate, _) => SLOW_POLL,
-            _ => FAST_POLL,
+            _ if self.is_vouched_for || self.is_delaying => SLOW_POLL,
+            _ => fast_poll(&step.config),
         };
         parts.catch_up.poll(step, interval);
         self.connect_if_due(step, parts.geography);
@@ -315,11 +366,27 @@ impl Follower {
         let blocked = self.outstanding.longest_wait(step).min(catch_up.reachable_for(step));
         // On a slow journal another leader would be no faster, so an append gets the time it needs.
         let expected = || catch_up.latency() + transfer_time(self.outstanding.bytes());
-        if self.mode != Mode::Candidate
-            && let Some(failure) = self.detector.failure(step, parts.geography, blocked, expected)
-        {
+        let failure = self.detector.failure(step, parts.geography, blocked, expected);
+        self.failed_since = failure.map(|_| self.failed_since.unwrap_or(step.now));
+        self.is_delaying = failure.is_some_and(|failure| self.may_delay(step, failure, parts));
+        if self.is_delaying {
+            // A request would get a leader at once, so no client is told that there is none.
+            self.detector.journal_advanced(step.now);
+        } else if let Some(failure) = failure.filter(|_| self.mode != Mode::Candidate) {
             self.leader_failed(step, failure, parts);
         }
+    }
+
+    fn may_delay(&self, step: &Step<'_>, failure: Failure, parts: &Lasting<'_>) -> bool {
+        let is_needed =
+            step.local.has_backlog || !self.outstanding.is_empty() || !parts.leases.is_empty();
+        step.config.relies_on_host
+            && self.mode == Mode::Forwarding
+            && !is_needed
+            && parts.geography.is_one_place()
+            && self
+                .failed_since
+                .is_some_and(|at| step.since(at) < idle_delay(&step.config, failure))
     }
 
     /// Becomes a candidate, or detaches from a leader that it has never reached.
@@ -351,7 +418,7 @@ impl Follower {
             Mode::Detached(detached) => !detached.is_leader_overdue(step, parts.catch_up),
             _ => self.detector.is_unreached(),
         };
-        if failure == Failure::Removed || is_far || !may_work {
+        if matches!(failure, Failure::Removed | Failure::Unfit) || is_far || !may_work {
             tracing::warn!(%epoch, ?failure, "the leader has failed, claiming the next epoch");
             self.mode = Mode::Candidate;
         } else if self.mode == Mode::Forwarding {
@@ -424,6 +491,7 @@ impl Follower {
 
         let leader_is_back = step.cluster().leader().is_some()
             && self.connection == Connection::Open
+            && step.leader_fault().is_none()
             && self.detector.has_recent_message(step);
         match &mut self.mode {
             // Either the claim was not granted, or it lost its slot to a leader that would also win
@@ -433,10 +501,7 @@ impl Follower {
                 self.mode = Mode::Forwarding;
                 self.behind = false;
             }
-            Mode::Detached(detached) if is_own => {
-                self.detector.journal_advanced(step.now);
-                detached.own_entry_applied(step.now);
-            }
+            Mode::Detached(detached) if is_own => detached.own_entry_applied(step.now),
             Mode::Detached(detached) => {
                 detached.other_entry_applied(step, entry);
                 self.behind = true;

@@ -41,6 +41,10 @@ impl Outstanding {
         MAX_OUTSTANDING.saturating_sub(self.commands.len())
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.commands.is_empty()
+    }
+
     /// How long the oldest command has waited.
     pub(super) fn longest_wait(&self, step: &Step<'_>) -> Duration {
         self.commands.values().next().map_or(Duration::ZERO, |oldest| step.since(oldest.since))

@@ -114,6 +114,10 @@ impl Geography {
         }
     }
 
+    pub(super) fn put_off_ping(&mut self, now: Duration) {
+        self.next_ping = self.next_ping.map(|_| now + PING_INTERVAL);
+    }
+
     /// The journal answers after a time in which it did not. It may be in another place now.
     pub(super) fn measure_soon(&mut self) {
         if self.newest_distance.is_none() && self.next_ping.is_some() {
@@ -210,6 +214,16 @@ impl Geography {
     /// True if the operator has put this member into a region of that name.
     pub(super) fn is_own_region(&self, region: &str) -> bool {
         !region.is_empty() && region == self.place.region
+    }
+
+    /// True if all members are in one region, and none is clearly nearer to the journal.
+    pub(super) fn is_one_place(&self) -> bool {
+        let own = self.to_journal.distance();
+        self.others.values().all(|Heard { standing, .. }| {
+            let distances = own.zip(standing.journal_distance);
+            standing.place.region == self.place.region
+                && distances.is_none_or(|(own, its)| !is_nearer(own.min(its), own.max(its), MARGIN))
+        })
     }
 
     /// True if the member is clearly further from the journal than the leader is.

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use basics::EngineError;
-use state::{Cluster, Command, Entry, Level, MemberId, Origin};
+use state::{Command, Entry, Level, MemberId, Origin};
 
-use super::catch_up::{CatchUp, EntrySource, FAST_POLL, SLOW_POLL};
+use super::catch_up::{CatchUp, EntrySource, SLOW_POLL, fast_poll};
 use super::contact::JournalContact;
 use super::detachment::DetachedMembers;
 use super::event::{Action, Event, Forwarded, Step};
@@ -21,6 +21,7 @@ use crate::commit::ForwardedId;
 use crate::level::{check_command, next_level};
 use crate::replication::message::{LeaderMessage, Overview};
 use crate::replication::place::Standing;
+use crate::verdicts::PeerFault;
 
 /// A member's data for an epoch that it leads.
 #[derive(Default)]
@@ -138,6 +139,10 @@ impl Leader {
                     geography.disconnected(member);
                 }
                 self.detached.note_sign(step.now);
+                // It may have taken over on a verdict of its host that the other followers lack.
+                if step.config.relies_on_host {
+                    catch_up.read(step);
+                }
             }
             // With a second connection the member has already restarted.
             Event::FollowerLeaving(member) if self.connections_of(member) == 1 => {
@@ -170,9 +175,9 @@ impl Leader {
             return;
         }
         self.successor = if step.config.is_observer {
-            self.find_successor(step.cluster(), None, geography)
+            self.find_successor(step, None, geography)
         } else {
-            placement.successor(step, geography, self.voters(step.cluster(), geography))
+            placement.successor(step, geography, self.voters(step, geography))
         };
         self.is_placing = self.successor.is_some();
     }
@@ -237,7 +242,7 @@ impl Leader {
             return fail_transfer(step, "that member is an observer, which never leads");
         }
 
-        self.successor = self.find_successor(step.cluster(), to, geography);
+        self.successor = self.find_successor(step, to, geography);
         if self.successor.is_none() {
             fail_transfer(step, "no such follower is connected");
         }
@@ -258,7 +263,7 @@ impl Leader {
                 && step.local.state.auth().may_administer(command.identity()).is_ok()
         };
         if commands.iter().any(removes_leader) {
-            self.successor = self.find_successor(step.cluster(), None, geography);
+            self.successor = self.find_successor(step, None, geography);
         }
     }
 
@@ -266,11 +271,11 @@ impl Leader {
     /// those that are about as near as the leader, the lowest id wins.
     fn find_successor(
         &self,
-        cluster: &Cluster,
+        step: &Step<'_>,
         wanted: Option<MemberId>,
         geography: &Geography,
     ) -> Option<MemberId> {
-        let voters = self.voters(cluster, geography);
+        let voters = self.voters(step, geography);
         let distance_if_far =
             |id| if geography.is_far(id) { geography.journal_distance(id) } else { None };
         voters
@@ -279,20 +284,24 @@ impl Leader {
     }
 
     /// The connected followers that may lead.
-    fn voters(&self, cluster: &Cluster, geography: &Geography) -> impl Iterator<Item = MemberId> {
+    fn voters(&self, step: &Step<'_>, geography: &Geography) -> impl Iterator<Item = MemberId> {
         let connected = self.connections.values().copied();
-        connected.filter(|id| cluster.may_lead(*id) && !geography.is_observer(*id))
+        connected.filter(|id| {
+            step.cluster().may_lead(*id)
+                && step.fault_of(*id).is_none()
+                && !geography.is_observer(*id)
+        })
     }
 
     pub(super) fn connections_of(&self, member: MemberId) -> usize {
         self.connections.values().filter(|id| **id == member).count()
     }
 
-    /// The other members that could append, and have no connection.
+    /// The other members that could append, and have no connection that is known to work.
     fn absent(&self, step: &Step<'_>, geography: &Geography) -> impl Iterator<Item = MemberId> {
         step.cluster().members().keys().copied().filter(|id| {
             *id != step.config.member
-                && self.connections_of(*id) == 0
+                && (self.connections_of(*id) == 0 || step.fault_of(*id) == Some(PeerFault::Silent))
                 && !geography.is_observer(*id)
         })
     }
@@ -308,12 +317,23 @@ impl Leader {
         if self.absent(step, geography).next().is_none() {
             self.detached.all_connected();
         }
+        if self.absent(step, geography).any(|id| self.connections_of(id) > 0) {
+            self.detached.note_sign(step.now);
+        }
         let may_be_any = self.absent(step, geography).any(|id| {
             let has_started = step.cluster().members()[&id].version.is_some();
             has_started && !self.shut_down.contains(&id) && !geography.is_far(id)
         });
-        self.detached.tick(step, may_be_any);
-        catch_up.poll(step, if self.detached.are_at_work(step) { FAST_POLL } else { SLOW_POLL });
+        // The followers of a leader with a bad disk claim, and need a gap just as much.
+        let is_unfit = step.local.verdicts.own.is_some() && !self.connections.is_empty();
+        if is_unfit {
+            self.detached.note_sign(step.now);
+        }
+        self.detached.tick(step, may_be_any || is_unfit);
+        catch_up.poll(
+            step,
+            if self.detached.are_at_work(step) { fast_poll(&step.config) } else { SLOW_POLL },
+        );
     }
 
     /// An entry was applied that did not end the epoch. Without `append` it is another member's.

@@ -111,6 +111,10 @@ impl LeaseRequests {
         self.waiting.append(&mut self.sent);
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.sent.is_empty() && self.waiting.is_empty()
+    }
+
     pub(super) fn cancel(&mut self, id: u64) {
         self.sent.remove(&id);
         self.waiting.remove(&id);

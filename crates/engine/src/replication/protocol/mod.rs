@@ -14,7 +14,7 @@
 //!   cannot reach each other, `detachment` has both sides.
 //! * The rest outlives epochs and serves both roles: `catch_up` reads the journal, `contact`
 //!   watches whether it answers, `leases` routes renewals, and `digests` compares the members'
-//!   states.
+//!   states. A member without the journal finds the next leader by `search`.
 //! * `geography` has the distances, which followers exchange with the leader in `reports`. By them
 //!   `placement` moves the lead to the journal, `sources` sends each entry to a region once, and
 //!   `caution` keeps a broken link from causing an election.
@@ -33,6 +33,7 @@ mod leader;
 mod leases;
 mod placement;
 mod reports;
+mod search;
 mod sources;
 
 use std::time::Duration;
@@ -51,6 +52,7 @@ use self::leader::Leader;
 pub(crate) use self::leases::Renewals;
 use self::leases::{LeaseRequests, Route};
 use self::placement::Placement;
+use self::search::Search;
 use super::changes::REMOVED;
 use super::message::LeaderMessage;
 use super::place::{Place, Standing};
@@ -58,6 +60,7 @@ use crate::commit::JournalAnswers;
 use crate::entries::Stored;
 use crate::level::{held_back, next_level};
 use crate::status::{Role, StopReason};
+use crate::verdicts::Verdicts;
 
 /// The interval of [`Event::Tick`].
 pub(super) const TICK: Duration = Duration::from_millis(25);
@@ -96,6 +99,7 @@ pub(super) struct Protocol {
     digests: Digests,
     geography: Geography,
     placement: Placement,
+    search: Option<Search>,
     /// When the overview is published next.
     next_overview: Duration,
     /// The journal has refused an append since the last tick. A claim is not repeated before the
@@ -155,6 +159,7 @@ impl Protocol {
             digests: Digests::new(now, state.slot()),
             geography: Geography::new(config.member, place, state.cluster().leader()),
             placement: Placement::new(),
+            search: None,
             next_overview: now,
             refused: false,
             logged_level: None,
@@ -220,27 +225,50 @@ impl Protocol {
     }
 
     /// True if no time-out can run out within a [`SLOW_TICK`]: the member waits for nothing, and is
-    /// in touch with its leader or with all its followers.
+    /// in touch with its leader or with all its followers, or has a host that is.
     pub(super) fn is_calm(&self, cluster: &Cluster, now: Duration) -> bool {
-        if self.refused || self.catch_up.is_reading() || self.contact.is_waiting() {
+        // On a busy host all members wait for reads, and their ticks would make it busier.
+        let is_waiting = self.catch_up.is_reading() || self.contact.is_waiting();
+        if self.refused || (is_waiting && !self.config.relies_on_host) {
             return false;
         }
         match &self.role {
             RoleState::Leader(leader) => {
                 leader.has_no_plans()
-                    && self.is_followed_by_all(cluster)
+                    && (self.config.relies_on_host || self.is_followed_by_all(cluster))
                     && next_level(cluster, self.config.target_level).is_none()
             }
             RoleState::Follower(follower) => follower.is_calm(&self.config, now + SLOW_TICK),
         }
     }
 
-    /// True if this member is the only one, leads, and waits for nothing. It then needs no
-    /// [`Event::Tick`] until another event has come.
-    pub(super) fn is_idle(&self, cluster: &Cluster) -> bool {
-        let RoleState::Leader(leader) = &self.role else { return false };
-        let awaits_journal = self.catch_up.is_reading() || self.contact.is_waiting();
-        cluster.members().len() == 1 && leader.is_idle() && !awaits_journal
+    /// True if this member waits for nothing, and is either the only one or can leave the watch
+    /// over the others to its host. It then needs no [`Event::Tick`] until another event has come.
+    pub(super) fn is_idle(&self, state: &State, verdicts: &Verdicts) -> bool {
+        let cluster = state.cluster();
+        if self.catch_up.is_reading() || self.contact.is_waiting() {
+            return false;
+        }
+
+        // Members in several places go on measuring, so that the lead follows the journal.
+        let is_watched = self.config.relies_on_host
+            && cluster.level() >= Level::FAILOVER
+            && verdicts.own.is_none()
+            && self.geography.is_one_place();
+        match &self.role {
+            RoleState::Leader(leader) if cluster.members().len() == 1 => leader.is_idle(),
+            RoleState::Leader(leader) => {
+                let has_all = self.connected_members(cluster) + 1 == cluster.members().len();
+                is_watched && has_all && verdicts.are_clear(cluster) && leader.has_no_plans()
+            }
+            RoleState::Follower(follower) => {
+                let fault = cluster.leader().and_then(|leader| verdicts.on(cluster, leader));
+                is_watched
+                    && fault.is_none()
+                    && follower.is_idle()
+                    && !self.catch_up.lacks_entries(state.slot())
+            }
+        }
     }
 
     /// Ticks resume after a rest. The regular work starts its intervals anew, or every request that
@@ -248,6 +276,7 @@ impl Protocol {
     pub(super) fn end_rest(&mut self, now: Duration) {
         self.catch_up.put_off_poll(now);
         self.digests.put_off(now);
+        self.geography.put_off_ping(now);
     }
 
     /// Processes one event. The caller carries out the actions in order.
@@ -266,7 +295,11 @@ impl Protocol {
 
         let changes_followers =
             matches!(event, Event::FollowerIntroduced { .. } | Event::FollowerDisconnected { .. });
+        if let RoleState::Follower(follower) = &mut self.role {
+            follower.follow_host(&step);
+        }
         self.watch_journal(&mut step, &event);
+        self.search_for_leader(&mut step, &event);
         self.handle_in_any_role(&mut step, &event);
         let Self { role, catch_up, leases, geography, .. } = self;
         match (event, role) {
@@ -319,6 +352,23 @@ impl Protocol {
         }
     }
 
+    /// Runs a [`Search`] while this member lacks the journal, and another may have taken over.
+    fn search_for_leader(&mut self, step: &mut Step<'_>, event: &Event<'_>) {
+        let is_led = || match &self.role {
+            RoleState::Follower(follower) => {
+                follower.is_connected() && step.leader_fault().is_none()
+            }
+            // A follower that takes over closes its connection.
+            RoleState::Leader(_) => self.is_followed_by_all(step.cluster()),
+        };
+        if step.lacks_journal() && !is_led() {
+            let search = self.search.get_or_insert(Search::new(step.now));
+            search.handle(step, event, &mut self.catch_up);
+        } else if self.search.take().is_some() {
+            step.push(Action::EndSearch);
+        }
+    }
+
     /// Lets the role react to the state of the journal, and decides what clients are told about the
     /// leader.
     fn judge_leadership(&mut self, step: &mut Step<'_>) {
@@ -334,7 +384,8 @@ impl Protocol {
                 follower.follow_contact(step, &self.contact);
                 // A follower can do without the journal for as long as it can apply what its leader
                 // sends.
-                let is_supplied = follower.is_connected() && !self.catch_up.needs_journal(step);
+                let is_supplied = (follower.is_connected() || follower.is_changing_leader(step))
+                    && !self.catch_up.needs_journal(step);
                 is_cut_off =
                     (self.contact.is_cut_off() && !is_supplied) || self.catch_up.is_split(step);
                 is_missing = follower.has_lost_leader(step, &self.geography);
@@ -460,6 +511,7 @@ impl Protocol {
         step.push(Action::BeginEpoch);
         self.geography.begin_epoch(step);
         self.placement.begin_epoch();
+        self.search = None;
         self.catch_up.set_supply_delay(None);
         self.next_overview = step.now;
 

@@ -75,7 +75,10 @@ impl Sources {
     fn wish(&self, step: &Step<'_>, geography: &Geography) -> Wants {
         if self.relay_in_use().is_some() {
             Wants::NoEntries
-        } else if geography.is_far(step.config.member) || geography.relay().is_some() {
+        } else if geography.is_far(step.config.member)
+            || geography.relay().is_some()
+            || step.lacks_journal()
+        {
             Wants::EntriesAfter(step.applied())
         } else {
             Wants::NewEntries

@@ -46,6 +46,9 @@ pub(crate) struct Network {
     engines: Mutex<BTreeMap<MemberId, Engine>>,
     cut: Mutex<BTreeSet<(MemberId, MemberId)>>,
     changed: watch::Sender<u64>,
+    /// Replaces the usual heartbeat of new connections.
+    pub(crate) heartbeat: Mutex<Option<Duration>>,
+    pub(crate) extra_connect_time: Mutex<Duration>,
 }
 
 impl Network {
@@ -88,7 +91,9 @@ impl Peers for PeerClient {
         let me = self.me;
         let network = Arc::clone(&self.network);
         async move {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            let heartbeat = network.heartbeat.lock().unwrap_or(HEARTBEAT);
+            let connect_time = Duration::from_millis(1) + *network.extra_connect_time.lock();
+            tokio::time::sleep(connect_time).await;
             let engine = network.engine(member).ok_or("the member is not running")?;
             if network.is_cut(me, member) {
                 return Err("cut".into());
@@ -111,7 +116,7 @@ impl Peers for PeerClient {
                 };
                 let cluster = engine.cluster();
                 tokio::select! {
-                    _ = cluster.serve_follower(hello, HEARTBEAT, from_follower, to_follower) => {}
+                    _ = cluster.serve_follower(hello, heartbeat, from_follower, to_follower) => {}
                     () = until_cut => {}
                 }
             });

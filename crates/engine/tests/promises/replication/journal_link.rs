@@ -25,12 +25,14 @@ pub(super) struct Delays {
 pub(super) struct JournalLink {
     journal: MemoryJournal,
     cut: AtomicBool,
+    /// The link is cut when the next append has landed, and before its answer.
+    pub(super) cuts_after_append: AtomicBool,
     pub(super) delays: Mutex<Delays>,
     pub(super) requests: AtomicUsize,
 }
 
 impl JournalLink {
-    fn new(journal: &MemoryJournal) -> Arc<Self> {
+    pub(super) fn new(journal: &MemoryJournal) -> Arc<Self> {
         Arc::new(Self { journal: journal.clone(), ..Self::default() })
     }
 
@@ -73,7 +75,12 @@ impl Journal for JournalLink {
         let appended = async move {
             let delays = *self.delays.lock();
             pass(delays.every_append + delays.per_appended_byte * body.len() as u32).await;
-            Ok(self.journal.append(slot, nonce, body).await)
+            let outcome = self.journal.append(slot, nonce, body).await;
+            if self.cuts_after_append.swap(false, Ordering::Relaxed) {
+                self.set_cut(true);
+                return Err(JournalError::Unavailable("cut off".to_owned()));
+            }
+            Ok(outcome)
         };
         self.call(appended).map(|appended| appended.unwrap_or_else(Append::Unknown)).boxed()
     }

@@ -101,6 +101,10 @@ async fn leader_renews_a_lease_granted_by_a_detached_member() {
         grant(&first, id, 10).await;
         assert_eq!(third.engine.leases().keep_alive(LeaseId(id)).await, Ok(10), "lease {id}");
     }
+    for id in 20..30 {
+        grant(&third, id, 10).await;
+        assert!(first.engine.leases().list().await.contains(&LeaseId(id)), "lease {id}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,4 +124,21 @@ async fn renewal_by_a_stale_leader_counts() {
     tokio::time::sleep(Duration::from_millis(9_900)).await;
     let found = third.engine.leases().time_to_live(LeaseId(7), false).await.unwrap();
     assert!(found.is_some(), "the renewal must give the full TTL");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_detached_member_tells_the_time_of_a_lease_that_is_renewed_at_the_leader() {
+    let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    let [first, _second, third] = cluster.three().await;
+    cluster.network.cut(MemberId(1), MemberId(3), true);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+
+    grant(&third, 7, 60).await;
+    for _ in 0..2 {
+        tokio::time::sleep(Duration::from_millis(20_500)).await;
+        let lease = first.engine.leases().time_to_live(LeaseId(7), false).await.unwrap();
+        assert_eq!(lease.unwrap().ttl, 39);
+        assert_eq!(first.engine.cluster().role(), Role::Detached);
+        assert_eq!(third.engine.leases().keep_alive(LeaseId(7)).await, Ok(60));
+    }
 }

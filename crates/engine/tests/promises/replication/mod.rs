@@ -31,3 +31,4 @@ mod slow_journal;
 mod takeover;
 mod timelines;
 mod upgrades;
+mod verdicts;

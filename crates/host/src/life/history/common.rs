@@ -8,14 +8,14 @@ use state::Timestamp;
 use tokio::time::{sleep, timeout};
 
 use super::claim::{Claim, superseded};
+use crate::accounts::tenant::keys_of;
 use crate::life::context::Life;
 use crate::life::error::LifeError;
 use crate::life::jobs::Step;
 use crate::life::records::check_not_deleted;
 use crate::life::store::erase::erase;
 use crate::life::store::stopped::{HistoryError, StoppedStore};
-use crate::residents::Visit;
-use crate::tenant::keys_of;
+use crate::tables::residents::Visit;
 
 /// How long a job waits for an account to be loaded.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10 * 60);

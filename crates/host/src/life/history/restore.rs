@@ -23,7 +23,7 @@ use crate::life::jobs::Step;
 pub use crate::life::store::restore::{Origin, UseOfJournal};
 use crate::life::store::restore::{Recovered, RestoreOptions};
 use crate::life::store::stopped::HistoryError;
-use crate::residents::ResidentState;
+use crate::tables::residents::ResidentState;
 
 /// How long a restore waits for all hosts to stop the account.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);

@@ -12,7 +12,7 @@ use super::store::{leads, move_store};
 use crate::life::context::Life;
 use crate::life::error::LifeError;
 use crate::life::records::now;
-use crate::residents::Unavailable;
+use crate::tables::residents::Unavailable;
 
 /// How long an attempt waits for the account to be loaded. It goes on loading for the next one.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(60);

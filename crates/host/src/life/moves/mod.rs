@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout};
 pub use self::service::{begin, prepare};
 use crate::life::context::Life;
 use crate::life::error::LifeError;
-use crate::residents::ResidentState;
+use crate::tables::residents::ResidentState;
 
 /// The pause between two looks while a move is wanted, because the lead changes without a word in
 /// the catalogue.

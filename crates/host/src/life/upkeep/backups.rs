@@ -8,10 +8,10 @@ use backup::{Catalog, Store};
 use server::hosted::StoreName;
 use state::Timestamp;
 
+use crate::accounts::tenant::keys_of;
 use crate::life::agenda::Interruption;
 use crate::life::context::Life;
 use crate::life::store::stopped::StoppedStore;
-use crate::tenant::keys_of;
 
 /// One listing of an account's archive.
 pub(super) struct Backups {

@@ -19,7 +19,7 @@ use crate::life::agenda::{Interruption, Task};
 use crate::life::context::{Hosts, Life};
 use crate::life::jobs::Progress;
 use crate::life::store;
-use crate::residents::ResidentState;
+use crate::tables::residents::ResidentState;
 
 /// The shortest and the longest pause between two passes. Each that the timer begins lists the
 /// catalogue's archive, which a bucket charges for.

@@ -12,7 +12,7 @@ use super::backups::Backups;
 use crate::catalogue::CatalogueError;
 use crate::life::agenda::{Ending, Task, Turn};
 use crate::life::context::Life;
-use crate::residents::Unavailable;
+use crate::tables::residents::Unavailable;
 
 /// The shortest and the longest pause between two looks at a member's progress.
 const SHORTEST_POLL: Duration = Duration::from_millis(200);

@@ -155,13 +155,17 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
         lines.extend(store.alarms.iter().map(|alarm| ("alarm", alarm.clone())));
         lines.push(("backup", backup(store)));
         lines.push(("throttling", throttling(account)));
-        let uses = account.members.values().filter_map(|member| member.memory);
+        let uses = account
+            .members
+            .values()
+            .chain(account.followers.values())
+            .filter_map(|member| member.memory);
         lines
             .extend(uses.max_by_key(|it| it.client_bytes).map(|it| ("memory in use", memory(&it))));
     }
 
     lines.extend(account.regions.iter().map(|region| ("region", describe_region(region))));
-    for (host, member) in &account.members {
+    for (host, member) in account.members.iter().chain(&account.followers) {
         lines.push(("host", format!("{host}: {}", describe_member(member))));
     }
     let is_meant_to_run = !matches!(account.state, AccountState::Deleted | AccountState::Erasing);
@@ -194,10 +198,11 @@ fn describe_member(member: &ResidentReport) -> String {
         (ResidentState::Failed, _) => {
             return format!("failed: {}", member.failure.as_deref().unwrap_or("see its log"));
         }
-        (ResidentState::Loading, _) if member.obstacle.is_some() => "waiting",
+        _ if member.obstacle.is_some() => "waiting",
         (ResidentState::Loading, _) => "loading",
         (ResidentState::Leaving, _) => "leaving",
         (ResidentState::Serving, Some(store)) if store.is_leader => "leader",
+        (ResidentState::Serving, _) if member.is_spare => "warm follower",
         (ResidentState::Serving, _) => "follower",
     };
     format!("{stage}, {}", counted(member.connections, "connection"))
@@ -229,7 +234,9 @@ fn backup(store: &StoreReport) -> String {
 }
 
 fn throttling(account: &AccountView) -> String {
-    let all = || account.members.values().map(|member| member.throttling);
+    let all = || {
+        account.members.values().chain(account.followers.values()).map(|member| member.throttling)
+    };
     let delayed: u64 = all().map(|it| it.delayed).sum();
     let waiting: u64 = all().map(|it| it.waiting).sum();
     let refused: u64 = all().map(|it| it.refused).sum();
@@ -252,6 +259,10 @@ fn identity(account: &AccountView, flags: &str) -> Vec<(&'static str, String)> {
         ("created", account.created.clone()),
         ("encryption", encryption.into()),
     ];
+    let preferred = &account.preferred_endpoints;
+    if preferred.len() > 1 && *preferred != account.endpoints {
+        lines.insert(1, ("preferred", preferred.join(",")));
+    }
     match (&account.backend, &account.moving_to) {
         (Some(from), Some(to)) => lines.push(("journal", format!("in {from}, moving to {to}"))),
         (Some(backend), None) => lines.push(("journal", format!("in {backend}"))),

@@ -4,19 +4,18 @@
 mod ownership;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use config::Config;
 use config::backends::{Backends as Declared, DEFAULT_BACKEND, JournalAddress};
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use journal::file::Footprint;
 use observe::store::StoreMetrics;
 use parking_lot::Mutex;
 use postgres_journal::Pool;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::tenant::{self, StoreName};
 use crate::start::journal::{Context, Opened};
@@ -26,7 +25,6 @@ use crate::start::{self, Clients, Connections, StartError};
 /// The target of a move of the whole service, while that is under way.
 pub const NEXT_BACKEND: &str = "(next)";
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the catalogue says of the backends.
@@ -90,6 +88,8 @@ pub struct Backends {
     /// By the name of a backend, the home and the id of the database with which it was last
     /// checked.
     confirmed: Mutex<BTreeMap<String, (String, String)>>,
+    /// The journals by which the named backends are checked.
+    own_journals: Mutex<BTreeMap<String, Opened>>,
     /// The backends that fail their check, each with the reason.
     outages: watch::Sender<BTreeMap<String, String>>,
 }
@@ -128,6 +128,7 @@ impl Backends {
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),
             locator: OnceLock::new(),
             confirmed: Mutex::default(),
+            own_journals: Mutex::default(),
             outages: watch::Sender::default(),
         };
         backends.connections.to(address.place(), template).await?;
@@ -263,50 +264,43 @@ impl Backends {
         open_without_member(&config, Clients { connections, ..Clients::default() }).await
     }
 
-    /// Keeps [`Backends::outages`] true. With one backend there is nothing to tell apart, and the
-    /// reads of the catalogue stand for it.
-    pub async fn keep_checking(&self) -> Infallible {
-        if !self.declared.named.is_empty() {
-            let names = self.addresses().into_keys();
-            join_all(names.map(|name| self.keep_checking_one(name))).await;
-        }
-        std::future::pending().await
+    /// Asks a named backend whether it answers, and keeps [`Backends::outages`] true.
+    ///
+    /// # Errors
+    /// Why it cannot be used.
+    pub async fn check(&self, name: &str) -> Result<(), StartError> {
+        let check = async {
+            let address = self.reach(name).await?;
+            // A journal that has failed is not kept, because it may never answer again.
+            let kept = self.own_journals.lock().remove(name);
+            let opened = match kept {
+                Some(opened) => opened,
+                None => self.open_own_journal(&address).await?,
+            };
+            opened.journal.ping().await?;
+            if let Some(objects) = &opened.objects {
+                self.vouch(name, &**objects).await;
+            }
+            self.own_journals.lock().insert(name.to_owned(), opened);
+            Ok(())
+        };
+        let late = || format!("no answer within {CHECK_TIMEOUT:?}; the host's log may say why");
+        let checked = timeout(CHECK_TIMEOUT, check).await;
+        let checked = checked.unwrap_or_else(|_| Err(StartError::part(late())));
+
+        let outage = checked.as_ref().err().map(|error| Outage {
+            is_refusal: matches!(error, StartError::Flags(_)),
+            error: error.to_string(),
+        });
+        self.note(name, outage);
+        checked
     }
 
-    async fn keep_checking_one(&self, name: String) {
-        let mut own: Option<(JournalAddress, Opened)> = None;
-        loop {
-            let check = async {
-                let address = self.reach(&name).await?;
-                if !address.place().is_shared() {
-                    return Ok(());
-                }
-                // A journal that has failed is not kept, because it may never answer again.
-                let opened = match own.take().filter(|(known, _)| *known == address) {
-                    Some((_, opened)) => opened,
-                    None => self.open_own_journal(&address).await?,
-                };
-                opened.journal.ping().await?;
-                if let Some(objects) = &opened.objects {
-                    self.vouch(&name, &**objects).await;
-                }
-                own = Some((address, opened));
-                Ok::<_, StartError>(())
-            };
-            let outage = match timeout(CHECK_TIMEOUT, check).await {
-                Ok(checked) => checked.err().map(|error| Outage {
-                    is_refusal: matches!(error, StartError::Flags(_)),
-                    error: error.to_string(),
-                }),
-                Err(_) => Some(Outage {
-                    is_refusal: false,
-                    error: format!(
-                        "no answer within {CHECK_TIMEOUT:?}; the host's log may say why"
-                    ),
-                }),
-            };
-            self.note(&name, outage);
-            sleep(CHECK_INTERVAL).await;
+    /// Notes how a read of the catalogue has ended, which stands for a check of its backend. With
+    /// no other backend there is nothing to tell apart.
+    pub fn note_default(&self, error: Option<String>) {
+        if !self.declared.named.is_empty() {
+            self.note(DEFAULT_BACKEND, error.map(|error| Outage { error, is_refusal: false }));
         }
     }
 

@@ -225,8 +225,9 @@ impl MovingMember {
         let config = Config { initial_members, ..config.clone() };
         let store =
             ConfirmedStore::moved(member_id, Arc::<Switch>::clone(switch), self.known.clone());
-        let peers = cluster::client(&config, self.known.clone(), &self.metrics.peers, dialer);
         let tenancy = self.storage.tenancy;
+        let peers =
+            cluster::client(&config, self.known.clone(), &self.metrics.peers, dialer, tenancy);
         let process = cluster::process(&config, tenancy);
         let options = cluster::options(&config, &store, peers, process, tenancy);
         self.engine.found_cluster(options).await.map_err(StartError::part)

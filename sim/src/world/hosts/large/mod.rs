@@ -174,13 +174,14 @@ impl Run<'_> {
             *by_backend.entry(backend).or_default() += requests;
         }
 
+        let catalogue = requests.get(self.fleet.stores.accounts().len()).copied();
         let mut rate = |figure: &str, count: Option<u64>| {
             let rate = count.unwrap_or(0) as f64 / seconds(WINDOW);
             self.note(&format!("{state}: {figure} a second"), rate);
         };
         rate("messages of a host", Some(messages.iter().sum::<u64>() / messages.len() as u64));
         rate("messages of the busiest host", messages.iter().max().copied());
-        rate("requests for the catalogue's journal", requests.last().copied());
+        rate("requests for the catalogue's journal", catalogue);
         rate("requests for accounts in the busiest database", by_backend.into_values().max());
 
         let links = self.fleet.connections() as f64 / messages.len() as f64;

@@ -221,6 +221,7 @@ impl Cluster {
         let leadership_before = protocol.leadership();
         let local = Local {
             state,
+            verdicts: &Default::default(),
             last_nonce: *last_nonce,
             has_backlog: !backlog.is_empty(),
             appending: *appending,

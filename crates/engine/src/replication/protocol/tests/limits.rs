@@ -20,6 +20,7 @@ fn starting_follower() -> impl FnMut(u64, Event<'_>) -> Vec<Action> {
     let mut protocol = Protocol::new(config(member), String::new(), &state, Duration::ZERO);
     move |seconds, event: Event<'_>| {
         let local = Local {
+            verdicts: &Default::default(),
             state: &state,
             last_nonce: None,
             has_backlog: false,

@@ -36,6 +36,7 @@ pub(super) fn config(member: MemberId) -> Config {
         target_level: Level::FIRST,
         is_observer: false,
         may_overlap_tries: true,
+        relies_on_host: false,
         election_timeout: Duration::from_secs(1),
         request_timeout: Duration::from_secs(7),
         digest_interval: Duration::MAX,
