@@ -70,7 +70,7 @@ var areas = []runner.Area{
 	{"greedy", "10 min", "1 min", "tenants grow in every way that the API has; their host stays under its cap, and a neighbour sees no error (as root)", nil, nil, greedy.Main},
 	{"sick-hosts", "11 min", "6 min", "the clients of a host without its database, its disk or another host are served again within two to four times a plain cluster's time (as root)",
 		with(etcd, database), nil, sick.Main},
-	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.7 % succeed within 5 s (as root)",
+	{"storm", "25 min", "2 min", "200 accounts on three capped hosts, with API servers, greedy tenants and one fault after another: 99.99 % succeed within 5 s (as root)",
 		with(database, apiServer), nil, storm.Main},
 	{"balancer", "1 min", "1 min", "the shipped HAProxy file frees the client of a frozen host, and closes no connection when all hosts stall or lose the database (as root)",
 		with(database, "service/balancer/install.sh"), nil, balancer.Main},

@@ -67,9 +67,9 @@ func Main(ctx context.Context) (err error) {
 	flag.DurationVar(&r.limit, "limit", time.Minute, "within which the clients of the service must be served again")
 	flag.DurationVar(&r.plainLimit, "plain-limit", time.Minute, "after which the plain cluster counts as not recovering")
 	flag.DurationVar(&r.calm, "calm", 10*time.Second, "for how long nothing may fail before clients count as served again")
-	flag.IntVar(&r.goal.mostFailures, "most-failures", -1, "how many calls may fail and watches end in a failover part; any if negative")
-	flag.Float64Var(&r.goal.mostRatio, "most-pause", -1, "how many times etcd's pause a failover part may take; any if negative")
-	common := options.Parse(map[string]string{"accounts": "3", "limit": "45s", "plain-limit": "15s", "calm": "4s"})
+	flag.IntVar(&r.goal.mostFailures, "most-failures", 0, "how many calls may fail and watches end in a failover part; any if negative")
+	flag.Float64Var(&r.goal.mostRatio, "most-pause", 0.5, "how many times etcd's pause a failover part may take; any if negative")
+	common := options.Parse(map[string]string{"accounts": "3", "limit": "45s", "plain-limit": "15s", "calm": "4s", "most-pause": "-1"})
 	defer must.Return(&err)
 	if *accounts < 1 {
 		return errors.New("-accounts must be at least 1")

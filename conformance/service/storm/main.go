@@ -5,8 +5,8 @@
 // tenants' requests that succeed within 5 s, at the first call and with retries. The run fails if the second share misses the goal,
 // if an acknowledged write is lost, or if the kernel ends a host.
 //
-// The first share is also given for the calls that did not enter at the struck host. A run that fails keeps the hosts' logs, and beside
-// them failed-requests.jsonl, with every request whose first call has failed. KEEP_FILES=1 keeps those of any run.
+// The first share has the same goal for the calls that did not enter at the struck host. A run that fails keeps the hosts' logs, and
+// beside them failed-requests.jsonl, with every request whose first call has failed. KEEP_FILES=1 keeps those of any run.
 package storm
 
 import (
@@ -59,7 +59,7 @@ func parse() (s settings, err error) {
 	flag.IntVar(&s.greedyFloor, "greedy-floor", 100, "their throughput.floor; the others have the default")
 	flag.DurationVar(&s.faultLength, "fault-length", 25*time.Second, "how long a fault lasts")
 	flag.DurationVar(&s.faultPause, "fault-pause", 20*time.Second, "the least time between two faults")
-	flag.Float64Var(&s.goal, "goal", 99.7, "the percentage of requests that must succeed with retries")
+	flag.Float64Var(&s.goal, "goal", 99.99, "the percentage that must succeed with retries, and at the first call away from the struck host")
 	faults := flag.String("faults", "", "draw only these, with commas between them: "+options.Names(all))
 	s.Common = options.Parse(map[string]string{"duration": "1m", "accounts": "20", "api-servers": "1", "rate": "50", "greedy": "1",
 		"fault-length": "12s", "fault-pause": "8s", "goal": "90"})

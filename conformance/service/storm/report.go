@@ -38,6 +38,10 @@ func (r *run) report() error {
 	if share := all.share(all.failedFinally); share < r.goal {
 		failures = append(failures, fmt.Errorf("%.4f %% of the requests have succeeded with retries, and the goal is %v %%", share, r.goal))
 	}
+	elsewhere := r.clients.tally.elsewhere
+	if share := elsewhere.share(elsewhere.failedFirst); share < r.goal {
+		failures = append(failures, fmt.Errorf("%.4f %% of the first calls away from the struck host have succeeded, and the goal is %v %%", share, r.goal))
+	}
 
 	path := filepath.Join(r.service.Dir, failuresFile)
 	failures = append(failures, writeFailures(path, slices.Concat(r.clients.tally.failed, r.kubernetes.tally.failed)))
