@@ -11,6 +11,7 @@
 //! * A leader that was replaced may still grant renewals, of which its successor never hears. So a
 //!   renewal is acknowledged only after the journal has shown that the epoch had not ended.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -235,15 +236,21 @@ impl Leases<'_> {
 
     /// All leases, ordered by the leader's deadlines if it can be reached.
     pub async fn list(self) -> Vec<LeaseId> {
-        if let Some(driver) = self.driver.get() {
-            match driver.lease_request(LeaseRequest::Leases).await {
-                Ok(LeaseResponse::Leases(leases)) => return leases,
-                // A detached member learns of grants only from the journal.
-                Ok(_) => drop(driver.catch_up().await),
-                Err(_) => {}
-            }
+        let Some(driver) = self.driver.get() else { return self.by_expiry() };
+
+        // In a partition only the journal has the grants of all members. As in etcd, an outage does
+        // not make the list fail.
+        let caught_up =
+            tokio::time::timeout(self.shared.options.request_timeout / 4, driver.catch_up());
+        let (response, caught_up) =
+            tokio::join!(driver.lease_request(LeaseRequest::Leases), caught_up);
+        let Ok(LeaseResponse::Leases(mut leases)) = response else { return self.by_expiry() };
+        if matches!(caught_up, Ok(Ok(()))) {
+            let mut unlisted = BTreeSet::from_iter(self.by_expiry());
+            leases.retain(|id| unlisted.remove(id));
+            leases.extend(unlisted);
         }
-        self.by_expiry()
+        leases
     }
 
     /// All leases, ordered by this member's own deadlines.

@@ -101,9 +101,10 @@ async fn leader_renews_a_lease_granted_by_a_detached_member() {
         grant(&first, id, 10).await;
         assert_eq!(third.engine.leases().keep_alive(LeaseId(id)).await, Ok(10), "lease {id}");
     }
-    for id in 20..30 {
-        grant(&third, id, 10).await;
-        assert!(first.engine.leases().list().await.contains(&LeaseId(id)), "lease {id}");
+    let pairs = [(&third, &first), (&first, &third), (&first, &second)];
+    for (id, (granter, lister)) in (20..50).zip(pairs.into_iter().cycle()) {
+        grant(granter, id, 10).await;
+        assert!(lister.engine.leases().list().await.contains(&LeaseId(id)), "lease {id}");
     }
 }
 
