@@ -55,7 +55,11 @@ pub fn followers<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<H
 
     // Each host would allow the whole of a ceiling.
     let has_room = placed.len() < WARM_MEMBERS && account.document.throughput.ceiling.is_none();
-    let Some(first) = placed.first().filter(|_| has_room) else { return Vec::new() };
+    if !has_room {
+        return Vec::new();
+    }
+
+    let Some(first) = placed.first() else { return Vec::new() };
     let detours = Detours::new(contents);
     others.retain(|host| {
         let is_placed = placed.iter().any(|it| it.name == host.name);

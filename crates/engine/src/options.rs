@@ -91,6 +91,7 @@ pub struct Options {
     /// While this is true, a member that has nothing to do stops its timers and does not read its
     /// journal. It then notices neither an outage nor a successor by itself, so the
     /// sender must say false whenever either is possible. With `None` the member never rests.
+    /// A follower rests even while this is false, because its leader watches for it.
     pub may_rest: Option<watch::Receiver<bool>>,
     /// Present on a host. Without them, only a member that is alone rests.
     pub verdicts: Option<watch::Receiver<Verdicts>>,

@@ -24,18 +24,18 @@ pub struct Verdicts {
 pub enum OwnFault {
     /// The store's backend does not answer it.
     Backend,
-    /// Its disk is full or does not answer.
+    /// The host's disk is full or does not answer.
     Disk,
 }
 
 /// What is wrong with another host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerFault {
-    /// It does not answer, and may or may not run.
+    /// That host does not answer, and may or may not run.
     Silent,
-    /// It says that it lacks the backend or its disk, and this host may be no better off.
+    /// That host lacks the backend or its disk, and this host may be no better off.
     Troubled,
-    /// It says that it lacks the backend or its disk, and this host does not share the trouble.
+    /// That host lacks the backend or its disk, and this host does not share the trouble.
     Unfit,
 }
 

@@ -1,10 +1,9 @@
 //! Lets the commit loop of an idle member stop its ticks, so that a process can hold many stores.
 //!
 //! A member may rest if its owner allows it, and it is either alone, or connected to members whose
-//! hosts its own host watches. After each
-//! tick the loop asks all parts for their next [`Duty`]. If none is busy, it waits in
-//! [`Rest::wait`], with one timer for the earliest duty, or with none. Whatever ends that wait is
-//! followed by a tick before the next rest, so no part misses a change.
+//! hosts its own host watches. After each tick the loop asks all parts for their next [`Duty`]. If
+//! none is busy, it waits in [`Rest::wait`], with one timer for the earliest duty, or with none.
+//! Whatever ends that wait is followed by a tick before the next rest, so no part misses a change.
 //!
 //! Safety does not depend on any of this. Writes take slots and linearizable reads ask the journal,
 //! so a member that was replaced during its rest finds out with its next request. Only its watches

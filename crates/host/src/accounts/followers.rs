@@ -82,8 +82,8 @@ impl<'a> Follower<'a> {
         self.seat.take().is_some()
     }
 
-    /// Waits until a follower may be loaded; `None` if it may not. The first host has loaded the
-    /// account by then, so one that ends whoever loads it gets no further here.
+    /// Waits until a follower may be loaded; `None` if it may not. Unlike the admission of a placed
+    /// member, this notes no trial, and relies on the first host having survived its own load.
     pub(super) async fn admit(&mut self, orders: &Orders) -> Option<Admitted<'a>> {
         let Self { context, entry, .. } = *self;
         let seat = Seat::ask(context, entry.id, &orders.hosts[0]).await.ok()??;

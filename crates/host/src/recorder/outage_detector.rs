@@ -90,7 +90,10 @@ fn is_closed(contents: &Contents, account: &Account) -> bool {
 fn note_crashes(context: &Context, before: &Contents, contents: &Contents) {
     for host in contents.hosts.values().filter(|host| placement::has_crashed(contents, host)) {
         let ran = before.hosts.get(&host.name).is_some_and(|it| it.is_running());
-        let Some(since) = context.health.last_answer(host).filter(|_| ran) else { continue };
+        if !ran {
+            continue;
+        }
+        let Some(since) = context.health.last_answer(host) else { continue };
 
         for account in contents.accounts().filter(|account| account.phase == Phase::Active) {
             let is_only_on = |contents: &Contents, name: &str| {

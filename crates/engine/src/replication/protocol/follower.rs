@@ -372,7 +372,9 @@ impl Follower {
         if self.is_delaying {
             // A request would get a leader at once, so no client is told that there is none.
             self.detector.journal_advanced(step.now);
-        } else if let Some(failure) = failure.filter(|_| self.mode != Mode::Candidate) {
+        } else if let Some(failure) = failure
+            && self.mode != Mode::Candidate
+        {
             self.leader_failed(step, failure, parts);
         }
     }
