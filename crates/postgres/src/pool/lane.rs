@@ -5,13 +5,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use basics::Backoff;
 use journal::remote::{AdaptiveTimeout, Role, TimeoutRange};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::queue::{Queue, Request};
+use super::retries::Retries;
 use super::statements as pooled;
 use super::stats::Counters;
 use crate::backend::{FIRST_TIMEOUT, TIMEOUT_ADVICE};
@@ -21,9 +20,6 @@ use crate::failure::{Failure, FailureKind};
 use crate::query::SqlResult;
 use crate::statements as sql;
 
-/// The pauses after failures to connect.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
-
 /// The state of one lane. It connects when its queue first has a request.
 pub(super) struct Lane<R> {
     pub(super) database: Arc<Database>,
@@ -31,11 +27,13 @@ pub(super) struct Lane<R> {
     /// How long the server may stay silent in a round.
     pub(super) timeout: AdaptiveTimeout,
     queue: Arc<Queue<R>>,
+    retries: Arc<Retries>,
     role: Role,
     connection: Option<Arc<Connection>>,
     /// When the lane began to open `connection`.
     opened: Instant,
-    backoff: Backoff,
+    /// The last attempt to connect has failed, and no server has been promoted since.
+    is_retrying: bool,
     /// The failure that was logged last.
     logged: String,
 }
@@ -51,6 +49,7 @@ impl<R: Request> Lane<R> {
     pub(super) fn new(
         database: &Arc<Database>,
         counters: &Arc<Counters>,
+        retries: &Arc<Retries>,
         queue: &Arc<Queue<R>>,
         role: Role,
     ) -> Self {
@@ -60,10 +59,11 @@ impl<R: Request> Lane<R> {
             counters: Arc::clone(counters),
             timeout: AdaptiveTimeout::new(range),
             queue: Arc::clone(queue),
+            retries: Arc::clone(retries),
             role,
             connection: None,
             opened: Instant::now(),
-            backoff: BACKOFF,
+            is_retrying: false,
             logged: String::new(),
         }
     }
@@ -119,7 +119,7 @@ impl<R: Request> Lane<R> {
         }
     }
 
-    /// Makes one attempt to connect, and pauses after a failure. A failover ends both.
+    /// Makes one attempt to connect, in its turn if the last has failed. A failover ends both.
     async fn connect(&mut self) {
         let database = Arc::clone(&self.database);
         let failover = database.lookout.failover();
@@ -128,17 +128,23 @@ impl<R: Request> Lane<R> {
             () = self.attempt() => return,
             () = failover => {}
         }
-        self.backoff.reset();
+        self.retries.start_over();
+        self.is_retrying = false;
     }
 
     async fn attempt(&mut self) {
+        let retries = Arc::clone(&self.retries);
+        let _turn = if self.is_retrying { retries.turn().await } else { None };
+
         self.opened = Instant::now();
-        match self.open().await {
+        let opened = self.open().await;
+        self.is_retrying = opened.is_err();
+        match opened {
             Ok(connection) => {
+                retries.start_over();
                 let connection = Arc::new(connection);
                 self.queue.add_connection(&connection);
                 self.connection = Some(connection);
-                self.backoff.reset();
                 self.logged.clear();
             }
             Err(failure) => {
@@ -152,7 +158,6 @@ impl<R: Request> Lane<R> {
                 if self.queue.open_connections().is_empty() {
                     self.queue.reject_all(&failure);
                 }
-                sleep(self.backoff.next_pause()).await;
             }
         }
     }

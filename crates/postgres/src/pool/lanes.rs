@@ -12,6 +12,7 @@ use super::jobs::{self, Job};
 use super::lane::Lane;
 use super::queue::Queue;
 use super::reads::{self, Read};
+use super::retries::Retries;
 use super::stats::Counters;
 use crate::backend::monitor_settings;
 use crate::connection::Connection;
@@ -76,6 +77,7 @@ impl Lanes {
     pub(super) fn start(database: &Arc<Database>) -> Self {
         let counters = Arc::new(Counters::default());
         let queues = Arc::new(Queues::default());
+        let retries = Arc::new(Retries::new());
         let mut lanes = Self {
             database: Arc::clone(database),
             counters: Arc::clone(&counters),
@@ -92,7 +94,7 @@ impl Lanes {
             (&queues.large_appends, MAX_GROUP),
             (&queues.lone_appends, 1),
         ] {
-            let lane = Lane::new(database, &counters, queue, Role::Append);
+            let lane = Lane::new(database, &counters, &retries, queue, Role::Append);
             lanes.spawn(appends::serve(lane, max_entries));
         }
         let witnesses = Arc::new(Witnesses::default());
@@ -101,16 +103,12 @@ impl Lanes {
             (&queues.ranges, MAX_RANGES, None),
             (&queues.ranges, MAX_RANGES, None),
         ] {
-            let lane = Lane::new(database, &counters, queue, Role::Read);
+            let lane = Lane::new(database, &counters, &retries, queue, Role::Read);
             lanes.spawn(reads::serve(lane, max_batches, witnesses));
         }
         for _ in 0..4 {
-            lanes.spawn(jobs::serve(Lane::new(
-                database,
-                &counters,
-                &queues.jobs,
-                Role::Background,
-            )));
+            let lane = Lane::new(database, &counters, &retries, &queues.jobs, Role::Background);
+            lanes.spawn(jobs::serve(lane));
         }
 
         let database = Arc::clone(database);

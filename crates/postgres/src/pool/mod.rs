@@ -28,6 +28,7 @@ mod lane;
 mod lanes;
 mod queue;
 mod reads;
+mod retries;
 mod statements;
 mod stats;
 

@@ -258,6 +258,32 @@ fn hung_connections_are_replaced() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+fn lanes_that_are_turned_away_try_again_one_at_a_time() {
+    let (pool, proxy) = behind_proxy();
+    let journals = runtime().block_on(journals(&pool, &names(4)));
+    let use_all_lanes = || {
+        runtime().block_on(join_all(journals.iter().map(|journal| async move {
+            drop(futures::join!(journal.tail(), journal.read(Slot(1), 1), journal.ping()));
+        })));
+    };
+
+    proxy.set(Mode::ResponsesLost);
+    let before = proxy.accepted();
+    let began = Instant::now();
+    while proxy.accepted() - before < 40 {
+        use_all_lanes();
+    }
+
+    // Each lane's first attempt comes at once, and so do the first few of the lanes together and
+    // of the heartbeat. After those, each of the two makes one in a second.
+    assert!(began.elapsed() > Duration::from_secs(6), "{:?}", began.elapsed());
+
+    proxy.set(Mode::Open);
+    assert!(runtime().block_on(wins(&journals[0], 1, 1)));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
 fn an_erased_log_stays_away_until_it_is_opened_again() {
     let address = address();
     let pool = open(&address);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -36,6 +37,7 @@ pub(crate) enum Mode {
 pub(crate) struct Proxy {
     pub(crate) port: u16,
     mode: Arc<watch::Sender<Mode>>,
+    accepted: Arc<AtomicU64>,
 }
 
 impl Proxy {
@@ -45,8 +47,11 @@ impl Proxy {
         let port = listener.local_addr().expect("bound").port();
         let mode = Arc::new(watch::channel(Mode::Open).0);
         let for_all = Arc::clone(&mode);
+        let accepted = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&accepted);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
+                counter.fetch_add(1, Ordering::Relaxed);
                 let Ok(server) = TcpStream::connect(to).await else { continue };
                 drop((client.set_nodelay(true), server.set_nodelay(true)));
                 let ((from_client, to_client), (from_server, to_server)) =
@@ -58,7 +63,12 @@ impl Proxy {
                 tokio::spawn(answers(from_server, to_client, mode));
             }
         });
-        Self { port, mode }
+        Self { port, mode, accepted }
+    }
+
+    /// The number of connections so far.
+    pub(crate) fn accepted(&self) -> u64 {
+        self.accepted.load(Ordering::Relaxed)
     }
 
     /// Returns the mode that it had.
