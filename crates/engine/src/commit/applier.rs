@@ -345,7 +345,7 @@ impl Applier {
     /// Saves what the next start or `meridian repair` needs, and waits for running jobs.
     pub(super) async fn close(&mut self) {
         // This goes first. After a loss, the record is what keeps the next start from serving.
-        self.checkpointer.remember(self.last);
+        self.checkpointer.remember(self.last).await;
         self.checkpointer.abandon().await;
         if self.mover.is_running() {
             self.mover.finished().await;

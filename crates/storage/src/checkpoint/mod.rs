@@ -232,9 +232,21 @@ impl Checkpointer {
     }
 
     /// Records the last applied entry at shutdown.
-    pub fn remember(&self, last: EntryId) {
-        if let Some(applied) = self.applied_file() {
-            applied.write(last);
+    ///
+    /// The accounts of a host share the threads of their commit loops. If this one waited for a
+    /// disk that hangs, those that still serve would stand still too.
+    pub async fn remember(&mut self, last: EntryId) {
+        let Some(applied) = self.applied_file().cloned() else { return };
+        let (done, written) = oneshot::channel::<()>();
+        let in_thread = Arc::clone(&applied);
+        let work = move || {
+            in_thread.write(last);
+            drop(done);
+        };
+
+        match self.spawner.run("applied", Box::new(work)) {
+            Ok(()) => drop(written.await),
+            Err(_) => applied.write(last),
         }
     }
 
@@ -505,5 +517,64 @@ impl Checkpointer {
             tracing::warn!(%error, "checkpoint was not finished");
         }
         self.keeper.close().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use futures::FutureExt;
+    use journal::file::Reserve;
+    use journal::{MemoryJournal, MemoryObjects, Slot};
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    /// Keeps its work until the test runs it.
+    #[derive(Default)]
+    struct Held(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
+
+    impl Spawner for Held {
+        fn run(&self, _: &'static str, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+            self.0.lock().push(work);
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_stop_waits_for_its_last_record_without_blocking_its_thread() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = DiskPath::real(dir.path());
+        let spawner = Arc::new(Held::default());
+        let options = Options {
+            checkpoint_after: 1,
+            record_applied_every: Duration::ZERO,
+            level: Level::NEWEST,
+            reserve: Reserve::default(),
+            memory_limit: None,
+            archive: None,
+            compression: Compression::default(),
+            encryption: Encryption::default(),
+            may_rest: false,
+        };
+        let mut checkpointer = Checkpointer::new(
+            Some(folder.clone()),
+            Arc::new(MemoryJournal::default()),
+            Some(Arc::new(MemoryObjects::default())),
+            Arc::<Held>::clone(&spawner),
+            &options,
+            Written::default(),
+            0,
+        );
+
+        let last = EntryId { slot: Slot(7), nonce: None };
+        let mut remembered = Box::pin(checkpointer.remember(last));
+        assert_eq!((&mut remembered).now_or_never(), None);
+        assert_eq!(read_applied(&folder), None);
+
+        spawner.0.lock().drain(..).for_each(|work| work());
+        assert_eq!(remembered.now_or_never(), Some(()));
+        assert_eq!(read_applied(&folder), Some(last));
     }
 }
