@@ -49,6 +49,12 @@ impl Verdicts {
         cluster.members().keys().any(|id| self.on(cluster, *id) == Some(PeerFault::Silent))
     }
 
+    /// True if this host is at fault, and the host of another member could take over.
+    pub(crate) fn awaits_successor(&self, cluster: &Cluster, own: MemberId) -> bool {
+        let mut others = cluster.members().keys().filter(|id| **id != own);
+        self.own.is_some() && others.any(|id| self.on(cluster, *id).is_none())
+    }
+
     /// True if nothing is wrong with the host of any member.
     pub(crate) fn are_clear(&self, cluster: &Cluster) -> bool {
         let mut members = cluster.members().values();

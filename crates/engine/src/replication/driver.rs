@@ -654,7 +654,9 @@ impl Coordinator for Driver {
         let has_work = !node.pipeline.is_empty()
             || node.backlog.pending() > 0
             || !self.lease_requests.is_empty();
-        if has_work || self.verdicts.own.is_some() {
+        // While all hosts wait for the backend, the ticks of their members would change nothing.
+        // On a machine that is too busy, they would be what keeps the backend from answering.
+        if has_work || self.verdicts.awaits_successor(node.state().cluster(), self.roster.local()) {
             return false;
         }
 
