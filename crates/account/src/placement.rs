@@ -93,13 +93,6 @@ pub fn hosts_without<'a>(
     )
 }
 
-/// As [`hosts`], if the hosts that have crashed still ran.
-#[must_use]
-pub fn hosts_before_crashes<'a>(contents: &'a Contents, account: &Account) -> Vec<&'a Arc<Host>> {
-    let counts = |host: &Host| host.is_running() || has_crashed(contents, host);
-    winners(account, ranked(contents, account, declined_by(contents, account), counts))
-}
-
 /// True if `host` is down, and has neither stopped in order nor given its accounts up.
 #[must_use]
 pub fn has_crashed(contents: &Contents, host: &Host) -> bool {

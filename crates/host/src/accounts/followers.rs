@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::admission::Admitted;
 use super::copies;
 use super::seats::Seat;
+use super::trials::{Trial, Trials};
 use crate::context::{Context, Stage};
 use crate::detector::times::{BEAT, PROBATION, RECOVERY, SLOW_BEAT};
 use crate::tables::residents::{Entry, Orders, Tenure};
@@ -82,21 +83,29 @@ impl<'a> Follower<'a> {
         self.seat.take().is_some()
     }
 
-    /// Waits until a follower may be loaded; `None` if it may not. Unlike the admission of a placed
-    /// member, this notes no trial, and relies on the first host having survived its own load.
+    /// Waits until a follower may be loaded; `None` if it may not.
     pub(super) async fn admit(&mut self, orders: &Orders) -> Option<Admitted<'a>> {
         let Self { context, entry, .. } = *self;
         let seat = Seat::ask(context, entry.id, &orders.hosts[0]).await.ok()??;
-        let turn = context.loads.spare_turn().await;
+        loop {
+            let trials = Trials::await_turn(context, entry.id).await.ok()?;
+            let turn = match trials.is_suspect() {
+                true => context.loads.turn_alone().await,
+                false => context.loads.spare_turn().await,
+            };
 
-        let free_disk = context.parts.members.free_disk().unwrap_or(u64::MAX);
-        if !fits(context, seat.offer.memory) || seat.offer.disk > free_disk / DISK_FACTOR {
-            return None;
+            let free_disk = context.parts.members.free_disk().unwrap_or(u64::MAX);
+            if !fits(context, seat.offer.memory) || seat.offer.disk > free_disk / DISK_FACTOR {
+                return None;
+            }
+            let memory = entry.budget.admit(seat.offer.memory)?;
+
+            if trials.begin(context).await == Trial::Begun {
+                self.seat = Some(seat);
+                context.has_new_follower.notify_one();
+                return Some(Admitted { seat: memory, turn });
+            }
         }
-        let memory = entry.budget.admit(seat.offer.memory)?;
-        self.seat = Some(seat);
-        context.has_new_follower.notify_one();
-        Some(Admitted { seat: memory, turn })
     }
 
     /// Keeps a member that is not placed here for as long as it may stay as a follower.

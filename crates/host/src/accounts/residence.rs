@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::followers::{self, Follower};
 use crate::accounts::admission::{Admission, Admitted};
 use crate::accounts::copies::{self, LOAD_TIMEOUT};
-use crate::accounts::{spare, tenant};
+use crate::accounts::{spare, tenant, trials};
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
 use crate::links::link::Purpose;
@@ -170,7 +170,7 @@ impl Residence {
             }
             loaded = Box::pin(self.load(account, admission, &mut follower)) => loaded,
         };
-        admission.conclude().await;
+        trials::conclude(&self.context, self.entry.id).await;
         let Some(Loaded { member, orders, seat: _seat }) = loaded? else {
             return Ok(Departure::Unwanted);
         };
@@ -295,7 +295,7 @@ impl Residence {
         let Some(_far_turn) = self.await_turn().await else { return Ok(None) };
         let Admitted { seat, turn } = match as_follower {
             Some(admitted) => admitted,
-            None => admission.admit(account).await.map_err(Obstacle::NotAdmitted)?,
+            None => admission.admit().await.map_err(Obstacle::NotAdmitted)?,
         };
         let start = async {
             let Some(orders) = self.prepare(account).await? else { return Ok(None) };

@@ -1,9 +1,12 @@
-//! Lets only a few accounts load at a time.
+//! Lets only a few accounts load at a time, and remembers those whose loads have ended a host.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use account::AccountId;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// A load has buffers beside its account's data. One runs for each so many bytes of the room.
 const ROOM_PER_LOAD: u64 = 16 << 20;
@@ -18,6 +21,15 @@ pub(crate) struct Loads {
     /// Warm followers get only half of the turns, so that no account waits behind all of them.
     spare_turns: Semaphore,
     at_a_time: u32,
+    /// Outlasts the task of an account, because that of a warm follower ends when it is refused.
+    failed_trials: Mutex<BTreeMap<AccountId, FailedTrial>>,
+}
+
+/// The last load of an account during which a host has crashed.
+struct FailedTrial {
+    process: u64,
+    /// When this host has learnt of it.
+    seen: Instant,
 }
 
 impl Loads {
@@ -28,7 +40,21 @@ impl Loads {
             turns: Semaphore::new(at_a_time as usize),
             spare_turns: Semaphore::new(at_a_time as usize / 2),
             at_a_time,
+            failed_trials: Mutex::default(),
         }
+    }
+
+    /// The time since the first call for this account and the `process` that has crashed.
+    pub(crate) fn since_failed_trial(&self, id: AccountId, process: u64) -> Duration {
+        let mut all = self.failed_trials.lock();
+        let known = all.get(&id).filter(|known| known.process == process);
+        let seen = known.map_or_else(Instant::now, |known| known.seen);
+        all.insert(id, FailedTrial { process, seen });
+        seen.elapsed()
+    }
+
+    pub(crate) fn forget_failed_trial(&self, id: AccountId) {
+        self.failed_trials.lock().remove(&id);
     }
 
     /// Waits for a turn beside other loads.
