@@ -108,6 +108,8 @@ pub(crate) struct Context {
     /// True until other hosts can join, which is so from the beginning of a move away from files.
     pub(crate) is_alone: watch::Sender<bool>,
     pub(crate) moves: Semaphore,
+    /// Held by the member that is next to leave this host, once that has given its accounts up.
+    pub(crate) departures: tokio::sync::Mutex<()>,
     pub(crate) far_loads: Semaphore,
     pub(crate) loads: Loads,
     /// The accounts that could not have a follower here, and when to try again.
@@ -155,6 +157,7 @@ impl Context {
             stage: watch::Sender::new(Stage::Starting),
             may_rest: watch::Sender::new(true),
             moves: Semaphore::new(MOVES),
+            departures: tokio::sync::Mutex::default(),
             far_loads: Semaphore::new(FAR_LOADS),
         }
     }

@@ -28,6 +28,7 @@ use crate::accounts::copies::{self, LOAD_TIMEOUT};
 use crate::accounts::{spare, tenant, trials};
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
+use crate::detector::times::BEAT;
 use crate::links::link::Purpose;
 use crate::members::run_beside;
 use crate::tables::measurement::Measurement;
@@ -38,6 +39,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 /// How long a far copy tries to catch up before it lets clients in all the same.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two members that leave a host which has given its accounts up.
+const DEPARTURE_PAUSE: Duration = BEAT.checked_div(4).expect("the divisor is not zero");
 
 const NOTHING_SPARE: &str = "there is no seat, memory or disk to spare";
 const NOBODY_FOUNDS: &str = "its store does not exist yet, and a host with --observer cannot \
@@ -241,12 +244,17 @@ impl Residence {
     /// True if another host has the account, and this member has neither the journal nor a leader.
     /// Its calls would wait for the whole drain, while their clients could be served.
     fn is_stuck(&self, engine: &Engine) -> bool {
+        let lacks_journal = self.entry.verdicts.borrow().own == Some(OwnFault::Backend);
+        self.has_given_up() && lacks_journal && !self.is_led(engine)
+    }
+
+    /// True if the member follows one on a host with which nothing is wrong.
+    fn is_led(&self, engine: &Engine) -> bool {
         let status = engine.status();
-        let verdicts = self.entry.verdicts.borrow().clone();
         let leader = status.cluster.members().get(&status.leader);
-        let is_led = status.role == Role::Follower
-            && leader.is_some_and(|leader| !verdicts.peers.contains_key(&leader.name));
-        self.has_given_up() && verdicts.own == Some(OwnFault::Backend) && !is_led
+        let verdicts = self.entry.verdicts.borrow();
+        status.role == Role::Follower
+            && leader.is_some_and(|leader| !verdicts.peers.contains_key(&leader.name))
     }
 
     fn has_given_up(&self) -> bool {
@@ -404,7 +412,7 @@ impl Residence {
         }
 
         let mut idle = std::pin::pin!(self.wait_until_idle(&engine));
-        while let Some(orders) = self.orders() {
+        while let Some(orders) = self.orders_or_turn_to_leave(&engine).await {
             if tenant::needs_restart(started, &orders.account) {
                 return Ok(Departure::Restart);
             }
@@ -430,6 +438,30 @@ impl Residence {
             }
         }
         Ok(Departure::Unwanted)
+    }
+
+    /// As [`Residence::orders`], but a member that serves through a leader elsewhere first waits
+    /// for its turn to leave a host that has given up.
+    ///
+    /// Each client that is sent away costs two handshakes. Those of all accounts at once would
+    /// delay the hosts that are taking over, just when their own clients wait for them.
+    async fn orders_or_turn_to_leave(&self, engine: &Engine) -> Option<Orders> {
+        let mut turn = Box::pin(async {
+            let _turn = self.context.departures.lock().await;
+            sleep(DEPARTURE_PAUSE).await;
+        });
+        let mut nudges = self.entry.nudge.subscribe();
+        let mut verdicts = self.entry.verdicts.subscribe();
+
+        while self.context.stage() < Stage::Closing && self.has_given_up() && self.is_led(engine) {
+            tokio::select! {
+                biased;
+                () = &mut turn => break,
+                _ = nudges.changed() => {}
+                _ = verdicts.changed() => {}
+            }
+        }
+        self.orders()
     }
 
     /// Keeps the member for as long as these orders let it stay.

@@ -245,14 +245,16 @@ impl Detector {
         let disk = self.own.get(&Resource::Disk);
         let is_unfit = has_fault || is_within(disk.and_then(|it| it.failed), PROBATION);
         let disk_worked = disk.and_then(|it| it.gauge.last_good());
+        let has_given_up = has_fault && is_down;
+        let is_leaving = has_given_up || is_within(disk_worked, SLOW_BEAT + RECOVERY);
 
         let backends = self.own.iter().filter(|(resource, _)| **resource != Resource::Disk);
         let last_alarm = backends.filter_map(|(_, it)| it.failed).chain(self.doubted_at).max();
         Verdicts {
-            has_given_up: has_fault && is_down,
+            has_given_up,
             stays_down: listed_down.is_some() && is_unfit && has_replacement,
             is_on_alert: is_within(last_alarm, PROBATION + LONGEST_WAIT),
-            expects_relief: has_replacement && is_within(disk_worked, SLOW_BEAT + RECOVERY),
+            expects_relief: has_replacement && is_leaving,
             ..verdicts
         }
     }

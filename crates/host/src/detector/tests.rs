@@ -236,3 +236,17 @@ fn transcripts_are_reproduced() {
         }
     }
 }
+
+#[test]
+fn a_host_without_its_disk_takes_writes_for_as_long_as_its_accounts_are_leaving() {
+    let mut service = Service::new();
+    service.run("cut h1 disk");
+    service.run("wait 30000");
+    let verdicts = &service.processes["h1"].verdicts;
+    assert!(verdicts.has_given_up && verdicts.expects_relief);
+
+    // Without another host to take over, the writes would only fill the memory.
+    service.run("cut all disk");
+    service.run("wait 30000");
+    assert!(!service.processes["h1"].verdicts.expects_relief);
+}
