@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use basics::Backoff;
 use bytes::Bytes;
-use engine::watch::Create;
-use grpc::{Code, Context, Limit, Status};
+use engine::watch::{Create, Response};
+use grpc::{Code, Context, Limit, Status, TOO_MANY_REQUESTS};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use prost::Message;
@@ -200,12 +200,21 @@ impl Session {
             ..Create::default()
         });
         while let Some(response) = watch.next().await {
+            check_created(&response)?;
             if response.events.is_some() || response.canceled {
                 return Ok(());
             }
         }
         Err(status::STOPPED)
     }
+}
+
+/// Fails if a watcher was refused, which for the server's own happens only for lack of memory.
+///
+/// A refusal looks like a cancellation, but comes at once and again. A caller that went on to read
+/// and watch anew would never yield, and would take its thread from all other clients.
+pub(super) fn check_created(response: &Response) -> Result<(), Status> {
+    if response.created && response.canceled { Err(TOO_MANY_REQUESTS) } else { Ok(()) }
 }
 
 /// A place in the queue for a lock or election. Dropping it before [`Claim::keep`] withdraws it.

@@ -15,7 +15,8 @@ use wire::status;
 use wire::v3electionpb as electionpb;
 
 use super::claim::{
-    OwnerLookup, Session, created_at, delete_if_unchanged, oldest, op, prefix, prefix_end,
+    OwnerLookup, Session, check_created, created_at, delete_if_unchanged, oldest, op, prefix,
+    prefix_end,
 };
 use super::response::{self, Failure};
 use super::{ServerState, translate};
@@ -206,6 +207,7 @@ impl Observer {
         target: WatchTarget,
     ) -> Result<(), Status> {
         let response = watch.next().await.ok_or(status::STOPPED)?;
+        check_created(&response)?;
         let response = match response::run_waiting(move || response.copied()).await? {
             Ok(response) if !response.canceled => response,
             // The watch was compacted: continue with the current leader.

@@ -7,7 +7,7 @@ use tonic::{Code, Status, Streaming};
 use wire::etcdserverpb as pb;
 use wire::v3electionpb as electionpb;
 
-use super::lock::{grant, keys};
+use super::lock::{grant, keys, without_watchers};
 use super::support::{Client, Server, eventually, refused, soon};
 
 const OBSERVE: &str = "/v3electionpb.Election/Observe";
@@ -162,4 +162,15 @@ async fn an_observer_outlives_compaction_and_an_empty_election() {
     server.engine.stop();
     let end = timeout(Duration::from_secs(10), stream.message()).await.expect("an end");
     assert_eq!(end.unwrap_err().message(), "etcdserver: server stopped");
+}
+
+#[tokio::test]
+async fn an_observer_for_which_there_is_no_memory_is_refused() {
+    let server = without_watchers().await;
+    let request = electionpb::LeaderRequest { name: "e".into() };
+    let mut client = server.client().await;
+
+    let first = async { client.stream(OBSERVE, request).await?.message().await };
+    let first: Result<Option<electionpb::LeaderResponse>, _> = soon(first).await;
+    refused(first, Code::ResourceExhausted, "etcdserver: too many requests");
 }

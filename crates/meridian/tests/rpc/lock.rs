@@ -74,6 +74,24 @@ async fn lock_errors_match_etcd() {
     assert_eq!(keys(&mut client).await.1, 1);
 }
 
+/// A server that has no memory for any watcher.
+pub(crate) async fn without_watchers() -> Server {
+    let mut options = engine::Options::default();
+    options.watch.max_watcher_bytes = Some(0);
+    Server::with(options).await
+}
+
+#[tokio::test]
+async fn a_wait_for_which_there_is_no_memory_is_refused_and_withdrawn() {
+    let server = without_watchers().await;
+    let mut client = server.client().await;
+    lock(&mut client, "a", 0).await.unwrap();
+
+    let second = soon(lock(&mut client, "a", 0)).await;
+    refused(second, Code::ResourceExhausted, "etcdserver: too many requests");
+    eventually("only the holder's key is left", || server.engine.view().len() == 1).await;
+}
+
 /// Starts a call for a lock that is taken, and returns once it waits.
 async fn waiting(
     server: &Server,
