@@ -3,7 +3,6 @@ package storm
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"conformance/harness/hosts"
@@ -22,28 +21,32 @@ const (
 
 // greedyTenant is one in the storm. What it is told is not judged, because the faults strike it too.
 type greedyTenant struct {
-	greedy.Tenant
-	deck *greedy.Deck
+	Name        string
+	Endpoints   []string
+	Credentials hosts.Credentials
+	Seed        uint64
 }
 
-func newGreedyTenant(ctx context.Context, service *hosts.Service, document hosts.Document, random *rand.Rand) *greedyTenant {
-	config := must.Get(service.Admin().Create(ctx, document))
-	return &greedyTenant{greedy.Tenant{Name: document.Name, Endpoints: service.Endpoints(), Config: config}, greedy.NewDeck(random, greedy.Ways)}
+func newGreedyTenant(ctx context.Context, service *hosts.Service, document hosts.Document, seed uint64) greedyTenant {
+	must.Do(service.Admin().Apply(ctx, document))
+	return greedyTenant{document.Name, service.Endpoints(), must.Get(service.Admin().Issue(ctx, document.Name)), seed}
 }
 
 // run goes on until ctx ends.
-func (g *greedyTenant) run(ctx context.Context) {
+func (g greedyTenant) run(ctx context.Context) {
+	tenant := greedy.Tenant{Name: g.Name, Endpoints: g.Endpoints, Config: must.Get(g.Credentials.Config())}
+	deck := greedy.NewDeck(randomFor(g.Seed, g.Name), greedy.Ways)
 	for ctx.Err() == nil {
-		plan := g.deck.Deal(1, waysAtOnce)[0]
+		plan := deck.Deal(1, waysAtOnce)[0]
 		fmt.Printf("%s %s grows by %v\n", clock(), g.Name, plan)
 		report := fmt.Sprintf("%s was told\n", g.Name)
-		for _, answers := range must.Get(g.Grow(ctx, plan, growLength)) {
+		for _, answers := range must.Get(tenant.Grow(ctx, plan, growLength)) {
 			report += answers.String()
 		}
 		fmt.Print(clock(), " ", report)
 
 		process.Pause(ctx, keepLength)
-		if err := g.Empty(ctx); err != nil && ctx.Err() == nil {
+		if err := tenant.Empty(ctx); err != nil && ctx.Err() == nil {
 			fmt.Printf("%s %v\n", clock(), err)
 		}
 	}

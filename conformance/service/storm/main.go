@@ -15,6 +15,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"time"
 
@@ -45,6 +46,7 @@ type settings struct {
 	limit                             options.Size
 	rate, goal                        float64
 	faults                            []sick.Fault
+	isGreedyApart                     bool
 }
 
 func parse() (s settings, err error) {
@@ -57,6 +59,7 @@ func parse() (s settings, err error) {
 	flag.Float64Var(&s.rate, "rate", 100, "requests a second of all etcd clients together")
 	flag.IntVar(&s.greedy, "greedy", 2, "how many greedy accounts there are besides")
 	flag.IntVar(&s.greedyFloor, "greedy-floor", 100, "their throughput.floor; the others have the default")
+	flag.BoolVar(&s.isGreedyApart, "greedy-apart", false, "give each greedy tenant a process of its own, apart from the proxies of the hosts")
 	flag.DurationVar(&s.faultLength, "fault-length", 25*time.Second, "how long a fault lasts")
 	flag.DurationVar(&s.faultPause, "fault-pause", 20*time.Second, "the least time between two faults")
 	flag.Float64Var(&s.goal, "goal", 99.99, "the percentage that must succeed with retries, and at the first call away from the struck host")
@@ -77,7 +80,7 @@ type run struct {
 	service       *sick.Service
 	tenants       []*tenant
 	servers       []*apiServer
-	greedyTenants []*greedyTenant
+	greedyTenants []greedyTenant
 
 	// clients is the schedule of the tenants, and kubernetes that of the API servers' clients.
 	clients, kubernetes schedule
@@ -87,6 +90,9 @@ type run struct {
 // Main is the area storm: as root, with mounts of its own.
 func Main(ctx context.Context) (err error) {
 	defer must.Return(&err)
+	if os.Getenv(apartVariable) != "" {
+		runAsChild(ctx)
+	}
 	r := &run{settings: must.Get(parse())}
 	must.Do(cluster.OwnNamespaces())
 	r.tenants = drawTenants(r.random("sizes"), r.accounts-r.apiServers)
@@ -126,10 +132,12 @@ func Main(ctx context.Context) (err error) {
 }
 
 // random is a source of its own for each purpose, so that the draws of one do not depend on the timing of another.
-func (r *run) random(purpose string) *rand.Rand {
-	var seed [32]byte
-	copy(seed[:], fmt.Sprint(r.Seed, purpose))
-	return rand.New(rand.NewChaCha8(seed))
+func (r *run) random(purpose string) *rand.Rand { return randomFor(r.Seed, purpose) }
+
+func randomFor(seed uint64, purpose string) *rand.Rand {
+	var bytes [32]byte
+	copy(bytes[:], fmt.Sprint(seed, purpose))
+	return rand.New(rand.NewChaCha8(bytes))
 }
 
 // populate creates the accounts, and waits until all their clients work.
@@ -152,7 +160,7 @@ func (r *run) populate(ctx context.Context) {
 	for i := range r.greedy {
 		document := hosts.Document{Name: fmt.Sprint("greedy-", i+1), Quota: (4 * r.limit).String(),
 			Throughput: hosts.Throughput{Floor: r.greedyFloor}}
-		r.greedyTenants = append(r.greedyTenants, newGreedyTenant(ctx, service, document, r.random(document.Name)))
+		r.greedyTenants = append(r.greedyTenants, newGreedyTenant(ctx, service, document, r.Seed))
 	}
 	r.injector = injector{service: r.service, random: r.random("faults"), faults: r.faults, length: r.faultLength, pause: r.faultPause}
 }
@@ -170,7 +178,11 @@ func (r *run) storm(ctx context.Context) error {
 		func() { must.Do(r.injector.run(trouble)) },
 	}
 	for _, g := range r.greedyTenants {
-		jobs = append(jobs, func() { g.run(trouble) })
+		run := g.run
+		if r.isGreedyApart {
+			run = g.runApart
+		}
+		jobs = append(jobs, func() { run(trouble) })
 	}
 	return errors.Join(must.Each(jobs, len(jobs), func(job func()) { job() }), ctx.Err())
 }
