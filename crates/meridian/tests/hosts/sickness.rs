@@ -211,7 +211,7 @@ async fn an_account_that_was_loading_at_a_second_crash_waits_alone() {
     let host = setup.start();
     visit(&host);
     host.until("fatal", |account| account["state"] == "waiting").await;
-    assert!(findings(&host).await.contains("while it was loading it"));
+    assert!(findings(&host).await.contains("while it was loading this account"));
     host.connect(&other).await.put("order", "open").await;
 }
 
