@@ -22,6 +22,7 @@ use state::{Command, LeaseId, Reply, State, View};
 
 use crate::commit::{Renewal, Shared};
 use crate::replication::{DriverHandle, DriverSlot, LeaseRequest, LeaseResponse};
+use crate::status::Role;
 
 /// The commit loop copies the keys of a lease up to this size, in which each counts a little more
 /// than its bytes.
@@ -202,7 +203,14 @@ impl Leases<'_> {
         // Each of the two takes a round trip, so they overlap. A lease that does not exist needs no
         // answer from the leader.
         let found = self.find(id, with_keys);
-        let remaining = driver.lease_request(LeaseRequest::Remaining(id));
+        let remaining = async {
+            // This member's own clock will answer, and must have the renewals of all others.
+            let role = self.shared.status.lock().role;
+            if role != Role::Follower {
+                driver.catch_up().await?;
+            }
+            driver.lease_request(LeaseRequest::Remaining(id)).await
+        };
         let (found, response) = match select(pin!(found), pin!(remaining)).await {
             Either::Left((Ok(Some(found)), remaining)) => (Some(found), remaining.await),
             Either::Left((none_or_error, _)) => return none_or_error,

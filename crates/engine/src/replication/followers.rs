@@ -157,6 +157,7 @@ async fn receive(
                 let response = async move {
                     let response = match request {
                         LeaseRequest::Renew(_) if is_far => renew(&driver, request).await,
+                        LeaseRequest::Remaining(_) => remaining(&driver, request).await,
                         _ => driver.lease_request(request).await,
                     };
                     LeaderMessage::Lease {
@@ -193,6 +194,16 @@ async fn respond_later(
         drop(to_follower.send(response.await).await);
         drop(permit);
     });
+}
+
+/// Tells a follower the time that a lease has left. That follower may have been detached a moment
+/// ago, and have put a renewal into the journal which this member has not read yet.
+async fn remaining(
+    driver: &DriverHandle,
+    request: LeaseRequest,
+) -> Result<LeaseResponse, EngineError> {
+    driver.catch_up_with_journal().await?;
+    driver.lease_request(request).await
 }
 
 /// Renews a lease for a far follower, and makes the check that would cost it a second round trip:

@@ -143,3 +143,21 @@ async fn a_detached_member_tells_the_time_of_a_lease_that_is_renewed_at_the_lead
         assert_eq!(third.engine.leases().keep_alive(LeaseId(7)).await, Ok(60));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_time_of_a_lease_includes_the_renewal_that_a_detached_member_has_just_made() {
+    let cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    let [first, second, third] = cluster.three().await;
+    cluster.network.cut(MemberId(1), MemberId(3), true);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+
+    grant(&third, 7, 60).await;
+    for asked in [&second, &third] {
+        tokio::time::sleep(Duration::from_millis(20_510)).await;
+        assert_eq!(first.engine.cluster().role(), Role::Detached);
+        assert_eq!(first.engine.leases().keep_alive(LeaseId(7)).await, Ok(60));
+
+        let lease = asked.engine.leases().time_to_live(LeaseId(7), false).await.unwrap();
+        assert!(lease.as_ref().is_some_and(|it| it.ttl >= 59), "{lease:?}");
+    }
+}
