@@ -55,6 +55,13 @@ impl Data {
 #[derive(Debug)]
 pub struct Seat(MemoryBudget);
 
+/// Memory that belongs to no account yet. Dropping it gives that back.
+#[derive(Debug)]
+pub struct Reservation {
+    pool: MemoryPool,
+    bytes: u64,
+}
+
 const fn with_headroom(bytes: u64) -> u64 {
     bytes + bytes / 8 + HEADROOM
 }
@@ -73,6 +80,20 @@ impl MemoryPool {
         let budget = self.budget();
         budget.set_limit(0);
         budget.admit(bytes)
+    }
+
+    /// Sets `bytes` aside for a request that a client can also make in parts. `None` unless the
+    /// process, as it was last measured, has them to spare within its limit.
+    #[must_use]
+    pub fn reserve_unused(&self, bytes: u64) -> Option<Reservation> {
+        let mut ledger = self.ledger();
+        let unused = self.room().saturating_sub(ledger.taken());
+        if bytes > self.largest_claim(unused) {
+            return None;
+        }
+
+        self.exchange(&mut ledger, 0, bytes);
+        Some(Reservation { pool: self.clone(), bytes })
     }
 }
 
@@ -308,6 +329,12 @@ impl Drop for Seat {
         let mut ledger = pool.ledger();
         ledger.stores -= 1;
         pool.exchange(&mut ledger, data.counted(), 0);
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.pool.exchange(&mut self.pool.ledger(), self.bytes, 0);
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     /// The part of the room that is claimed or in use.
-    const fn taken(&self) -> u64 {
+    pub(crate) const fn taken(&self) -> u64 {
         self.claimed + self.uncharged
     }
 }

@@ -73,6 +73,19 @@ fn a_load_ends_where_the_room_does_and_past_its_limit_where_the_reserve_does() {
 }
 
 #[test]
+fn reservations_share_what_the_process_has_not_used() {
+    let pool = pool();
+    let first = pool.reserve_unused(100 * MIB).unwrap();
+    assert!(pool.reserve_unused(20 * MIB).is_none());
+
+    drop(first);
+    assert_eq!(pool.claimed(), 0);
+    pool.record_use(132 * MIB);
+    assert!(pool.reserve_unused(20 * MIB).is_none());
+    assert!(pool.reserve_unused(10 * MIB).is_some());
+}
+
+#[test]
 fn leaked_streams_leave_room_for_connections_and_those_for_calls() {
     let budget = pool().budget();
     let charges = [Purpose::Stream, Purpose::Connection, Purpose::Call]

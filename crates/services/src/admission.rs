@@ -9,7 +9,9 @@
 //! store may change before the command is applied. So these are estimates, and only the state
 //! machine decides what a command does.
 
-use budget::{Charge, Purpose};
+use std::sync::Arc;
+
+use budget::{Charge, Purpose, Reservation};
 use grpc::{CallMemory, Code, Limit, Payload, Status, TOO_MANY_REQUESTS};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
@@ -152,8 +154,12 @@ async fn wait_for_copies<'a>(
     Ok(permit.expect("nothing closes the semaphore"))
 }
 
-/// Checks that there is memory for the tombstones of the ranges that a command may delete.
-pub(super) async fn check_deletions(server: &ServerState, command: &Command) -> Result<(), Status> {
+/// Checks that there is memory for the tombstones of the ranges that a command may delete. Hold
+/// the result until the command is applied.
+pub(super) async fn check_deletions(
+    server: &ServerState,
+    command: &Command,
+) -> Result<Option<Reservation>, Status> {
     let mut ranges = Vec::new();
     match command.bare() {
         Command::DeleteRange(delete) if !delete.range.is_point() => ranges.push(&delete.range),
@@ -161,7 +167,7 @@ pub(super) async fn check_deletions(server: &ServerState, command: &Command) -> 
         _ => {}
     }
     if ranges.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     // Boxed, because this future is part of that of every transaction.
     Box::pin(check_ranges(server, ranges)).await
@@ -177,31 +183,58 @@ fn deleted_ranges<'a>(txn: &'a Txn, ranges: &mut Vec<&'a KeyRange>) {
     }
 }
 
-async fn check_ranges(server: &ServerState, mut ranges: Vec<&KeyRange>) -> Result<(), Status> {
-    let readers = server.engine.readers();
+async fn check_ranges(
+    server: &ServerState,
+    ranges: Vec<&KeyRange>,
+) -> Result<Option<Reservation>, Status> {
     let view = server.engine.view();
     let used = view.sizes().keys + view.sizes().movable;
-    // A tombstone is about as large as the key that it deletes, so there is usually room for
-    // deleting everything.
     let of_process = used.max(server.engine.memory_in_use());
-    let Some(room) = readers.shares.deletions(of_process).filter(|room| *room < used) else {
-        return Ok(());
+    let Some(room) = server.engine.readers().shares.deletions(of_process) else { return Ok(None) };
+
+    // A single server may pass its limit for this, and usually has room for deleting everything,
+    // because a tombstone is about as large as the key that it deletes.
+    let Some(budget) = server.engine.budget() else {
+        if room < used {
+            measure_tombstones(server, view, ranges, room).await?;
+        }
+        return Ok(None);
     };
 
+    // A host may not: its neighbours would end with it.
+    let bytes = measure_tombstones(server, view, ranges, room).await?;
+    if bytes <= ALWAYS_ADMITTED {
+        return Ok(None);
+    }
+    budget.pool().reserve_unused(bytes).map(Some).ok_or(TOO_MANY_DELETIONS)
+}
+
+/// The memory of the tombstones for `ranges`. Fails once that is more than `room`.
+async fn measure_tombstones(
+    server: &ServerState,
+    view: Arc<View>,
+    mut ranges: Vec<&KeyRange>,
+    room: u64,
+) -> Result<u64, Status> {
     // Equal ranges, as in the two branches of a transaction, count once. Ranges that only overlap
     // count twice, which errs on the safe side.
     ranges.sort_unstable();
     ranges.dedup();
+
+    let allowance = &server.engine.readers().allowance;
     let revision = view.revision();
     let mut reader = server.reader(view, revision);
-    let mut left = room.max(ALWAYS_ADMITTED);
+    let mut total = 0;
     for range in ranges {
         let query = RangeQuery { range: range.clone(), ..RangeQuery::default() };
-        let keys = Records::new(Selection::range(query, revision), readers.allowance.clone());
+        let keys = Records::new(Selection::range(query, revision), allowance.clone());
         let (_, bytes) = reader.run(Tombstones { keys, bytes: 0 }, Tombstones::measure).await?;
-        left = left.checked_sub(bytes).ok_or(TOO_MANY_DELETIONS)?;
+        total += bytes;
+        if total > room.max(ALWAYS_ADMITTED) {
+            return Err(TOO_MANY_DELETIONS);
+        }
     }
-    Ok(())
+    Ok(total)
 }
 
 /// Adds up the memory of the tombstones for a range.

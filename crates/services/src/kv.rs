@@ -125,7 +125,7 @@ pub(super) async fn delete(
     let command = Command::DeleteRange(translate::delete_range(request)?);
     let command = authorize::as_caller_within_size(server, context, command, size)?;
     scans::pay_for_command(server, &command).await;
-    admission::check_deletions(server, &command).await?;
+    let _tombstones = admission::check_deletions(server, &command).await?;
     Executed::of(server, context, server.commit_for_response(command).await?)
 }
 
@@ -163,7 +163,7 @@ pub(super) async fn transact(
     }
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
     scans::pay_for_command(server, &command).await;
-    admission::check_deletions(server, &command).await?;
+    let _tombstones = admission::check_deletions(server, &command).await?;
     let _copies = admission::reserve_copies(server, &command).await?;
     Executed::of(server, context, server.commit_for_response(command).await?)
 }

@@ -38,6 +38,17 @@ async fn fill(client: &mut Client, known: usize) -> usize {
     panic!("no key was refused");
 }
 
+/// Deletes the keys below `range_end`, and their history.
+async fn delete_and_compact(client: &mut Client, range_end: Bytes) -> Result<(), Status> {
+    let delete = pb::DeleteRangeRequest { key: everything().key, range_end, ..Default::default() };
+    let deleted: pb::DeleteRangeResponse =
+        client.call("/etcdserverpb.KV/DeleteRange", delete).await?;
+
+    let revision = deleted.header.unwrap().revision;
+    let compact = pb::CompactionRequest { revision, physical: true };
+    client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", compact).await.map(drop)
+}
+
 fn quick(name: &str) -> Value {
     json!({ "name": name, "throughput": { "floor": 1_000_000 } })
 }
@@ -73,14 +84,23 @@ async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
     quiet.put("key", "value").await;
     assert_eq!(finding(&host, "memory").await["caused_by_tenant"], true);
 
-    let pb::RangeRequest { key, range_end, .. } = everything();
-    let delete = pb::DeleteRangeRequest { key, range_end, ..Default::default() };
-    let deleted: pb::DeleteRangeResponse =
-        greedy.call("/etcdserverpb.KV/DeleteRange", delete).await.unwrap();
-    let revision = deleted.header.unwrap().revision;
-    let compact = pb::CompactionRequest { revision, physical: true };
-    let _: pb::CompactionResponse = greedy.call("/etcdserverpb.KV/Compact", compact).await.unwrap();
+    delete_and_compact(&mut greedy, everything().range_end).await.unwrap();
     soon(async { while put_large_key(&mut greedy, 0).await.is_err() {} }).await;
+}
+
+#[tokio::test]
+async fn a_deletion_that_would_take_the_host_past_its_limit_is_made_in_parts() {
+    let host = Host::start(&[LIMIT]);
+    let mut client = host.connect(&host.declare(with_memory("shop", "20MiB")).await).await;
+    let keys = fill(&mut client, 0).await;
+
+    let refusal = delete_and_compact(&mut client, everything().range_end).await.unwrap_err();
+    assert!(refusal.message().contains("delete a part of the range"), "{refusal}");
+
+    for end in (12..keys + 12).step_by(12) {
+        delete_and_compact(&mut client, format!("{end:08}").into()).await.unwrap();
+    }
+    assert_eq!(client.range(everything()).await.unwrap().count, 0);
 }
 
 #[tokio::test]
