@@ -344,7 +344,7 @@ impl LeaseClock {
     pub(crate) fn remaining(&self, id: LeaseId, now: Duration) -> Option<i64> {
         let deadlines = self.deadlines.lock();
         let due = deadlines.leases.get(&id)?;
-        let left = if due.expired { 0 } else { due.at.saturating_sub(now).as_secs() };
+        let left = if due.expired { 0 } else { due.at.saturating_sub(now).min(due.ttl).as_secs() };
         Some(i64::try_from(left).unwrap_or(i64::MAX))
     }
 

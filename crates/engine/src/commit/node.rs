@@ -8,7 +8,7 @@ use basics::EngineError;
 use compression::Compression;
 use journal::file::Reserve;
 use journal::{Journal, Nonce};
-use state::{Command, Entry, Epoch, Level, Outcome, State};
+use state::{Command, Entry, Epoch, LeaseId, Level, Outcome, State};
 use storage::Duty;
 use tokio::time::Instant;
 
@@ -352,6 +352,12 @@ impl Node {
         {
             self.backlog.push(self.shared.internal(command), None);
         }
+    }
+
+    /// The seconds that a lease has left. A call that has waited for the end of an outage arrives
+    /// before the tick that gives its time back.
+    pub(crate) fn lease_remaining(&self, id: LeaseId, now: Duration) -> Option<i64> {
+        self.shared.leases.remaining(id, now.saturating_sub(self.outages.owed()))
     }
 
     /// Checks the deadlines of leases, requests and checkpoints.

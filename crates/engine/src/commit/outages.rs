@@ -49,6 +49,12 @@ impl Outages {
         self.last_tick = alarm.map_or(now, |alarm| alarm.min(now));
     }
 
+    /// The time that the next tick would give back to the leases.
+    pub(super) fn owed(&self) -> Duration {
+        let gap = self.last_tick.elapsed();
+        if gap > 2 * TICK { gap - TICK } else { Duration::ZERO }
+    }
+
     /// Gives the leases back the time of an outage that has ended. Returns the moment up to which
     /// deadlines count as passed, or `None` during an outage.
     pub(super) fn tick(
@@ -62,10 +68,10 @@ impl Outages {
             return None;
         }
 
-        let gap = self.last_tick.elapsed();
-        self.last_tick += gap;
-        if gap > 2 * TICK {
-            leases.make_up_for(gap - TICK, now);
+        let outage = self.owed();
+        self.last_tick = Instant::now();
+        if !outage.is_zero() {
+            leases.make_up_for(outage, now);
         }
 
         // An outage may have begun at any moment since the last answer, without having been noticed

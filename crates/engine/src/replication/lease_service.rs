@@ -22,7 +22,7 @@ pub(super) fn respond(node: &Node, request: LeaseRequest, renewals: Renewals) ->
             Renewal::Renewed(_) | Renewal::Absent => LeaseResponse::Seconds(None),
             Renewal::Expiring => LeaseResponse::Unknown,
         },
-        LeaseRequest::Remaining(id) => LeaseResponse::Seconds(leases.remaining(id, now)),
+        LeaseRequest::Remaining(id) => LeaseResponse::Seconds(node.lease_remaining(id, now)),
         LeaseRequest::Leases => LeaseResponse::Leases(leases.by_expiry()),
     }
 }

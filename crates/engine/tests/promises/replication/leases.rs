@@ -8,6 +8,7 @@ use journal::MemoryJournal;
 use state::{Command, LeaseId, MemberId};
 
 use super::cluster::{Cluster, TestMember};
+use super::pausable_journal::PausableJournal;
 use crate::support::{get, put_on};
 
 async fn grant(at: &TestMember, id: i64, ttl: i64) {
@@ -160,4 +161,22 @@ async fn the_time_of_a_lease_includes_the_renewal_that_a_detached_member_has_jus
         let lease = asked.engine.leases().time_to_live(LeaseId(7), false).await.unwrap();
         assert!(lease.as_ref().is_some_and(|it| it.ttl >= 59), "{lease:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_of_a_lease_does_not_count_the_outage_for_which_the_call_has_waited() {
+    let inner: Arc<dyn journal::Journal> = Arc::new(MemoryJournal::default());
+    let journal = Arc::new(PausableJournal::over(&inner));
+    let cluster = Cluster::new(journal.clone());
+    let [first, _second, _third] = cluster.three().await;
+    grant(&first, 7, 14).await;
+
+    journal.paused.send_replace(true);
+    let back = async {
+        tokio::time::sleep(Duration::from_millis(5_100)).await;
+        journal.paused.send_replace(false);
+    };
+    let (lease, ()) = tokio::join!(first.engine.leases().time_to_live(LeaseId(7), false), back);
+    let ttl = lease.unwrap().unwrap().ttl;
+    assert!((12..=14).contains(&ttl), "{ttl}");
 }
