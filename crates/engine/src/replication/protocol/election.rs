@@ -45,6 +45,10 @@ pub(super) struct FailureDetector {
     is_unreached: bool,
     /// True from the member's start until its first tick or message.
     is_starting: bool,
+    last_tick: Duration,
+    /// When this member went on after a whole time-out without a tick. Only the first time in a
+    /// silence counts, so that a member whose ticks are all late still claims.
+    resumed: Option<Duration>,
     last_message: Duration,
     /// The last message, or the last moment at which the leader's host stood in for one.
     last_heard: Duration,
@@ -80,6 +84,8 @@ impl FailureDetector {
         Self {
             is_unreached: epoch_began.is_some(),
             is_starting: epoch_began.is_none(),
+            last_tick: now,
+            resumed: None,
             last_message: now,
             last_heard: now,
             last_applied: now,
@@ -93,11 +99,15 @@ impl FailureDetector {
 
     /// The silence counts from a member's first tick. The rest of its start may have taken long,
     /// and it had no connection on which the leader could have sent anything.
-    pub(super) fn ticked(&mut self, now: Duration) {
+    pub(super) fn ticked(&mut self, step: &Step<'_>) {
+        let now = step.now;
         if std::mem::take(&mut self.is_starting) {
             self.last_message = now;
             self.last_heard = now;
+        } else if step.since(self.last_tick) >= step.config.election_timeout {
+            self.resumed = self.resumed.filter(|at| *at > self.last_heard).or(Some(now));
         }
+        self.last_tick = now;
     }
 
     pub(super) fn message_received(&mut self, now: Duration) {
@@ -181,7 +191,9 @@ impl FailureDetector {
         if step.lacks_journal() || self.is_excused(step, geography) {
             return None;
         }
-        if silence >= staggered(timeout) {
+        // A member that was suspended could hear nothing, and must first read or connect again.
+        let has_listened = self.resumed.is_none_or(|at| step.since(at) >= timeout / 2);
+        if silence >= staggered(timeout) && has_listened {
             return Some(Failure::Silent);
         }
 

@@ -342,7 +342,7 @@ impl Follower {
     }
 
     fn tick(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
-        self.detector.ticked(step.now);
+        self.detector.ticked(step);
         // A detached member serves by itself, and replaces a leader that does not answer.
         if matches!(self.mode, Mode::Detached(_)) {
             self.detector.journal_advanced(step.now);

@@ -57,6 +57,7 @@ fn lease_requests_do_not_fill_the_connection() {
 #[test]
 fn a_refused_claim_waits_for_the_next_tick() {
     let mut step = follower();
+    step(1, Event::Tick);
     for _ in 0..2 {
         step(2, Event::Tick);
         assert!(matches!(step(2, Event::Ready)[..], [Action::Append(_)]));
@@ -88,5 +89,6 @@ fn a_slow_start_is_not_taken_for_a_silent_leader() {
         step(seconds, Event::Ready).iter().any(|action| matches!(action, Action::Append(_)))
     };
     assert!(!claims_at(8));
+    assert!(!claims_at(9));
     assert!(claims_at(10));
 }
