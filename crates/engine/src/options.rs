@@ -43,6 +43,9 @@ pub struct Options {
     /// Journal bytes after which a checkpoint is due. As many bytes as the last checkpoint has are
     /// waited for as well, so that writing checkpoints never costs more than writing the journal.
     pub checkpoint_after: u64,
+    /// For a journal whose replay takes its time by the entry and not by the byte: the least number
+    /// of entries that makes a checkpoint due, however small they are.
+    pub checkpoint_entries: Option<u64>,
     /// The highest level that this member declares. A lower one than the newest holds the cluster
     /// back, so that it can return to programs of that level.
     pub level: Level,
@@ -109,6 +112,7 @@ impl Default for Options {
             request_timeout: Duration::from_secs(7),
             auto_compaction: AutoCompaction::Off,
             checkpoint_after: 64 << 20,
+            checkpoint_entries: None,
             level: Level::NEWEST,
             level_limit: None,
             expected: None,
@@ -144,6 +148,7 @@ impl Options {
     pub(crate) fn storage(&self) -> storage::Options {
         storage::Options {
             checkpoint_after: self.checkpoint_after,
+            checkpoint_entries: self.checkpoint_entries,
             record_applied_every: self.record_applied_every,
             level: self.level,
             reserve: self.reserve.clone(),

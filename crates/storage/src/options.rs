@@ -15,6 +15,9 @@ use crate::archive::Archive;
 pub struct Options {
     /// The least number of journal bytes between two checkpoints.
     pub checkpoint_after: u64,
+    /// For a journal that reads slowly: the least number of entries that makes a checkpoint due,
+    /// however small they are.
+    pub checkpoint_entries: Option<u64>,
     /// How often a member of a shared journal records its last applied entry.
     pub record_applied_every: Duration,
     /// The highest level of entries that this member applies.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use backup::{Archiver, Clearance, Store};
 use boxed::boxed;
-use config::{AutoCompaction, Config, Identity as Ids};
+use config::{AutoCompaction, Config, Identity as Ids, JournalPlace};
 use encryption::Encryption;
 use engine::replication::{Peers, Process};
 use engine::{Engine, JournalContents, Options, StoreId, SystemClock};
@@ -33,6 +33,9 @@ use super::supplier::Supplier;
 use super::{RECORD_APPLIED_EVERY, StartError, authorities, backend, cluster, values};
 use crate::http::WaitsFor;
 use crate::member::{DirectoryLock, MemberError};
+
+/// A start reads so many entries from a bucket in the same region in about half a second.
+const CHECKPOINT_ENTRIES: u64 = 512;
 
 /// Is told what a start waits for from now on.
 pub(super) type Progress<'a> = &'a (dyn Fn(WaitsFor) + Sync);
@@ -308,6 +311,10 @@ fn engine_options(config: &Config) -> Options {
         auto_compaction,
         level: config.level,
         compression: config.compression,
+        checkpoint_entries: match config.journal {
+            JournalPlace::File | JournalPlace::Postgres(_) => None,
+            JournalPlace::Cosmos(_) | JournalPlace::Bucket(_) => Some(CHECKPOINT_ENTRIES),
+        },
         record_applied_every: RECORD_APPLIED_EVERY,
         values: values::options(config),
         watch,

@@ -86,7 +86,7 @@ use self::applied::AppliedFile;
 use self::file::Room;
 use self::job::{Job, Pinned, Scope};
 use self::packing::Packing;
-use self::schedule::{Schedule, Sharing};
+use self::schedule::{EntryLimit, Schedule, Sharing};
 use crate::disk_path::DiskPath;
 use crate::duty::Duty;
 use crate::options::Options;
@@ -99,6 +99,15 @@ use crate::values::Mover;
 const RETRY: Duration = Duration::from_secs(30);
 /// The same while space or descriptors are short, because only a checkpoint frees space.
 const RETRY_IN_SHORTAGE: Duration = Duration::from_secs(2);
+
+/// What has made a checkpoint due.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    /// The size of the journal or of files, or a key rotation.
+    Bytes,
+    /// Only the number of entries.
+    Entries,
+}
 
 /// Decides when a checkpoint is due and runs the job. The commit loop owns it.
 pub struct Checkpointer {
@@ -114,6 +123,7 @@ pub struct Checkpointer {
     memory_limit: Option<u64>,
     /// The minimum of journal bytes between two checkpoints.
     after: u64,
+    entry_limit: Option<EntryLimit>,
     /// Journal bytes since the newest checkpoint, or the one under way.
     since_last: u64,
     /// The value of `since_last` when the running job began.
@@ -175,6 +185,7 @@ impl Checkpointer {
             publisher: Publisher::default(),
             memory_limit: options.memory_limit,
             after: options.checkpoint_after,
+            entry_limit: options.checkpoint_entries.map(EntryLimit),
             since_last,
             before_job: 0,
             job: None,
@@ -331,9 +342,15 @@ impl Checkpointer {
         let is_short = self.began_full || self.keeper.reserve().shortage().is_some();
         let pause = if is_short { RETRY_IN_SHORTAGE } else { RETRY };
         let may_retry = self.failed_at.is_none_or(|at| now >= at.saturating_add(pause));
-        if may_retry && (due || self.frees_space(state, mover) || self.relieves_disk(state, mover))
-        {
-            self.begin(state, mover, is_leader);
+        if !may_retry {
+            return;
+        }
+
+        let Written { slot: last, bytes, .. } = self.last;
+        if due || self.frees_space(state, mover) || self.relieves_disk(state, mover) {
+            self.begin(state, mover, is_leader, Occasion::Bytes);
+        } else if self.entry_limit.is_some_and(|it| it.is_reached(last, bytes, state.slot())) {
+            self.begin(state, mover, is_leader, Occasion::Entries);
         }
     }
 
@@ -398,7 +415,7 @@ impl Checkpointer {
     /// The state and the lists of value files are all taken here, in one step of the commit loop,
     /// so they describe the same moment. A file that is replaced while the job runs is still named
     /// by this checkpoint, and has to stay until the next.
-    fn begin(&mut self, state: &State, mover: &Mover, is_leader: bool) {
+    fn begin(&mut self, state: &State, mover: &Mover, is_leader: bool, occasion: Occasion) {
         let Some(folder) = self.folder.clone() else { return };
 
         let pinned = if mover.has_files() {
@@ -411,7 +428,11 @@ impl Checkpointer {
 
         // A key rotation waits for a shared checkpoint. Beginning the next one ends its request.
         self.pinned_bytes = state.sizes().in_use;
-        let is_needed = !mover.has_files() || self.encryption.wants_checkpoint();
+        let shares =
+            |limit: EntryLimit| limit.shares(self.last.slot, self.pinned_bytes, state.slot());
+        let is_needed = (!mover.has_files() && occasion == Occasion::Bytes)
+            || self.entry_limit.is_some_and(shares)
+            || self.encryption.wants_checkpoint();
         let sharing = self.schedule.begin(self.pinned_bytes, is_needed);
 
         // A sealer holds the write key, so a rotation counts that key as in use until the job has
@@ -549,6 +570,7 @@ mod tests {
         let spawner = Arc::new(Held::default());
         let options = Options {
             checkpoint_after: 1,
+            checkpoint_entries: None,
             record_applied_every: Duration::ZERO,
             level: Level::NEWEST,
             reserve: Reserve::default(),

@@ -8,9 +8,39 @@
 //!   costs about what has changed.
 //! * Once as much has changed as the store holds, it is shared whatever it costs. This count is
 //!   kept in the checkpoint, so that restarts cannot put the trim of the journal off for ever.
+//!
+//! Where each entry is an object, a replay takes its time by the entry. [`EntryLimit`] then adds
+//! checkpoints for any store whose entries are small.
+
+use journal::Slot;
 
 /// The part of the store that has to change before a checkpoint is worth sharing.
 const CHANGED_PART: u64 = 16;
+
+/// About so many bytes of a local checkpoint load in the time that the replay of an entry takes.
+const LOCAL_BYTES_PER_ENTRY: u64 = 64 << 10;
+/// Sharing a checkpoint downloads the packs of the last one. That may cost this much for each entry
+/// in between, which is of the order of what its append has cost.
+const SHARED_BYTES_PER_ENTRY: u64 = 4 << 10;
+
+/// The least number of entries that makes a checkpoint due. A larger store waits for more.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EntryLimit(pub(super) u64);
+
+impl EntryLimit {
+    /// True if a checkpoint at `next` is due after one of `bytes` at `last`.
+    #[inline]
+    pub(super) fn is_reached(self, last: Slot, bytes: u64, next: Slot) -> bool {
+        next.0.saturating_sub(last.0) >= self.0.max(bytes / LOCAL_BYTES_PER_ENTRY)
+    }
+
+    /// True if that checkpoint of a store of `size` bytes is to be shared. It is the first after a
+    /// round slot, so that neither a restart nor a new leader puts it off.
+    pub(super) fn shares(self, last: Slot, size: u64, next: Slot) -> bool {
+        let stride = self.0.max(size / SHARED_BYTES_PER_ENTRY).next_power_of_two();
+        next.0 / stride > last.0 / stride
+    }
+}
 
 /// Whether the checkpoint that begins now is to be shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,6 +130,24 @@ mod tests {
         assert_eq!(after(1), Sharing::Worthwhile);
         assert_eq!(after(700), Sharing::Worthwhile);
         assert_eq!(after(800), Sharing::Due);
+    }
+
+    #[test]
+    fn a_large_store_shares_only_some_of_the_checkpoints_that_its_entries_make_due() {
+        let limit = EntryLimit(512);
+        let checkpoints = |size| {
+            let mut last = Slot(0);
+            let mut shared = Vec::new();
+            for next in (1..=65_536).map(Slot) {
+                if limit.is_reached(last, size, next) {
+                    shared.push(limit.shares(last, size, next));
+                    last = next;
+                }
+            }
+            (shared.len(), shared.iter().filter(|is_shared| **is_shared).count())
+        };
+        assert_eq!(checkpoints(1 << 20), (128, 128));
+        assert_eq!(checkpoints(64 << 20), (64, 4));
     }
 
     #[test]

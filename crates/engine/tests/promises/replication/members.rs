@@ -242,3 +242,21 @@ async fn an_idle_leader_sends_heartbeats_at_the_given_interval() {
         assert_eq!(messages, vec![LeaderMessage::Heartbeat; expected]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn many_small_entries_bring_shared_checkpoints_where_a_replay_is_slow() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    cluster.folder = Some(folder.path().to_owned());
+    (cluster.options.checkpoint_after, cluster.options.checkpoint_entries) = (u64::MAX, Some(16));
+    let [first, second, third] = cluster.three().await;
+
+    let trimmed = async {
+        while cluster.journal.read(journal::Slot(1), 1).await.is_ok() {
+            first.engine.commit(put("key", "v")).await.unwrap();
+        }
+    };
+    timeout(Duration::from_secs(120), trimmed).await.expect("the journal is trimmed");
+    let fourth = cluster.start(4).await;
+    assert_agree(&[&first, &second, &third, &fourth]).await;
+}
