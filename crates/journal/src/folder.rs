@@ -30,6 +30,8 @@ const UNFINISHED: &str = "~";
 /// A temporary file of this age was left by an interrupted write.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
+/// The largest object that is stored as a link to an equal one when the volume is full.
+const MAX_LINKED: usize = 16;
 /// The longest name a file may have.
 const MAX_NAME: usize = 250;
 
@@ -108,6 +110,44 @@ impl FolderObjects {
             return Err(taken(name));
         }
         self.sweep()?;
+
+        let first = pieces.try_next().await?.unwrap_or_default();
+        let mut head = vec![first];
+        if head[0].len() <= MAX_LINKED {
+            head.extend(pieces.try_next().await?);
+        }
+        let tiny = (head.len() == 1 && head[0].len() <= MAX_LINKED).then(|| head[0].clone());
+
+        let pieces = stream::iter(head).map(Ok).chain(pieces).boxed();
+        match (self.write_file(name, &path, pieces).await, tiny) {
+            (Err(JournalError::Full(_)), Some(content)) if self.link_twin(&content, &path) => {}
+            (written, _) => written?,
+        }
+        sync(&self.folder).map_err(|error| failed(&self.folder, &error))
+    }
+
+    /// Gives a file that has this `content` the further name `path`. Returns false if it cannot.
+    ///
+    /// A name needs no block. So a full volume still takes the notes that an archiver has to write
+    /// before it may delete anything.
+    fn link_twin(&self, content: &Bytes, path: &Path) -> bool {
+        let is_twin = |entry: &fs::DirEntry| {
+            let length = content.len() as u64 + TRAILER;
+            let read =
+                || FileReader::open(&entry.path(), None).ok()?.collect::<Result<Vec<_>, _>>().ok();
+            entry.metadata().is_ok_and(|found| found.len() == length)
+                && read().is_some_and(|pieces| pieces.concat() == *content)
+        };
+        let Ok(entries) = fs::read_dir(&self.folder) else { return false };
+        entries.flatten().filter(is_twin).any(|twin| fs::hard_link(twin.path(), path).is_ok())
+    }
+
+    async fn write_file(
+        &self,
+        name: &str,
+        path: &Path,
+        mut pieces: Pieces,
+    ) -> Result<(), JournalError> {
         let random: u64 = rand::rng().random();
         let unfinished = self.folder.join(format!("{random:016x}{UNFINISHED}"));
         let error = |error: &io::Error| failed(&unfinished, error);
@@ -117,16 +157,15 @@ impl FolderObjects {
                 writer.write(&piece).map_err(|e| error(&e))?;
             }
             writer.finish().map_err(|e| error(&e))?;
-            publish(&unfinished, &path).map_err(|e| match e.kind() {
+            publish(&unfinished, path).map_err(|e| match e.kind() {
                 ErrorKind::AlreadyExists => taken(name),
-                _ => failed(&path, &e),
+                _ => failed(path, &e),
             })
         };
         let written = written.await;
         // After a rename the file is gone. After an error a later sweep removes it.
         drop(fs::remove_file(&unfinished));
-        written?;
-        sync(&self.folder).map_err(|error| failed(&self.folder, &error))
+        written
     }
 
     fn read(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Pieces>, JournalError> {
@@ -160,7 +199,9 @@ impl FolderObjects {
 
     fn listed(&self) -> Result<Vec<Object>, JournalError> {
         let mut objects = Vec::new();
-        for entry in self.entries()? {
+        let unreadable = |error| failed(&self.folder, &error);
+        for entry in fs::read_dir(&self.folder).map_err(unreadable)? {
+            let entry = entry.map_err(unreadable)?;
             let Some(name) = object_name(&entry.file_name().to_string_lossy()) else { continue };
             match entry.metadata() {
                 Ok(found) => {
@@ -368,5 +409,30 @@ fn failed(path: &Path, error: &io::Error) -> JournalError {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => JournalError::Full(text),
         _ => JournalError::Unavailable(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+
+    use super::*;
+
+    #[test]
+    fn a_link_is_made_only_to_a_file_with_the_same_content() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = FolderObjects::at(dir.path().to_owned());
+        let put = |name, content| {
+            block_on(objects.put(name, stream::iter([Ok(Bytes::from_static(content))]).boxed()))
+        };
+        let note = Bytes::from_static(b"\n");
+        put("other", b"x").unwrap();
+        assert!(!objects.link_twin(&note, &dir.path().join("second")));
+
+        put("first", b"\n").unwrap();
+        assert!(objects.link_twin(&note, &dir.path().join("second")));
+        block_on(objects.delete("first")).unwrap();
+        let pieces = block_on(objects.get("second")).unwrap().unwrap();
+        assert_eq!(block_on(pieces.try_collect::<Vec<_>>()).unwrap(), [note]);
     }
 }
