@@ -76,8 +76,7 @@ pub(crate) fn supervise(program: impl Program, notices: Vec<Notice>) -> ExitCode
         tokio::select! {
             exit_code = exit_code => exit_code.unwrap_or(PANICKED.into()),
             reason = signals.overdue() => {
-                let log = move || tracing::warn!(target: LAST, reason, "stopped");
-                let line = tokio::task::spawn_blocking(log);
+                let line = tokio::task::spawn_blocking(move || log_abrupt_stop(&reason));
                 drop(tokio::time::timeout(LOG_TIMEOUT, line).await);
                 ExitCode::SUCCESS
             }
@@ -85,6 +84,13 @@ pub(crate) fn supervise(program: impl Program, notices: Vec<Notice>) -> ExitCode
     });
     runtime.shutdown_background();
     exit_code
+}
+
+fn log_abrupt_stop(reason: &str) {
+    if server::member::archive_wait().is_some() {
+        tracing::warn!("the archive may lack the last entries until a leader runs again");
+    }
+    tracing::warn!(target: LAST, reason, "stopped");
 }
 
 /// Prepares the process, runs the program, and logs why it stopped.

@@ -1,5 +1,6 @@
-//! Signal handling. SIGTERM and SIGINT end the process within ten seconds: `main` receives them on
-//! a thread that does nothing else, so a blocked member cannot delay the exit.
+//! Signal handling. SIGTERM and SIGINT end the process within ten seconds, unless the last
+//! entries are being archived by then. `main` receives them on a thread that does nothing else, so
+//! a blocked member cannot delay the exit.
 
 use std::future::pending;
 use std::io;
@@ -79,11 +80,16 @@ impl Signals {
                 sleep(RECOVERY_TIMEOUT).await;
             }
         };
-        let seconds = SHUTDOWN_TIMEOUT.as_secs();
+        let is_late = async {
+            sleep(SHUTDOWN_TIMEOUT).await;
+            let for_archive = server::member::archive_wait().unwrap_or_default();
+            sleep(for_archive).await;
+            (SHUTDOWN_TIMEOUT + for_archive).as_secs()
+        };
         tokio::select! {
             second = self.next() => format!("{first}, then {second}"),
             () = recovery_goes_on => format!("{first} during the recovery"),
-            () = sleep(SHUTDOWN_TIMEOUT) => {
+            seconds = is_late => {
                 format!("{first}; requests or the journal were not done within {seconds} s")
             }
         }

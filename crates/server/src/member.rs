@@ -28,6 +28,7 @@ use tracing::Instrument;
 
 pub(crate) use self::archive_threads::ArchiveThreads;
 pub(crate) use self::archiver::ArchiverThread;
+pub use self::archiver::archive_wait;
 pub(crate) use self::lock::{DirectoryLock, MovableLock};
 pub use self::outcome::{DIVERGED, MemberError, PANICKED, Stopped};
 pub(crate) use self::thread::{CommitThread, Committer};

@@ -4,6 +4,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use backup::{Archiver, Error, Prover, Refusal};
@@ -21,6 +22,32 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How much longer it waits for one that has. The whole stop still fits into the 30 seconds that
 /// Kubernetes allows.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// The stopping members of this process that wait for their archive.
+static FLUSHING: AtomicUsize = AtomicUsize::new(0);
+
+/// The longest that a stopping member of this process may still wait for its archive. `None` if
+/// none does.
+#[must_use]
+pub fn archive_wait() -> Option<Duration> {
+    (FLUSHING.load(Ordering::Relaxed) > 0).then_some(ANSWER_TIMEOUT + FLUSH_TIMEOUT)
+}
+
+/// Counts in [`FLUSHING`] until it is dropped.
+struct Flushing;
+
+impl Flushing {
+    fn begin() -> Self {
+        FLUSHING.fetch_add(1, Ordering::Relaxed);
+        Self
+    }
+}
+
+impl Drop for Flushing {
+    fn drop(&mut self) {
+        FLUSHING.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 /// The running archiver and its proofs. Dropping this stops them.
 pub(crate) struct ArchiverThread {
@@ -87,6 +114,7 @@ impl ArchiverThread {
     pub(super) async fn finish(self) -> Result<(), MemberError> {
         let Self { archiver, stop, stop_proofs, answered, flushed, explain } = self;
         drop((stop, stop_proofs));
+        let _flushing = Flushing::begin();
 
         let late = |limit| format!("not finished within {limit:?}");
         let error = match timeout(ANSWER_TIMEOUT, answered).await {
