@@ -169,6 +169,20 @@ groups:
         annotations:
           summary: "the account {{ $labels.account }} has failed on {{ $labels.instance }}"
           description: "`meridian doctor --admin URL --account {{ $labels.account }}` gives the reason."
+      # The operator usually issues these certificates, and nothing renews them.
+      - alert: MeridianAccountCertificateExpires
+        expr: meridian_account_findings{job="meridian", check=~"client-certificate|trusted-certificate", severity="warning"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "a certificate of the account {{ $labels.account }} expires soon"
+          description: "`meridian account show {{ $labels.account }}` names it. `meridian account credentials` issues a new one."
+      - alert: MeridianAccountCertificateExpired
+        expr: meridian_account_refused_connections_total{job="meridian", reason="expired"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "clients of the account {{ $labels.account }} are refused, because their certificate has expired"
+          description: "`meridian account show {{ $labels.account }}` names it. `meridian account credentials` issues a new one."
       # What a tenant can cause by itself pages no operator. Route these by `account` to the tenant.
       - alert: MeridianAccountCritical
         expr: meridian_account_findings{job="meridian", severity="critical"} > 0
