@@ -83,6 +83,8 @@ impl Backend {
 
 /// What the member's machine tells.
 pub(super) struct Files {
+    /// The journal should be in the data directory, which is known to have none of its files.
+    pub(super) lacks_journal: bool,
     pub(super) disk: Result<Disk, String>,
     pub(super) certificates: Vec<Certificate>,
     /// The process's file descriptors; `None` if they cannot be counted or have no limit.

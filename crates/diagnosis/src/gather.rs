@@ -9,6 +9,7 @@ use basics::settings::WhenFull;
 use config::{Config, JournalPlace, Side, Tls};
 use engine::Engine;
 use futures::future::BoxFuture;
+use journal::file::{Disk as _, RealDisk};
 use journal::remote::EntryId;
 use observe::journal::SharedJournal;
 use observe::metrics::Metrics;
@@ -90,6 +91,7 @@ pub(super) fn settings(config: &Config) -> Settings {
 /// Has no time limit, because a thread that hangs on a disk cannot be ended.
 pub(super) async fn files(config: Arc<Config>) -> Files {
     let read = spawn_blocking(move || Files {
+        lacks_journal: !config.journal.is_shared() && lacks_segments(&config.data_dir),
         disk: disk(&config.data_dir),
         certificates: certificates(&config),
         descriptors: descriptors(),
@@ -103,11 +105,18 @@ pub(super) fn unanswered_files(waited: Duration) -> Files {
 }
 
 const fn unreadable_files(why: String) -> Files {
-    Files { disk: Err(why), certificates: Vec::new(), descriptors: None }
+    Files { lacks_journal: false, disk: Err(why), certificates: Vec::new(), descriptors: None }
 }
 
 fn descriptors() -> Option<Share> {
     Some(Share { used: process::open_descriptors()? as u64, limit: process::descriptor_limit()? })
+}
+
+fn lacks_segments(data_dir: &Path) -> bool {
+    match RealDisk.list(data_dir) {
+        Ok(names) => !names.iter().any(|name| name.ends_with(".journal")),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
 }
 
 /// Examines the nearest existing parent if the directory has not been created yet.

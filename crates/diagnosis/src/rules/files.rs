@@ -50,6 +50,14 @@ fn check_descriptors(descriptors: Option<Share>, connections: Option<Share>, out
 }
 
 fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
+    if files.lacks_journal && facts.runtime.is_some() {
+        let problem = "The journal has been deleted from the data directory, so writes are \
+                       refused, and the store ends with this process.";
+        let remedy = "Do not stop the server yet. Run `etcdctl snapshot save FILE`, then stop it, \
+                      and run `meridian restore FILE --data-dir DIR --new-timeline`.";
+        return out.add(Critical, Check::Disk, problem, remedy);
+    }
+
     let disk = match &files.disk {
         Ok(disk) => disk,
         Err(why) => {

@@ -30,7 +30,7 @@ use crate::{Check, Findings, Verdict, redacted};
 
 fn healthy_files() -> Files {
     let disk = Ok(Disk { writable: true, ..Disk::default() });
-    Files { disk, certificates: Vec::new(), descriptors: None }
+    Files { lacks_journal: false, disk, certificates: Vec::new(), descriptors: None }
 }
 
 fn healthy_runtime() -> Runtime {

@@ -53,6 +53,9 @@ const MAX_SUCCESSOR: usize = 4096;
 /// one for when it goes on in the next segment.
 const CONFIRMATION_BYTES: u64 = frame::HEADER_BYTES as u64;
 
+const REMOVED: &str = "the journal's files have been deleted from --data-dir; do not stop the \
+                       server, and run `meridian doctor`";
+
 /// The resources and recovered state that a [`Writer`] takes over.
 pub(crate) struct WriterParts {
     pub(crate) disk: Arc<dyn Disk>,
@@ -79,6 +82,8 @@ pub(crate) struct Writer {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
     size: u64,
+    /// False on a file system that does not tell whether an open file has been removed.
+    shows_removal: bool,
     /// Where the last durable frame ends.
     end: u64,
     /// The existing bytes of the block that contains `end`, followed by new frames.
@@ -142,6 +147,7 @@ impl Writer {
 
         Ok(Self {
             seed: frame::seed(parts.log),
+            shows_removal: file.has_name(),
             path,
             file,
             size,
@@ -385,6 +391,14 @@ impl Writer {
     fn make_room(&mut self, length: usize) -> Result<(), JournalError> {
         if self.buffer.len() >= FLUSH_BYTES || self.frames.len() >= FLUSH_FRAMES {
             self.flush();
+        }
+
+        // A removed file takes writes and syncs like any other. The journal does not fail, because
+        // the member's memory may have the only copy of the store, which it must still hand out.
+        if self.frames.is_empty() && self.shows_removal && !self.file.has_name() {
+            let reason = JournalError::Unavailable(REMOVED.to_owned());
+            self.full = Some(NoRoom { reason: reason.clone(), at: Instant::now() });
+            return Err(reason);
         }
 
         let need = frame::frame_bytes(length) + 2 * CONFIRMATION_BYTES;
