@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use engine::StoreId;
 use journal::{Object, Slot};
@@ -127,6 +128,18 @@ impl Timeline {
         }
         steps.reverse();
         Ok(steps)
+    }
+
+    /// Checks, as far as a listing can, that segments lead from the newest checkpoint to `to`.
+    ///
+    /// # Errors
+    /// One is missing or empty.
+    pub fn check_entries(&self, to: Link) -> Result<(), Error> {
+        let steps = self.chain(self.newest_checkpoint().end.link.slot, to)?;
+        match steps.iter().find(|step| step.segment.bytes == 0) {
+            Some(empty) => Err(Error::damaged(empty.segment.name(), "it is empty")),
+            None => Ok(()),
+        }
     }
 
     /// A segment that has `entry`: the longest that ends with it, or else one that spans its slot.
@@ -353,6 +366,22 @@ impl Catalog {
         self.notes.iter().filter_map(|note| match note {
             Note::Sighting(sighting) => Some(*sighting),
             _ => None,
+        })
+    }
+
+    /// The running time in the newest sighting.
+    pub(crate) fn noted_running_time(&self) -> Duration {
+        self.sightings().last().map(|newest| newest.running).unwrap_or_default()
+    }
+
+    /// The timeline that a store has begun after the end of `timeline`, if its first checkpoint has
+    /// not arrived.
+    pub(crate) fn unfinished_successor(&self, timeline: &Timeline) -> Option<TimelineId> {
+        let newest = self.timelines().next_back()?.id();
+        self.notes.iter().rev().find_map(|note| {
+            let Note::Origin(origin) = note else { return None };
+            let follows = origin.timeline > newest && origin.since.slot > timeline.end().link.slot;
+            follows.then_some(origin.timeline)
         })
     }
 

@@ -17,7 +17,7 @@ use crate::store::{Store, Wanted};
 /// A pack of this age is named by no further checkpoint. So the newest backup never depends on old
 /// objects, which a bucket may have moved to cold storage, and values that were deleted from the
 /// store leave the archive although their pack has others that live on.
-const MAX_PACK_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+pub(crate) const MAX_PACK_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// True if a checkpoint at `user` may name a pack of the checkpoint at `owner`.
 pub(crate) fn may_name(user: Point, owner: Point) -> bool {

@@ -54,5 +54,6 @@ pub use read::{
 pub use store::Store;
 pub use succession::Succession;
 pub use write::{
-    Archiver, Binding, Clearance, HeldJournal, Options, Prover, Refusal, Stats, Turns,
+    Archiver, Binding, Clearance, HeldJournal, Options, Prover, Refusal, RunningTime, Stats, Turns,
+    until_expiry,
 };

@@ -29,7 +29,7 @@ pub struct Origin {
 
 /// Records that a timeline had reached a point when the archive had run for a certain time.
 ///
-/// An archive's *running time* is counted by its leaders, one after the other, on their monotonic
+/// An archive's *running time* is counted by the processes that write it, on their monotonic
 /// clocks. Retention goes by it, so no setting of a wall clock can make history expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sighting {
@@ -48,6 +48,11 @@ impl Sighting {
     /// True if the archive had `point` at that time.
     pub(crate) fn covers(&self, point: Point) -> bool {
         self.timeline == point.timeline && (point.link.slot, point.time) <= (self.slot, self.time)
+    }
+
+    /// True if it covers more of their timeline than `other` does.
+    pub(crate) fn goes_beyond(&self, other: &Self) -> bool {
+        (self.slot, self.time) > (other.slot, other.time)
     }
 }
 

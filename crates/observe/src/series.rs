@@ -368,8 +368,8 @@ declare! {
         HOST_MEMORY_CLAIMED_BYTES: Gauge "meridian_host_memory_claimed_bytes"
             "The memory that the accounts on this host have claimed.";
         HOST_UPKEEP_ACCOUNTS: Gauge "meridian_host_upkeep_accounts" ["task"]
-            "The accounts for which a task is due: `backup`, `encryption`, `restore_test`, or \
-             `checkpoint` if the backend lacks one.";
+            "The accounts for which a task is due: `backup`, `encryption`, `restore_test`, \
+             `expiry`, or `checkpoint` if the backend lacks one.";
         HOST_LOADS_TOTAL: Counter "meridian_host_loads_total"
             "The accounts that this host has loaded.";
         HOST_UNLOADS_TOTAL: Counter "meridian_host_unloads_total"

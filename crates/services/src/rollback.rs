@@ -3,7 +3,7 @@
 //! A call rebuilds the earlier state, has the crate `recovery` plan the change, and sends that as a
 //! preview. If it is asked to, it then carries the plan out.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use backup::{
@@ -108,6 +108,7 @@ pub(super) async fn begin(
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
         store: archiver.store().clone().sparing_memory(),
+        archiver: Arc::downgrade(&archiver),
         archived,
         runtime: Handle::current(),
         steps,
@@ -184,6 +185,8 @@ struct Job {
     engine: Engine,
     bases: Bases,
     store: Store,
+    /// Weak, so that the job does not keep the journal of a stopped member open.
+    archiver: Weak<Archiver>,
     /// The store's revision when the call arrived, which the archive has.
     archived: Revision,
     runtime: Handle,
@@ -192,7 +195,9 @@ struct Job {
 
 impl Job {
     fn run(self, task: &Task, turn: OwnedSemaphorePermit) {
-        let last = self.read(task.selection).and_then(|(restored, present)| match &task.scope {
+        let checked = if task.carry_out { self.check_undo() } else { Ok(()) };
+        let read = checked.and_then(|()| self.read(task.selection));
+        let last = read.and_then(|(restored, present)| match &task.scope {
             None => self.take_all_back(task, restored, present),
             Some(scope) => self.take_part_back(task, scope, restored, present),
         });
@@ -201,6 +206,36 @@ impl Job {
         // last step, and that request must not find the turn taken.
         drop(turn);
         drop(self.steps.try_send(last));
+    }
+
+    /// Restores the present state from the archive, which is all that an undo will have. A listing
+    /// shows only that its objects exist.
+    fn check_undo(&self) -> Result<(), Status> {
+        let present = Selection { target: Target::Revision(self.archived), timeline: None };
+        let mut damage = None;
+        drop(self.rebuild(async |values, progress| {
+            let restored = backup::restore_into(&self.store, present, values, progress).await;
+            damage = restored.as_ref().err().cloned();
+            restored
+        }));
+
+        let error = match damage {
+            // After a fork the operator has to name the timeline, for an undo as well.
+            None | Some(backup::Error::Refused(_)) => return Ok(()),
+            Some(error @ (backup::Error::Damaged(_) | backup::Error::Missing(_))) => error,
+            Some(error) => return Err(refused(format!("the archive cannot be read: {error}"))),
+        };
+        let remedy = match self.archiver.upgrade().is_some_and(|it| it.replace_backup(&error)) {
+            true => "This member is writing a new checkpoint; try again when its",
+            false => {
+                "Send the command to the leader, which then writes a new checkpoint, and again \
+                      when its"
+            }
+        };
+        Err(refused(format!(
+            "the archive does not restore the present state, so a rollback could not be undone: \
+             {error}. {remedy} meridian_archive_lag_seconds is 0"
+        )))
     }
 
     /// Reads a state of the archive, unless the client leaves first.

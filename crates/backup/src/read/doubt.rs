@@ -34,6 +34,11 @@ pub enum Doubt {
         /// The revision of that checkpoint.
         revision: Revision,
     },
+    /// The store has gone on in a timeline whose first checkpoint has not reached the archive.
+    UnfinishedTimeline {
+        /// That timeline.
+        timeline: TimelineId,
+    },
     /// A timeline that had begun later was passed over, because it had ended and the chosen one
     /// went on.
     LaterTimeline {
@@ -72,6 +77,12 @@ impl fmt::Display for Doubt {
                 f,
                 "an unfinished checkpoint shows that the store had reached revision {revision}, so \
                  its last writes are not in this state"
+            ),
+            Self::UnfinishedTimeline { timeline } => write!(
+                f,
+                "the store had begun timeline {timeline}, as after a rollback, but its first \
+                 checkpoint is not in the archive: this is the state before that. Repeat the \
+                 rollback if there was one; the writes after it are not in the archive"
             ),
             Self::LaterTimeline { timeline, end } => write!(
                 f,

@@ -253,6 +253,8 @@ async fn follow(
             .extend(hidden_step.map(|step| Doubt::ClockWentBack { from: step.from, to: step.to }));
         if route.leads_to_end() {
             doubts.extend(unfinished_after(catalog, timeline.id(), state.revision()));
+            let begun = catalog.unfinished_successor(timeline);
+            doubts.extend(begun.map(|timeline| Doubt::UnfinishedTimeline { timeline }));
         }
         return Ok(Some(Restored {
             timeline: timeline.id(),

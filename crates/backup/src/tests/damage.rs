@@ -4,7 +4,8 @@ use journal::Objects;
 
 use super::support::{Fault, World, contents, pass, simulate};
 use crate::name::Content;
-use crate::{Doubt, Error, Selection, Target};
+use crate::note::Note;
+use crate::{Doubt, Error, Link, Origin, Selection, Target, TimelineId};
 
 #[test]
 fn every_flipped_byte_is_found() {
@@ -179,5 +180,37 @@ fn entries_behind_a_gap_do_not_count_until_a_checkpoint_is_stored() {
         world.fail(Fault::None);
         pass(30).await;
         assert_eq!(member.archiver.stats().archived.revision, member.contents().await.0);
+    });
+}
+
+#[test]
+fn a_new_leader_does_not_build_on_a_damaged_last_segment_or_an_empty_one() {
+    let flip: fn(&mut Vec<u8>) = |bytes| bytes[10] ^= 1;
+    for (from_end, damage) in [(0, flip), (1, Vec::clear)] {
+        simulate(async |world| {
+            world.start().await.write("a", 3).await;
+            let segments = world.names("segment").await;
+            world.edit(segments.iter().nth_back(from_end).unwrap(), damage).await;
+
+            let expected = world.start().await.write("b", 3).await;
+            assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+        });
+    }
+}
+
+#[test]
+fn a_restore_tells_of_a_timeline_whose_first_checkpoint_has_not_arrived() {
+    simulate(async |world| {
+        world.start().await.write("a", 3).await;
+        assert_eq!(world.select(Selection::default()).await.unwrap().doubts, []);
+
+        let catalog = world.catalog().await;
+        let end = catalog.last_entries()[0].link;
+        let timeline = TimelineId(2);
+        let since = Link { slot: end.slot.next(), ..end };
+        let begun = Origin { timeline, since, ..catalog.origin(TimelineId(1)).unwrap() };
+        world.store.write_note(Note::Origin(begun)).await.unwrap();
+        let doubts = world.select(Selection::default()).await.unwrap().doubts;
+        assert_eq!(doubts, [Doubt::UnfinishedTimeline { timeline }]);
     });
 }

@@ -132,17 +132,21 @@ fn older_checkpoints_do_not_expire_in_favour_of_a_damaged_one() {
             world.options.retention = Retention::Age(Duration::from_secs(600));
             let member = filled(&mut world).await;
             let damaged = newest(&world).await.end;
-            world.edit(world.names(kind).await.last().unwrap(), |bytes| bytes[99] ^= 1).await;
+            let object = world.names(kind).await.pop().unwrap();
+            world.edit(&object, |bytes| bytes[99] ^= 1).await;
 
-            pass(500).await;
+            // Both writes come before the checkpoint that the age of the damaged one makes due.
+            pass(250).await;
             let retained = member.write("a", 1).await;
             let latest = member.write("b", 1).await;
-            pass(500).await;
+            pass(580).await;
             assert_eq!(world.restore(Target::Revision(retained.0)).await, Ok(retained));
             assert_eq!(world.restore(Target::Latest).await, Ok(latest));
 
             pass(1000).await;
-            assert!(world.catalog().await.names().all(|name| name.end > damaged), "it expires");
+            let oldest = world.catalog().await.timelines().next().unwrap().start();
+            assert!(oldest > damaged && !world.names(kind).await.contains(&object), "it expires");
+            assert_eq!(world.problems().await, "");
         });
     }
 }
@@ -263,5 +267,24 @@ fn a_server_that_is_held_again_needs_no_segment_of_the_time_in_between() {
         let _member = world.start().await;
         pass(10).await;
         assert_ne!(newest(&world).await.end, ends[0]);
+    });
+}
+
+#[test]
+fn an_idle_store_stops_naming_earlier_packs_after_a_week() {
+    simulate(async |mut world| {
+        let member = filled(&mut world).await;
+        let sharing = next_checkpoint(&world, &member).await;
+        pass(400).await;
+        assert_eq!(newest(&world).await.end, sharing.end);
+
+        world.set_clock_error(7 * 24 * 3600);
+        pass(400).await;
+        let whole = newest(&world).await;
+        assert!(whole.end > sharing.end && whole.bytes > 2_000_000, "{whole:?}");
+
+        world.set_clock_error(30 * 24 * 3600);
+        pass(400).await;
+        assert_eq!(newest(&world).await.end, whole.end);
     });
 }

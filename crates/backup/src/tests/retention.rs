@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use state::Revision;
+use state::{Command, Revision};
 
-use super::support::{Fault, pass, simulate};
+use super::support::{Fault, World, pass, simulate};
 use crate::{Retention, Target};
 
 #[test]
@@ -105,5 +105,71 @@ fn an_archive_that_refuses_deletes_gets_backups_and_expires_them_later() {
         let _member = world.start().await;
         pass(200).await;
         assert_eq!(world.names("checkpoint").await.len(), 1);
+    });
+}
+
+#[test]
+fn a_store_that_writes_little_lets_its_history_expire() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(100));
+        let member = world.start().await;
+        let (secret, _) = member.write("a", 1).await;
+        let newest = member.write("a", 1).await;
+        member.engine.commit(Command::Compact { revision: newest.0 }).await.unwrap();
+
+        pass(95).await;
+        assert!(world.restore(Target::Revision(secret)).await.is_ok());
+        pass(120).await;
+        assert!(world.restore(Target::Revision(secret)).await.is_err());
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+
+        let settled = world.names("").await;
+        pass(1000).await;
+        assert_eq!(world.names("").await, settled, "an idle store writes no further checkpoint");
+    });
+}
+
+#[test]
+fn the_time_between_two_loads_counts_only_while_nobody_else_has_written() {
+    simulate(async |mut world| {
+        world.options.retention = Retention::Age(Duration::from_secs(1000));
+        let noted = async |world: &World| world.catalog().await.noted_running_time().as_secs();
+        world.start().await.write("a", 3).await;
+        pass(300).await;
+        world.start().await.write("a", 3).await;
+        assert!((300..330).contains(&noted(&world).await));
+
+        // Another host has just written its sighting, so that one is not 300 s old.
+        pass(300).await;
+        let of_first_host = std::mem::take(&mut world.options.running_time);
+        world.start().await.write("a", 3).await;
+        world.options.running_time = of_first_host;
+        world.start().await.write("a", 3).await;
+        assert!((300..360).contains(&noted(&world).await));
+    });
+}
+
+#[test]
+fn a_host_learns_from_a_listing_when_a_member_has_to_run() {
+    simulate(async |mut world| {
+        let retention = Retention::Age(Duration::from_secs(1000));
+        world.options.retention = retention;
+        let first = world.start().await.write("a", 3).await;
+        world.start().await.write("a", 3).await;
+
+        let mut loads = 0;
+        for _ in 0..250 {
+            let catalog = world.catalog().await;
+            let unnoted = world.options.running_time.unnoted(&catalog);
+            if crate::until_expiry(&catalog, retention, unnoted) == Some(Duration::ZERO) {
+                let _member = world.start().await;
+                pass(3).await;
+                loads += 1;
+            }
+            pass(10).await;
+        }
+        assert!((8..=12).contains(&loads), "{loads} loads");
+        assert!(world.restore(Target::Revision(first.0)).await.is_err());
+        assert_eq!(world.problems().await, "");
     });
 }

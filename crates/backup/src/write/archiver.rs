@@ -106,6 +106,17 @@ impl Archiver {
         self.context.binding.catalog().await
     }
 
+    /// Notes that the archive has turned out not to restore the present state. A leader then writes
+    /// a new checkpoint. Returns false on any other member.
+    #[must_use]
+    pub fn replace_backup(&self, error: &Error) -> bool {
+        let is_leader = self.context.leading_epoch().is_some();
+        if is_leader {
+            self.context.set_lost(error);
+        }
+        is_leader
+    }
+
     /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its
     /// temporary files go to `scratch`.
     #[must_use]

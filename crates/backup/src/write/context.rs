@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use super::binding::Binding;
 use super::hold::HeldJournal;
+use super::running_time::RunningTime;
 use super::stats::Stats;
 use super::turns::Turns;
 use crate::catalog::Catalog;
@@ -58,6 +59,8 @@ pub struct Options {
     pub checkpoint_after: u64,
     /// The clock that the engine uses.
     pub clock: Arc<dyn Clock>,
+    /// The time by which the archive's objects age.
+    pub running_time: RunningTime,
     /// The turns at uploading a checkpoint of several parts.
     pub large_uploads: Turns,
     /// The turns at making a proof.
@@ -77,6 +80,7 @@ impl Default for Options {
             merge_segments: 300,
             checkpoint_after: 4 << 20,
             clock: Arc::new(SystemClock::new()),
+            running_time: RunningTime::default(),
             large_uploads: Turns::default(),
             proofs: Turns::default(),
         }
@@ -164,9 +168,11 @@ impl Context {
         (status.leader == status.member && status.stop_reason.is_none()).then_some(status.epoch)
     }
 
-    /// A wait until the engine wakes or the standing changes; `None` if the engine is at work, or
-    /// the caller `has_work`. The wait does not keep the context alive.
+    /// A wait until the engine wakes or the standing changes; `None` if the engine is at work, the
+    /// caller `has_work`, or the store is no account. The wait does not keep the context alive.
     pub(super) fn rest(&self, has_work: impl FnOnce() -> bool) -> Option<BoxFuture<'static, ()>> {
+        self.binding.service.as_ref()?;
+
         // Subscribing comes first, so that no work is missed that arrives after the question.
         let mut resting = self.engine.resting();
         let mut changed = self.changed.subscribe();

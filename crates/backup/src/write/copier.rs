@@ -127,12 +127,8 @@ impl<'a> Copier<'a> {
     }
 
     /// Waits for an account's engine to wake, if it rests and the archive has all of its entries.
-    /// Any other store has to look for challenges.
     async fn rest(&self) {
         let context = self.context;
-        if context.binding.service.is_none() {
-            return;
-        }
         let has_work = || {
             let is_behind = context.head().link.slot.0 < context.engine.status().applied.0;
             is_behind || context.is_broken() || !context.is_open()

@@ -32,29 +32,45 @@ pub(super) struct Ages<'a> {
     running: Duration,
     /// The last object of each timeline, even of one that has lost its checkpoints.
     ends: BTreeMap<TimelineId, Point>,
-    /// The sightings of each timeline, oldest first.
+    /// The sightings of each timeline that cover more than all before them, oldest first.
     sightings: BTreeMap<TimelineId, Vec<Sighting>>,
 }
 
 impl<'a> Ages<'a> {
     pub(super) fn new(catalog: &'a Catalog, own: &'a Timeline, running: Duration) -> Self {
         let ends = catalog.names().map(|name| (name.end.timeline, name.end)).collect();
-        let mut sightings = BTreeMap::<_, Vec<_>>::new();
+        let mut sightings = BTreeMap::<_, Vec<Sighting>>::new();
         for sighting in catalog.sightings() {
-            sightings.entry(sighting.timeline).or_default().push(sighting);
+            let earlier = sightings.entry(sighting.timeline).or_default();
+            if earlier.last().is_none_or(|last| sighting.goes_beyond(last)) {
+                earlier.push(sighting);
+            }
         }
         Self { catalog, own, running, ends, sightings }
     }
 
     /// The objects that may be deleted, oldest first.
     pub(super) fn expired(&self, retention: Retention) -> Vec<Name> {
-        let mut expired = self.expired_by(retention);
+        // There may be many timelines, but they have few retentions.
+        let mut protected = BTreeMap::<_, BTreeSet<_>>::new();
         for &timeline in self.ends.keys() {
-            let Some(theirs) = self.further_retention(timeline) else { continue };
+            if let Some(theirs) = self.further_retention(timeline) {
+                protected.entry(theirs).or_default().insert(timeline);
+            }
+        }
+
+        let mut expired = self.expired_by(retention);
+        for (theirs, timelines) in protected {
             let allowed = BTreeSet::from_iter(self.expired_by(theirs));
-            expired.retain(|name| name.end.timeline != timeline || allowed.contains(name));
+            expired.retain(|it| !timelines.contains(&it.end.timeline) || allowed.contains(it));
         }
         expired
+    }
+
+    /// The age of the newest checkpoint of the own timeline.
+    pub(super) fn of_newest_checkpoint(&self) -> Duration {
+        let seen = self.first_seen(self.own.newest_checkpoint().end);
+        seen.map(|seen| self.running.saturating_sub(seen.running)).unwrap_or_default()
     }
 
     /// The retention that protects a timeline besides the leader's own.
@@ -148,6 +164,7 @@ impl<'a> Ages<'a> {
 
     /// The oldest sighting that covers `point`. The object is at least as old as that.
     fn first_seen(&self, point: Point) -> Option<Sighting> {
-        self.sightings.get(&point.timeline)?.iter().find(|seen| seen.covers(point)).copied()
+        let sightings = self.sightings.get(&point.timeline)?;
+        sightings.get(sightings.partition_point(|seen| !seen.covers(point))).copied()
     }
 }

@@ -11,7 +11,7 @@ use super::checkpoint::{self, Pinned};
 use super::context::Context;
 use super::expiry::Ages;
 use super::replacement::ReplacementCheck;
-use super::{lineage, packs};
+use super::{due, lineage, packs};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
 use crate::envelope::Version;
@@ -44,6 +44,9 @@ struct Remaining {
 }
 
 impl Remaining {
+    /// The next segment uses it up.
+    const ANY: Self = Self { stored: 1, copied: 1 };
+
     const fn is_used_up(self) -> bool {
         self.stored == 0 || self.copied == 0
     }
@@ -76,29 +79,14 @@ pub(super) struct Maintenance<'a> {
     opened_at: Slot,
     /// The last entry that the archive had then, until the segments up to it have been checked.
     inherited: Option<Point>,
-    /// Set by the first listing.
-    running: Option<RunningTime>,
+    /// The segment with that entry has been read.
+    is_end_checked: bool,
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
     collector: Collector<Point, Name>,
     replacement: ReplacementCheck,
     /// `None` until its manifest has been read.
     newest: Option<Newest>,
-}
-
-/// Continues the archive's running time, from where the last leader has noted it.
-#[derive(Clone, Copy)]
-struct RunningTime {
-    /// The running time in the first listing.
-    noted: Duration,
-    /// The monotonic time of that listing.
-    since: Duration,
-}
-
-impl RunningTime {
-    fn at(self, now: Duration) -> Duration {
-        self.noted + now.saturating_sub(self.since)
-    }
 }
 
 impl<'a> Maintenance<'a> {
@@ -109,7 +97,7 @@ impl<'a> Maintenance<'a> {
             context,
             opened_at,
             inherited: Some(context.head()),
-            running: None,
+            is_end_checked: false,
             keeps_replaced: false,
             collector,
             replacement: ReplacementCheck::default(),
@@ -164,13 +152,15 @@ impl<'a> Maintenance<'a> {
             return Ok(Next::LeaveTimeline);
         }
         check_chain(context, timeline, head);
+        self.check_end(timeline, head).await;
         self.check_packs(&catalog, timeline.newest_checkpoint()).await;
         check_fork(context, &catalog, head.timeline);
         tidy_challenges(context, &catalog).await;
 
         // Deletions come first, to make room in a full store. A store that forbids them still gets
         // checkpoints.
-        if let Err(error) = self.expire(&catalog, timeline).await {
+        let ages = Ages::new(&catalog, timeline, context.options.running_time.now(&catalog));
+        if let Err(error) = self.expire(&catalog, timeline, &ages).await {
             context.stats.lock().failures += 1;
             let remedy = "allow deletes, or set --archive-retention to forever or to more than \
                           the time for which the archive locks objects";
@@ -178,7 +168,7 @@ impl<'a> Maintenance<'a> {
         }
         self.delete_replaced().await;
 
-        let remaining = self.until_checkpoint(timeline, head);
+        let remaining = self.until_checkpoint(timeline, head, &ages);
         if !remaining.is_used_up() && !self.exceeds_level(timeline).await? {
             return Ok(Next::After(remaining));
         }
@@ -186,7 +176,7 @@ impl<'a> Maintenance<'a> {
         // The backlog may have an entry that ends this timeline. The current state would then be of
         // the next one.
         if context.head().link.slot < self.opened_at {
-            return Ok(Next::After(Remaining { stored: 1, copied: 1 }));
+            return Ok(Next::After(Remaining::ANY));
         }
 
         let pinned = Pinned::now(context).await?;
@@ -194,6 +184,24 @@ impl<'a> Maintenance<'a> {
         // The head has not moved, but if the timeline was broken, it counts as archived again.
         context.set_head(context.head());
         Ok(Next::After(Remaining::default()))
+    }
+
+    /// Reads the segment that this leader has found at the end of the timeline. A crash of its
+    /// writer or of the volume damages that one first, and all later entries would depend on it.
+    async fn check_end(&mut self, timeline: &Timeline, head: Point) {
+        if self.is_end_checked || self.context.is_broken() {
+            return;
+        }
+        let newest = timeline.newest_checkpoint().end;
+        let found = self.inherited.unwrap_or(head).link;
+        let last = timeline.chain(newest.link.slot, found).unwrap_or_default().pop();
+        let Some(last) = last else { return };
+
+        match self.context.binding.store.read(last.segment.name()).await {
+            Err(error @ Error::Damaged(_)) => set_broken_after(self.context, newest, &error),
+            // The restore test reports an object that cannot be read.
+            _ => self.is_end_checked = true,
+        }
     }
 
     /// Withdraws the figures if the newest checkpoint has lost its manifest or one of its packs.
@@ -252,12 +260,24 @@ impl<'a> Maintenance<'a> {
     ///
     /// The names have only compressed sizes. Entries that compress far better than the state would
     /// make the replay long, so those that this member has copied also count at their real size.
-    fn until_checkpoint(&self, timeline: &Timeline, head: Point) -> Remaining {
+    fn until_checkpoint(&self, timeline: &Timeline, head: Point, ages: &Ages) -> Remaining {
         let context = self.context;
         let newest = timeline.newest_checkpoint();
         // Without a new checkpoint, clear text or a retired key would never expire.
         if newest.key != context.binding.store.key() || context.is_broken() {
             return Remaining::default();
+        }
+
+        let retention = context.options.retention;
+        let packs = self.newest.as_ref().and_then(|it| it.packs.as_deref()).unwrap_or_default();
+        if matches!(retention, Retention::Age(_))
+            && due::names_old_pack(newest.end, packs, context.now())
+        {
+            return Remaining::default();
+        }
+        if due::has_old_checkpoint(ages, retention) {
+            let has_entries = head.link.slot > newest.end.link.slot;
+            return if has_entries { Remaining::default() } else { Remaining::ANY };
         }
 
         // A merged segment can begin before the checkpoint.
@@ -278,17 +298,18 @@ impl<'a> Maintenance<'a> {
     }
 
     /// Deletes what has expired, and notes what the archive has now.
-    async fn expire(&mut self, catalog: &Catalog, own: &Timeline) -> Result<(), Error> {
+    async fn expire(
+        &mut self,
+        catalog: &Catalog,
+        own: &Timeline,
+        ages: &Ages<'_>,
+    ) -> Result<(), Error> {
         let Context { binding, options, .. } = self.context;
         let store = &binding.store;
         if options.retention == Retention::Unlimited {
             return Ok(());
         }
 
-        let now = options.clock.monotonic();
-        let noted = catalog.sightings().last().map(|last| last.running).unwrap_or_default();
-        let running = self.running.get_or_insert(RunningTime { noted, since: now });
-        let ages = Ages::new(catalog, own, running.at(now));
         let mut expired = ages.expired(options.retention);
         if !self.replacement.allows(self.context, own, &expired).await {
             expired.clear();
@@ -302,6 +323,7 @@ impl<'a> Maintenance<'a> {
             self.context.confirm().await?;
             for sighting in ages.new_sightings() {
                 store.write_note(Note::Sighting(sighting)).await?;
+                options.running_time.note(sighting);
             }
             store.delete_all(ages.useless_sightings().into_iter().map(Note::Sighting)).await
         };
@@ -329,7 +351,14 @@ pub(super) fn check_chain(context: &Context, timeline: &Timeline, head: Point) {
     if let Err(error) = timeline.chain(newest.link.slot, head.link) {
         tracing::warn!(%error, "objects were removed from the archive; writing a new checkpoint");
         context.set_broken(timeline.reach(newest));
+    } else if let Err(error) = timeline.check_entries(head.link) {
+        set_broken_after(context, newest, &error);
     }
+}
+
+fn set_broken_after(context: &Context, checkpoint: Point, damage: &Error) {
+    tracing::warn!(error = %damage, "an archived segment is damaged; writing a new checkpoint");
+    context.set_broken(checkpoint);
 }
 
 /// Notes a current timeline other than `own`. An account leaves those of another service to its

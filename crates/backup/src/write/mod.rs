@@ -16,17 +16,17 @@
 //!    only if its journal has the very entry that the timeline ends with. Otherwise it begins a new
 //!    one (`lineage`).
 //!
-//! Objects can still be lost or damaged later. `maintenance` finds the first in its listings and
-//! `prover` the second by restoring, and both answer with a new checkpoint. The journal does not
+//! Objects can still be lost or damaged later. `maintenance` finds what its listings show and
+//! `prover` the rest by restoring, and both answer with a new checkpoint. The journal does not
 //! help then: it is trimmed behind the head as before, because its entries could not fill the gap.
 //! Until that checkpoint is stored, the archive cannot be restored beyond the gap.
 //!
 //! # Rest
 //!
-//! All these tasks look at the engine once in an interval. While the engine rests, as that of an
-//! idle account does, each finishes its work and then waits for the engine without a timer. Nothing
-//! expires and nothing is proved again during that time. Only the copier of a catalogue goes on,
-//! because it answers the challenges to its whole service.
+//! All these tasks look at the engine once in an interval. While the engine of an idle account
+//! rests, each finishes its work and then waits for the engine without a timer. Its host watches
+//! the archive meanwhile, as for an account that is not loaded, and wakes the engine when something
+//! is due (`due`). Nobody does that for any other store, so its tasks never rest.
 
 mod applicant;
 mod archiver;
@@ -35,6 +35,7 @@ mod checkpoint;
 mod clearance;
 mod context;
 mod copier;
+mod due;
 mod expiry;
 mod hold;
 mod lineage;
@@ -42,6 +43,7 @@ mod maintenance;
 mod packs;
 mod prover;
 mod replacement;
+mod running_time;
 mod stats;
 mod turns;
 
@@ -49,7 +51,9 @@ pub use archiver::Archiver;
 pub use binding::Binding;
 pub use clearance::{Clearance, Refusal};
 pub use context::Options;
+pub use due::until_expiry;
 pub use hold::HeldJournal;
 pub use prover::Prover;
+pub use running_time::RunningTime;
 pub use stats::Stats;
 pub use turns::Turns;

@@ -29,12 +29,15 @@ pub enum Task {
     Encryption,
     /// Restoring the backup as a test.
     RestoreTest,
+    /// Deleting the backups that have outlived their retention, and writing the checkpoint behind
+    /// which the next ones expire.
+    Expiry,
 }
 
 impl Task {
     /// Every task, the most urgent first.
-    pub const ALL: [Self; 4] =
-        [Self::Checkpoint, Self::Backup, Self::Encryption, Self::RestoreTest];
+    pub const ALL: [Self; 5] =
+        [Self::Checkpoint, Self::Backup, Self::Encryption, Self::RestoreTest, Self::Expiry];
 
     /// The word for the label of a metric.
     pub const fn as_str(self) -> &'static str {
@@ -43,6 +46,7 @@ impl Task {
             Self::Backup => "backup",
             Self::Encryption => "encryption",
             Self::RestoreTest => "restore_test",
+            Self::Expiry => "expiry",
         }
     }
 }
@@ -135,12 +139,13 @@ impl Agenda {
         }
     }
 
-    /// Notes that an account has a member, which sees to its backup and reports what goes wrong.
+    /// Notes that an account has a member at work, which sees to its backup and reports failures.
     /// One that was loaded for a turn is not trusted with that, because it would be unloaded.
     pub(crate) fn leave_backup_to_member(&self, id: AccountId) {
         if let Some(item) = self.items.lock().get_mut(&id).filter(|item| !item.is_begun) {
             item.tasks.remove(&Task::Backup);
             item.tasks.remove(&Task::RestoreTest);
+            item.tasks.remove(&Task::Expiry);
         }
     }
 

@@ -16,6 +16,7 @@ use super::diagnosis::{clears, finds, says, until};
 use super::history::{
     copy_over, create_archived, files, files_with, id_of, post, put, with_archive, with_key,
 };
+use super::isolation::watch_everything;
 use super::support::{Host, Setup};
 use crate::flags::bucket::Bucket;
 use crate::support::eventually;
@@ -199,4 +200,42 @@ async fn a_rollback_of_some_keys_that_was_interrupted_is_reported_until_it_is_fi
 
     post(&host, "shop/rollback", json!({ "to": { "revision": good }, "prefix": "k" })).await;
     clears(&host, "interrupted").await;
+}
+
+#[tokio::test]
+async fn the_backups_of_an_account_without_clients_expire() {
+    let flags = ["--archive-retention=2s", "--archive-proof-interval=0", "--unload-after=200ms"];
+    let host = with_archive(Setup::new(&flags)).start();
+    let shop = create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    let first = put(&host, &shop, "first").await;
+    eventually("its segment", || has_revision(&backup, first)).await;
+    put(&host, &shop, "second").await;
+
+    eventually("the first state to expire", || !has_revision(&backup, first)).await;
+}
+
+#[tokio::test]
+async fn a_resting_member_lets_its_backups_expire_and_replaces_lost_ones() {
+    let flags = ["--archive-retention=8s", "--archive-proof-interval=0", "--unload-after=1h"];
+    let host = with_archive(Setup::new(&flags)).start();
+    let shop = create_archived(&host, "shop").await;
+    let backup = backup_of(&host, "shop").await;
+    let _watch = watch_everything(&mut host.connect(&shop).await).await;
+    let first = put(&host, &shop, "first").await;
+    eventually("its segment", || has_revision(&backup, first)).await;
+    let second = put(&host, &shop, "second").await;
+
+    eventually("a second checkpoint", || files_named(&backup, ".checkpoint-") > 1).await;
+    eventually("the first state to expire", || !has_revision(&backup, first)).await;
+
+    files(&backup).iter().for_each(|file| drop(fs::remove_file(file)));
+    eventually("a new backup", || has_revision(&backup, second)).await;
+}
+
+fn files_named(backup: &Path, part: &str) -> usize {
+    files(backup)
+        .iter()
+        .filter(|it| it.file_name().unwrap().to_string_lossy().contains(part))
+        .count()
 }

@@ -6,9 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tempfile::TempDir;
+use wire::etcdserverpb as pb;
 
 use super::running::{Process, free_address, meridian};
-use crate::support::everything;
+use crate::support::{eventually, everything};
 
 const READY: &str = "ready to serve client requests";
 
@@ -205,4 +206,51 @@ async fn the_archive_is_compressed_unless_that_is_turned_off() {
         let bytes: u64 = objects.map(|it| it.unwrap().metadata().unwrap().len()).sum();
         assert_eq!(bytes < 1_000_000, is_compressed, "{bytes} bytes");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_waits_until_its_undo_is_known_to_restore() {
+    let site = Site::start(&["--archive-proof-interval=0"]);
+    let folder = site.dir.path().join("archive/etcd-cluster.backup");
+    let segment_of = |revision: i64| {
+        let files = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
+        files.into_iter().find(|file| {
+            let name = file.file_name().unwrap().to_str().unwrap();
+            name.contains("segment") && name.split('-').nth(4) == Some(&revision.to_string())
+        })
+    };
+    let good = site.put("/a", "good").await;
+    eventually("the first segment", || segment_of(good).is_some()).await;
+    let last = site.put("/a", "needed after all").await;
+    eventually("the second segment", || segment_of(last).is_some()).await;
+
+    let segment = segment_of(last).unwrap();
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes[10] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+
+    let back = format!("--revision={good} --yes");
+    assert_says(&rollback(&site.server, &back), 1, &["could not be undone", "new checkpoint"]);
+    site.server.says(&["archived a checkpoint"]);
+    assert_says(&rollback(&site.server, &back), 0, &["rolled back"]);
+    site.server.says(&[READY]);
+    assert_says(&rollback(&site.server, &format!("--revision={last} --yes")), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["/a=needed after all"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_whose_directory_is_emptied_takes_no_write_and_still_gives_its_keys() {
+    let site = Site::start(&[]);
+    site.put("/a", "kept").await;
+    let data = site.dir.path().join("data");
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::create_dir(&data).unwrap();
+
+    let doctor = program(&format!("doctor --endpoints={}", site.server.address));
+    assert_says(&doctor, 2, &["The journal has been deleted", "snapshot save"]);
+    let put = pb::PutRequest { key: "/b".into(), ..Default::default() };
+    let mut client = site.server.client().await;
+    let refusal = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await.unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
+    assert_eq!(site.contents().await.0, ["/a=kept"]);
 }

@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use backup::{Binding, Clearance, TimelineId};
+use backup::{Binding, Clearance, RunningTime, TimelineId};
 use boxed::boxed;
 use config::backends::{Backends as Declared, JournalAddress};
 use config::{AuthToken, Config, InitialClusterState};
@@ -70,6 +70,7 @@ struct Shared {
     clearance: Clearance,
     /// The catalogue's archive, once its member has started with one.
     catalogue_archive: Mutex<Option<Binding>>,
+    running_times: Mutex<BTreeMap<StoreName, RunningTime>>,
 }
 
 impl Site {
@@ -115,6 +116,7 @@ impl Site {
             clearance: Clearance::default(),
             free_disk: Mutex::default(),
             catalogue_archive: Mutex::default(),
+            running_times: Mutex::default(),
             readers: Readers::new(start::values::options(config).memory_limit),
             commit_threads: CommitThreads::start().map_err(no_thread)?,
         })))
@@ -271,6 +273,7 @@ impl Site {
                 StoreName::Catalogue => None,
                 StoreName::Account(_) => self.catalogue_archive(),
             },
+            running_time: self.running_time(tenant.store),
             budget: tenant.budget.clone(),
             readers: self.0.readers.clone(),
             auto_compaction: tenant.auto_compaction,
@@ -393,6 +396,17 @@ impl Site {
     #[must_use]
     pub fn catalogue_archive(&self) -> Option<Binding> {
         self.0.catalogue_archive.lock().clone()
+    }
+
+    /// The time by which the backups of a store age.
+    #[must_use]
+    pub fn running_time(&self, store: StoreName) -> RunningTime {
+        self.0.running_times.lock().entry(store).or_default().clone()
+    }
+
+    /// Forgets that time for the stores that no longer exist.
+    pub fn retain_running_times(&self, exists: impl Fn(StoreName) -> bool) {
+        self.0.running_times.lock().retain(|store, _| exists(*store));
     }
 
     /// The stores that have a folder on this host.

@@ -184,6 +184,9 @@ async fn hand_over(
     let threads = storage.hosting.and_then(|hosting| hosting.archive_threads.as_ref());
     let archiver = storage.archiver(&engine, |options| {
         threads.into_iter().for_each(|threads| threads.share_turns(options));
+        if let Some(hosting) = storage.hosting {
+            options.running_time = hosting.running_time.clone();
+        }
     });
     if let (Some(archiver), Some(archive)) = (archiver.map(Arc::new), archive) {
         member.serving.services.archiver.get_or_init(|| Arc::downgrade(&archiver));

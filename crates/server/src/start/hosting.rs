@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use backup::Binding;
+use backup::{Binding, RunningTime};
 use budget::MemoryBudget;
 use engine::replication::{Joining, Verdicts};
 use engine::{AutoCompaction, Options, Readers};
@@ -37,6 +37,8 @@ pub(crate) struct Hosting {
     pub(crate) archive_threads: Option<ArchiveThreads>,
     /// The archive of the catalogue; `None` for the catalogue itself, and without an archive.
     pub(crate) service: Option<Binding>,
+    /// The time by which its backups age, which goes on between two loads.
+    pub(crate) running_time: RunningTime,
     /// `None` for the catalogue, which counts as part of the program.
     pub(crate) budget: Option<MemoryBudget>,
     pub(crate) readers: Readers,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::Account;
-use backup::{Catalog, Store};
+use backup::{Catalog, Point, Retention, Store};
 use server::hosted::StoreName;
 use state::Timestamp;
 
@@ -30,6 +30,23 @@ impl Backups {
             .ok()?;
         let catalog = store.catalog().await.ok()?;
         Some(Self { account, store, catalog })
+    }
+
+    /// The last entries with which a restore could end, as far as the listing shows.
+    pub(super) fn ends(&self) -> Vec<Point> {
+        let is_reached = |end: &Point| {
+            let timeline = self.catalog.timelines().find(|it| it.id() == end.timeline);
+            timeline.is_some_and(|timeline| timeline.check_entries(end.link).is_ok())
+        };
+        self.catalog.last_entries().into_iter().filter(is_reached).collect()
+    }
+
+    /// The time left until a member has to let backups expire. `None` if none ever do by age.
+    pub(super) fn until_expiry(&self, life: &Life) -> Option<Duration> {
+        let own = self.account.document.retention.backup_seconds.map(Duration::from_secs);
+        let retention = own.map_or(life.config.archive.as_ref()?.retention, Retention::Age);
+        let running = life.site.running_time(StoreName::Account(self.account.id.0));
+        backup::until_expiry(&self.catalog, retention, running.unnoted(&self.catalog))
     }
 
     /// When a timeline with which a restore could end has last passed its test.

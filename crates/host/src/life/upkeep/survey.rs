@@ -12,6 +12,7 @@ use account::{Account, AccountId, Contents, Phase, placement};
 use backup::{Catalog, Link, Point, Timeline};
 use config::ArchiveUrl;
 use server::hosted::StoreName;
+use services::Services;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backups::Backups;
@@ -48,6 +49,18 @@ struct Look {
     next: Instant,
     /// It stands until the account has been loaded, or its backup has changed.
     comparison: Option<Comparison>,
+}
+
+/// What the member of an account on this host does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    /// There is none.
+    Unloaded,
+    /// It has archived its last entry and has no timers, so it notices nothing that happens to its
+    /// archive.
+    Resting { archived: Link },
+    /// It sees to its archive by itself.
+    Working,
 }
 
 /// Whether the journal ends where a backup does.
@@ -133,6 +146,10 @@ impl Survey<'_> {
         changed.extend(life.agenda.take_changed());
         self.looks.retain(|id, _| ids.contains(id) && !changed.contains(id));
         self.look_for_checkpoints(contents, &ids).await;
+        life.site.retain_running_times(|store| match store {
+            StoreName::Account(id) => contents.account_by_id(AccountId(id)).is_some(),
+            StoreName::Catalogue => true,
+        });
 
         // While the catalogue is written in clear text, a new key in it would be too.
         let door = life.host.catalogue_door();
@@ -189,6 +206,8 @@ impl Survey<'_> {
             ArchiveUrl::Bucket(_) => THOROUGH_INTERVAL,
         };
 
+        // This comes before the listing, which then has all that a resting member has copied.
+        let activity = Activity::of(life, id);
         let backups = Backups::list(life, Arc::clone(account)).await;
         if backups.is_none() && store::backups::of_catalogue(&life.site).await.is_none() {
             // The whole archive is away, which says nothing about this account.
@@ -206,25 +225,35 @@ impl Survey<'_> {
             life.agenda.set_interruption(id, unfinished);
         }
 
+        // A restore would take a backup from an abandoned time of the catalogue for a drill's.
+        let ends = backups.iter().flat_map(Backups::ends);
+        let ends = ends.filter(|end| !catalogue.was_astray_at(end.time));
+        let ends = Vec::from_iter(ends.map(|end| end.link));
         let mut comparison = None;
-        if !has_member(life, id) {
-            // A restore would take a backup from an abandoned time of the catalogue for a drill's.
-            let ends = backups.iter().flat_map(|backups| backups.catalog.last_entries());
-            let ends = ends.filter(|end| !catalogue.was_astray_at(end.time));
-            let ends = Vec::from_iter(ends.map(|end| end.link));
-            comparison = compare(life, id, ends, earlier).await;
-        }
+        let is_complete = match activity {
+            Activity::Unloaded => {
+                comparison = compare(life, id, ends, earlier).await;
+                comparison.as_ref().map(|it| it.is_equal)
+            }
+            Activity::Resting { archived } => Some(ends.iter().any(|end| *end >= archived)),
+            Activity::Working => None,
+        };
 
-        // A client may have come during the comparison, and made it wrong.
-        if has_member(life, id) {
+        // A client may have come meanwhile, and made all that wrong.
+        if activity == Activity::Working || Activity::of(life, id) != activity {
             life.agenda.leave_backup_to_member(id);
             comparison = None;
-        } else if let Some(comparison) = &comparison {
-            let interval = archive.proof_interval.filter(|_| account.phase == Phase::Active);
-            let until_test = backups.zip(interval).map(|(it, every)| it.until_test(every));
-            life.agenda.set(id, Task::Backup, !comparison.is_equal);
-            life.agenda.set(id, Task::RestoreTest, until_test == Some(Duration::ZERO));
-            pause = until_test.filter(|left| !left.is_zero()).map_or(pause, |it| it.min(pause));
+        } else if let Some(is_complete) = is_complete {
+            life.agenda.set(id, Task::Backup, !is_complete);
+
+            let backups = backups.filter(|_| account.phase == Phase::Active);
+            let backups = backups.as_ref();
+            let until_test = backups.zip(archive.proof_interval).map(|(it, of)| it.until_test(of));
+            let until_expiry = backups.and_then(|it| it.until_expiry(life));
+            for (task, left) in [(Task::RestoreTest, until_test), (Task::Expiry, until_expiry)] {
+                life.agenda.set(id, task, left == Some(Duration::ZERO));
+                pause = left.filter(|left| !left.is_zero()).map_or(pause, |it| it.min(pause));
+            }
         } else {
             pause = SHORTEST_PAUSE;
         }
@@ -236,11 +265,28 @@ const fn has_store(account: &Account) -> bool {
     account.is_founded && matches!(account.phase, Phase::Active | Phase::Deleted { .. })
 }
 
-/// One that has failed or waits does not count, because only a visitor makes the host try it again.
-fn has_member(life: &Life, id: AccountId) -> bool {
-    life.host
-        .state_of(id)
-        .is_some_and(|state| !matches!(state, ResidentState::Failed(_) | ResidentState::Waiting(_)))
+impl Activity {
+    fn of(life: &Life, id: AccountId) -> Self {
+        match life.host.state_of(id) {
+            // Only a visitor makes the host try such a member again.
+            None | Some(ResidentState::Failed(_) | ResidentState::Waiting(_)) => Self::Unloaded,
+            Some(ResidentState::Serving(door)) => Self::of_member(door.services()),
+            Some(ResidentState::Loading | ResidentState::Leaving) => Self::Working,
+        }
+    }
+
+    /// An engine rests right after a write, which its archiver copies only a moment later.
+    fn of_member(services: &Services) -> Self {
+        let engine = &services.engine;
+        match services.archiver().map(|archiver| archiver.stats().archived.link) {
+            Some(archived)
+                if *engine.resting().borrow() && archived.slot.0 >= engine.status().applied.0 =>
+            {
+                Self::Resting { archived }
+            }
+            _ => Self::Working,
+        }
+    }
 }
 
 /// The accounts whose checkpoints may be in the archive's folder. `None` if the backend is away.

@@ -1,4 +1,4 @@
-//! Loads the accounts on the agenda one at a time, and waits for their members to do the work.
+//! Loads or wakes the accounts on the agenda one at a time, and waits for their members' work.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -71,8 +71,9 @@ async fn take(life: &Life, turn: &Turn) -> Ending {
 
 async fn await_tasks(life: &Life, turn: &Turn, services: &Services) -> Ending {
     let engine = &services.engine;
-    if turn.tasks.contains(&Task::Backup) {
-        // This entry also shows that the account has gone on beside an abandoned timeline.
+    if turn.tasks.contains(&Task::Backup) || *engine.resting().borrow() {
+        // This entry wakes the leader, wherever that is. It also shows that the account has gone on
+        // beside an abandoned timeline.
         drop(engine.commit_nothing().await);
     }
     let goal = Goal { life, id: turn.account, services, slot: engine.status().applied.0 };
@@ -114,8 +115,11 @@ impl Goal<'_> {
                 matches!(life.site.is_whole_in_backend(StoreName::Account(id.0)).await, Ok(true))
             }
             Task::Backup => self.backups().await.is_some_and(|backups| {
-                backups.catalog.last_entries().iter().any(|end| end.link.slot.0 >= self.slot)
+                backups.ends().iter().any(|end| end.link.slot.0 >= self.slot)
             }),
+            Task::Expiry => {
+                self.backups().await.is_some_and(|it| it.until_expiry(life) != Some(Duration::ZERO))
+            }
             Task::Encryption => {
                 let status = &self.services.metrics.encryption;
                 let is_rewritten = status.is_encrypting() && status.rotating().is_none();
