@@ -53,8 +53,19 @@ fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
     if files.lacks_journal && facts.runtime.is_some() {
         let problem = "The journal has been deleted from the data directory, so writes are \
                        refused, and the store ends with this process.";
-        let remedy = "Do not stop the server yet. Run `etcdctl snapshot save FILE`, then stop it, \
-                      and run `meridian restore FILE --data-dir DIR --new-timeline`.";
+        // The result of a snapshot is a new store, which the archive would refuse.
+        let source = match &facts.settings.archive {
+            Some(archive) => format!(
+                "`meridian restore {} --data-dir DIR`. The snapshot is for the case that the \
+                 archive is behind, and then needs a new archive",
+                quoted(archive)
+            ),
+            None => "`meridian restore FILE --data-dir DIR --new-timeline`".to_owned(),
+        };
+        let remedy = format!(
+            "Do not stop the server yet. Run `etcdctl snapshot save FILE`. Then stop it, move its \
+             data directory away, and run {source}."
+        );
         return out.add(Critical, Check::Disk, problem, remedy);
     }
 

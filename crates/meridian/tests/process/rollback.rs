@@ -253,4 +253,12 @@ async fn a_server_whose_directory_is_emptied_takes_no_write_and_still_gives_its_
     let refusal = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await.unwrap_err();
     assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
     assert_eq!(site.contents().await.0, ["/a=kept"]);
+
+    let restore = doctor.1.split('`').find(|part| part.starts_with("meridian restore")).unwrap();
+    let site = site.restart("TERM", |dir| {
+        std::fs::rename(&data, dir.join("away")).unwrap();
+        assert_says(&program(&restore.replace("DIR", data.to_str().unwrap())), 0, &[]);
+    });
+    site.server.says(&["archived a checkpoint"]);
+    assert_eq!(site.contents().await.0, ["/a=kept"]);
 }
