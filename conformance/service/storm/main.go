@@ -85,6 +85,7 @@ type run struct {
 	// clients is the schedule of the tenants, and kubernetes that of the API servers' clients.
 	clients, kubernetes schedule
 	injector            injector
+	stalls              stalls
 }
 
 // Main is the area storm: as root, with mounts of its own.
@@ -176,6 +177,7 @@ func (r *run) storm(ctx context.Context) error {
 		func() { r.clients.run(ctx, r.duration, r.injector.present) },
 		func() { r.kubernetes.run(ctx, r.duration, r.injector.present) },
 		func() { must.Do(r.injector.run(trouble)) },
+		func() { r.stalls = probeStalls(trouble) },
 	}
 	for _, g := range r.greedyTenants {
 		run := g.run

@@ -34,12 +34,12 @@ func (r record) enteredAtStruckHost() bool {
 }
 
 // writeFailures writes a line of JSON for each request, in the order of their times.
-func writeFailures(path string, records []record) error {
+func writeFailures(path string, records []record, judgeStalls stalls) error {
 	slices.SortFunc(records, func(a, b record) int { return a.due.Compare(b.due) })
 
 	var lines bytes.Buffer
 	for _, r := range records {
-		if err := json.NewEncoder(&lines).Encode(r.line()); err != nil {
+		if err := json.NewEncoder(&lines).Encode(r.line(judgeStalls)); err != nil {
 			return err
 		}
 	}
@@ -53,6 +53,8 @@ type failureLine struct {
 	callLine
 	// LagSeconds is how late the judge has sent it.
 	LagSeconds float64 `json:"lag_seconds"`
+	// StalledSeconds is how long the judge's proxies have stood still during the call.
+	StalledSeconds float64 `json:"stalled_seconds"`
 
 	Fault      string `json:"fault"`
 	StruckHost string `json:"struck_host,omitempty"`
@@ -71,7 +73,7 @@ type callLine struct {
 	Error     string    `json:"error,omitempty"`
 }
 
-func (r record) line() failureLine {
+func (r record) line(judgeStalls stalls) failureLine {
 	during := r.issuedIn
 	if r.endedIn.isInForce && r.endedIn.since.Before(r.first.ended) {
 		during = r.endedIn
@@ -79,6 +81,7 @@ func (r record) line() failureLine {
 
 	line := failureLine{Account: r.account, Operation: r.operation, callLine: r.first.line(), LagSeconds: seconds(r.lag),
 		Fault: during.String(), StruckHost: during.victim, EnteredAtStruckHost: r.enteredAtStruckHost(), FailedWithRetries: r.final != nil}
+	line.StalledSeconds = seconds(judgeStalls.during(r.first))
 	if !during.since.IsZero() {
 		line.PhaseSeconds = seconds(r.first.began.Sub(during.since))
 	}

@@ -16,6 +16,7 @@ func (r *run) report() error {
 	r.clients.tally.print("well-behaved tenants")
 	r.printEventDelays()
 	r.clients.tally.printElsewhere()
+	r.stalls.print(r.clients.tally.failed)
 	if len(r.servers) > 0 {
 		r.kubernetes.tally.print("clients of the API servers")
 	}
@@ -44,7 +45,7 @@ func (r *run) report() error {
 	}
 
 	path := filepath.Join(r.service.Dir, failuresFile)
-	failures = append(failures, writeFailures(path, slices.Concat(r.clients.tally.failed, r.kubernetes.tally.failed)))
+	failures = append(failures, writeFailures(path, slices.Concat(r.clients.tally.failed, r.kubernetes.tally.failed), r.stalls))
 	fmt.Printf("the failed requests are in %s, which is kept if the run fails or KEEP_FILES is set\n", path)
 	return errors.Join(failures...)
 }
