@@ -117,20 +117,23 @@ impl Running {
     }
 
     /// Serves until `stop` completes, and then as [`Host::run`]. Call it once.
+    /// `release_freed_memory` is the allocator's, and is called while the host is near its limit.
     ///
     /// # Errors
     /// Those of [`Host::run`], or the catalogue is of a newer release.
     pub async fn run(
         &self,
         stop: impl Future<Output = &'static str> + Send,
+        release_freed_memory: fn(),
     ) -> Result<&'static str, MemberError> {
-        self.run_until(Box::pin(stop)).await
+        self.run_until(Box::pin(stop), release_freed_memory).await
     }
 
     #[boxed]
     async fn run_until(
         &self,
         stop: BoxFuture<'_, &'static str>,
+        release_freed_memory: fn(),
     ) -> Result<&'static str, MemberError> {
         let gates = std::mem::take(&mut *self.gates.lock());
 
@@ -144,7 +147,7 @@ impl Running {
         let pool = self.host.memory().clone();
         let host = self.host.clone();
         match self.site.memory_limit() {
-            Some(limit) => background.spawn(memory::run(pool, limit)),
+            Some(limit) => background.spawn(memory::run(pool, limit, release_freed_memory)),
             None => background.spawn(async move {
                 host.context().shared().await;
                 memory::follow_machine(pool).await;

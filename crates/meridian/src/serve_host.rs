@@ -14,7 +14,7 @@ use server::member::MemberError;
 
 use crate::process::{self, Program};
 use crate::signals::Shutdown;
-use crate::{serve, summary};
+use crate::{allocator, serve, summary};
 
 /// Runs a host, and returns the exit code of the process.
 #[must_use]
@@ -57,7 +57,7 @@ impl Program for HostProgram {
             signal
         };
         tokio::select! {
-            ended = running.run(stop) => {
+            ended = running.run(stop, allocator::release_freed_memory) => {
                 ended.map_err(|error| running.site().explain_for_catalogue(error))
             }
             never = listening => match never {},

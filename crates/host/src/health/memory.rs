@@ -14,11 +14,18 @@ const FAST_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Measures until it is dropped. `limit` is that of `pool`.
-pub(crate) async fn run(pool: MemoryPool, limit: u64) {
+pub(crate) async fn run(pool: MemoryPool, limit: u64, release_freed_memory: fn()) {
     let mut next_log = Instant::now();
     loop {
         // Without `/proc`, or without a descriptor to read it, only the claims count.
-        let used = anonymous_memory().unwrap_or(0);
+        let mut used = anonymous_memory().unwrap_or(0);
+
+        // The allocator keeps what was freed for a moment, to use it again. While data moves or is
+        // compacted, that can be a quarter of a small limit.
+        if used > limit - limit / 4 {
+            release_freed_memory();
+            used = anonymous_memory().unwrap_or(used);
+        }
         pool.record_use(used);
 
         if used > limit && Instant::now() >= next_log {
