@@ -6,13 +6,16 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
-use crate::KIB;
 use crate::pool::{MIN_LIMIT, MemoryPool};
+use crate::{KIB, MIB};
 
 /// The memory of a member whose store is empty.
 pub const MEMBER_BYTES: u64 = 256 * KIB;
 /// A claim exceeds the use by this and by an eighth.
 const HEADROOM: u64 = 64 * KIB;
+/// A store that is compacted may always delete this part of its data. All stores of a host together
+/// then stay within its reserve.
+const LAST_RESORT_DIVISOR: u64 = 32;
 
 /// One account's part of a [`MemoryPool`]. Clones are the same budget.
 ///
@@ -40,6 +43,8 @@ struct Data {
     used: u64,
     /// The part of `used` that goes away by itself once the store takes a write.
     passing: u64,
+    /// The sum of the [`Reservation`]s.
+    reserved: u64,
     claim: u64,
 }
 
@@ -47,7 +52,7 @@ impl Data {
     /// What the pool counts. The use can exceed the claim, because an entry that is in the journal
     /// has to be applied.
     fn counted(&self) -> u64 {
-        self.claim.max(self.used)
+        self.claim.max(self.used + self.reserved)
     }
 }
 
@@ -55,10 +60,26 @@ impl Data {
 #[derive(Debug)]
 pub struct Seat(MemoryBudget);
 
-/// Memory that belongs to no account yet. Dropping it gives that back.
+/// A request that deletes keys. Their tombstones take memory until they are compacted.
+#[derive(Clone, Copy, Debug)]
+pub struct Deletion {
+    /// The memory of the tombstones of keys that it names one by one.
+    pub named_bytes: u64,
+    /// The same for the keys in its ranges.
+    pub range_bytes: u64,
+    /// True if the store has no history that a compaction could free first.
+    pub is_compacted: bool,
+}
+
+impl Deletion {
+    /// Ranges up to this size count as a part of a larger job. They may take a host past its limit.
+    pub const PART_BYTES: u64 = 4 * MIB;
+}
+
+/// Memory for the tombstones of a [`Deletion`] until it is applied. Dropping it gives that back.
 #[derive(Debug)]
 pub struct Reservation {
-    pool: MemoryPool,
+    budget: MemoryBudget,
     bytes: u64,
 }
 
@@ -80,20 +101,6 @@ impl MemoryPool {
         let budget = self.budget();
         budget.set_limit(0);
         budget.admit(bytes)
-    }
-
-    /// Sets `bytes` aside for a request that a client can also make in parts. `None` unless the
-    /// process, as it was last measured, has them to spare within its limit.
-    #[must_use]
-    pub fn reserve_unused(&self, bytes: u64) -> Option<Reservation> {
-        let mut ledger = self.ledger();
-        let unused = self.room().saturating_sub(ledger.taken());
-        if bytes > self.largest_claim(unused) {
-            return None;
-        }
-
-        self.exchange(&mut ledger, 0, bytes);
-        Some(Reservation { pool: self.clone(), bytes })
     }
 }
 
@@ -209,8 +216,9 @@ impl MemoryBudget {
         if others + bytes > room && !basics::planted("loads-not-admitted") {
             return false;
         }
-        pool.exchange(&mut ledger, data.counted(), bytes.max(data.used));
+        let before = data.counted();
         data.claim = bytes;
+        pool.exchange(&mut ledger, before, data.counted());
         true
     }
 
@@ -243,6 +251,42 @@ impl MemoryBudget {
             self.extend(&mut data, wanted);
         }
         wanted < data.claim.min(self.limit())
+    }
+
+    /// Sets memory aside for a deletion. `None` if the host cannot afford it, and the client has to
+    /// compact and delete less at a time.
+    #[must_use]
+    pub fn reserve_tombstones(&self, deletion: Deletion) -> Option<Reservation> {
+        let bytes = deletion.named_bytes + deletion.range_bytes;
+        let is_part = deletion.range_bytes <= Deletion::PART_BYTES;
+
+        // An account that could also have written so much does not depend on its neighbours.
+        let mut data = self.0.data.lock();
+        let wanted = data.used + data.reserved + bytes;
+        if is_part && data.is_seated && wanted > data.claim {
+            self.extend(&mut data, wanted);
+        }
+        let is_claimed = is_part && wanted <= data.claim;
+
+        // Whatever the neighbours do, a full store needs a way out. Each such step adds little, and
+        // the compaction before the next one frees as much.
+        let is_last_resort = is_part
+            && deletion.is_compacted
+            && data.reserved == 0
+            && deletion.range_bytes <= data.used / LAST_RESORT_DIVISOR;
+
+        // Checked and taken under one lock, or several accounts would get the same bytes.
+        let pool = self.pool();
+        let mut ledger = pool.ledger();
+        let most = if is_part { pool.largest_part(&ledger) } else { pool.largest_range(&ledger) };
+        if bytes > most && !is_claimed && !is_last_resort {
+            return None;
+        }
+
+        let before = data.counted();
+        data.reserved += bytes;
+        pool.exchange(&mut ledger, before, data.counted());
+        Some(Reservation { budget: self.clone(), bytes })
     }
 
     /// Raises the claim to `wanted` and some headroom, as far as limit and pool allow.
@@ -325,16 +369,23 @@ impl MemoryBudget {
 impl Drop for Seat {
     fn drop(&mut self) {
         let pool = self.0.pool();
-        let data = std::mem::take(&mut *self.0.0.data.lock());
+        let mut data = self.0.0.data.lock();
+        let before = data.counted();
+
+        // A call that holds a reservation may outlast the store.
+        *data = Data { reserved: data.reserved, ..Data::default() };
         let mut ledger = pool.ledger();
         ledger.stores -= 1;
-        pool.exchange(&mut ledger, data.counted(), 0);
+        pool.exchange(&mut ledger, before, data.counted());
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.pool.exchange(&mut self.pool.ledger(), self.bytes, 0);
+        // New records count as data only once they have moved to a value file. Deletions in quick
+        // succession would otherwise all find the same memory free.
+        self.budget.pool().ledger().assume_use(self.bytes);
+        self.budget.edit(&mut self.budget.0.data.lock(), |data| data.reserved -= self.bytes);
     }
 }
 

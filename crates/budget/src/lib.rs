@@ -24,7 +24,7 @@ mod spare;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{MEMBER_BYTES, MemoryBudget, Reservation, Seat};
+pub use budget::{Deletion, MEMBER_BYTES, MemoryBudget, Reservation, Seat};
 pub use charge::{Charge, Purpose};
 pub use pool::MemoryPool;
 pub use spare::Spare;

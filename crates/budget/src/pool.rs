@@ -37,14 +37,23 @@ pub(crate) struct Ledger {
     /// What the process used beyond the program and all claims when it was last measured: lent
     /// values, buffers that nobody is charged for, and what the allocator has not returned yet.
     uncharged: u64,
+    /// False until the first measurement, which a simulated process never has.
+    is_measured: bool,
     /// Stands in for the room of a pool without a limit, where followers are concerned.
     machine: Option<Spare>,
 }
 
 impl Ledger {
     /// The part of the room that is claimed or in use.
-    pub(crate) const fn taken(&self) -> u64 {
+    const fn taken(&self) -> u64 {
         self.claimed + self.uncharged
+    }
+
+    /// Counts `bytes` as in use until the next measurement.
+    pub(crate) const fn assume_use(&mut self, bytes: u64) {
+        if self.is_measured {
+            self.uncharged += bytes;
+        }
     }
 }
 
@@ -82,6 +91,7 @@ impl MemoryPool {
     pub fn record_use(&self, bytes: u64) {
         let mut ledger = self.ledger();
         ledger.uncharged = bytes.saturating_sub(PROGRAM_MEMORY + ledger.claimed);
+        ledger.is_measured = true;
         self.exchange(&mut ledger, 0, 0);
     }
 
@@ -131,6 +141,18 @@ impl MemoryPool {
     /// first to be refused, and each leaves room for smaller ones.
     pub(crate) fn largest_claim(&self, available: u64) -> u64 {
         (available / 2).max(available.saturating_sub(self.room() / 8))
+    }
+
+    /// The most that the tombstones of a large range may take: what the process, as it was last
+    /// measured, has to spare below its limit.
+    pub(crate) fn largest_range(&self, ledger: &Ledger) -> u64 {
+        self.largest_claim(self.room().saturating_sub(ledger.taken()))
+    }
+
+    /// The same for a small deletion, which may use half of the reserve. The other half is for the
+    /// clients that come to compact.
+    pub(crate) fn largest_part(&self, ledger: &Ledger) -> u64 {
+        (self.room() + self.reserve_bytes() / 2).saturating_sub(ledger.taken())
     }
 
     /// The largest claim for the clients of an account, which have claimed `own` bytes so far.

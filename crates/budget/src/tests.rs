@@ -72,17 +72,72 @@ fn a_load_ends_where_the_room_does_and_past_its_limit_where_the_reserve_does() {
     }
 }
 
+fn range(range_bytes: u64) -> Deletion {
+    Deletion { named_bytes: 0, range_bytes, is_compacted: false }
+}
+
 #[test]
-fn reservations_share_what_the_process_has_not_used() {
+fn large_deletions_share_what_the_process_has_not_used() {
     let pool = pool();
-    let first = pool.reserve_unused(100 * MIB).unwrap();
-    assert!(pool.reserve_unused(20 * MIB).is_none());
+    let first = pool.budget().reserve_tombstones(range(100 * MIB)).unwrap();
+    assert!(pool.budget().reserve_tombstones(range(20 * MIB)).is_none());
 
     drop(first);
     assert_eq!(pool.claimed(), 0);
     pool.record_use(132 * MIB);
-    assert!(pool.reserve_unused(20 * MIB).is_none());
-    assert!(pool.reserve_unused(10 * MIB).is_some());
+    assert!(pool.budget().reserve_tombstones(range(20 * MIB)).is_none());
+    assert!(pool.budget().reserve_tombstones(range(10 * MIB)).is_some());
+}
+
+#[test]
+fn small_deletions_of_full_accounts_end_at_half_of_the_reserve_and_leave_each_a_way_out() {
+    let pool = pool();
+    let accounts: Vec<_> = (0..6).map(|_| greedy(&pool)).collect();
+    let (first, second) = (&accounts[0].0, &accounts[1].0);
+
+    // Nobody compacts, so the tombstones stay.
+    let key = Deletion { named_bytes: 64 * KIB, ..range(0) };
+    for deletion in [range(MIB), key] {
+        for _ in 0..100 {
+            let Some(reservation) = first.reserve_tombstones(deletion) else { break };
+            first.record(first.data_bytes() + deletion.named_bytes + deletion.range_bytes, 0);
+            drop(reservation);
+        }
+    }
+    assert_eq!(pool.claimed().div_ceil(MIB), 138);
+    assert!(second.charge(Purpose::Call, 64 << 10).is_some());
+
+    let compacted = |deletion| Deletion { is_compacted: true, ..deletion };
+    assert!(second.reserve_tombstones(range(MIB)).is_none());
+    assert!(second.reserve_tombstones(compacted(range(2 * MIB))).is_none());
+    assert!(second.reserve_tombstones(compacted(key)).is_some());
+    let _one_at_a_time = second.reserve_tombstones(compacted(range(MIB))).unwrap();
+    assert!(second.reserve_tombstones(compacted(range(MIB))).is_none());
+}
+
+#[test]
+fn tombstones_count_from_their_deletion_until_the_next_measurement() {
+    let pool = pool();
+    pool.record_use(160 * MIB);
+    let is_admitted = || pool.budget().reserve_tombstones(range(4 * MIB)).is_some();
+
+    assert_eq!([is_admitted(), is_admitted(), is_admitted()], [true, true, false]);
+    pool.record_use(160 * MIB);
+    assert!(is_admitted());
+}
+
+#[test]
+fn an_account_that_may_grow_deletes_whatever_the_process_uses() {
+    let pool = pool();
+    let budget = pool.budget();
+    let seat = budget.admit(0).unwrap();
+    pool.record_use(200 * MIB);
+
+    let reservation = budget.reserve_tombstones(range(MIB)).unwrap();
+    drop(seat);
+    assert_eq!(pool.claimed(), MIB);
+    drop(reservation);
+    assert_eq!(pool.claimed(), 0);
 }
 
 #[test]

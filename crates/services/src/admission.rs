@@ -5,13 +5,13 @@
 //!
 //! Three kinds of request cost far more than their size: a transaction of very many operations
 //! ([`check_operations`]), a put that keeps a large value ([`reserve_copies`]), and the deletion of
-//! a large range ([`check_deletions`]). The last two are measured on the present view, and the
-//! store may change before the command is applied. So these are estimates, and only the state
-//! machine decides what a command does.
+//! many keys ([`check_deletions`]). The last two are measured on the present view, and the store
+//! may change before the command is applied. So these are estimates, and only the state machine
+//! decides what a command does.
 
 use std::sync::Arc;
 
-use budget::{Charge, Purpose, Reservation};
+use budget::{Charge, Deletion, Purpose, Reservation};
 use grpc::{CallMemory, Code, Limit, Payload, Status, TOO_MANY_REQUESTS};
 use state::{
     Command, KeyRange, Op, Pause, Put, RangeQuery, Records, Selection, Turn, Txn, Values, View,
@@ -25,8 +25,6 @@ use super::{Method, ServerState};
 /// The memory that deleting a key takes besides the key's bytes: its tombstone, and a copy of its
 /// part of the index.
 const TOMBSTONE_BYTES: u64 = 42;
-/// Deletions up to this size are always admitted, so that a full store can be emptied.
-const ALWAYS_ADMITTED: u64 = 4 << 20;
 /// What an account is charged for each operation of a transaction, beyond the first few.
 const OPERATION_BYTES: usize = 384;
 const UNCHARGED_OPERATIONS: usize = 8;
@@ -35,6 +33,13 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
     Code::ResourceExhausted,
     "meridian: deleting so many keys at once needs more memory than --memory-limit leaves; delete \
      a part of the range and compact, or raise the limit",
+)
+.at_limit(Limit::RequestMemory);
+
+const NOT_COMPACTED: Status = Status::fixed(
+    Code::ResourceExhausted,
+    "meridian: deleted keys take memory until they are compacted, and --memory-limit leaves none; \
+     compact at the current revision and delete again, or raise the limit",
 )
 .at_limit(Limit::RequestMemory);
 
@@ -154,59 +159,83 @@ async fn wait_for_copies<'a>(
     Ok(permit.expect("nothing closes the semaphore"))
 }
 
-/// Checks that there is memory for the tombstones of the ranges that a command may delete. Hold
-/// the result until the command is applied.
+/// Checks that there is memory for the tombstones of the keys that a command may delete. Hold the
+/// result until the command is applied.
 pub(super) async fn check_deletions(
     server: &ServerState,
     command: &Command,
 ) -> Result<Option<Reservation>, Status> {
-    let mut ranges = Vec::new();
+    let mut deleted = Deleted::default();
     match command.bare() {
-        Command::DeleteRange(delete) if !delete.range.is_point() => ranges.push(&delete.range),
-        Command::Txn(txn) => deleted_ranges(txn, &mut ranges),
+        Command::DeleteRange(delete) => deleted.add(&delete.range),
+        Command::Txn(txn) => deleted.add_all(txn),
         _ => {}
     }
-    if ranges.is_empty() {
+
+    // Boxed, because this future is part of that of every transaction.
+    let Deleted { named_bytes, ranges } = deleted;
+    let range_bytes =
+        if ranges.is_empty() { 0 } else { Box::pin(check_ranges(server, ranges)).await? };
+
+    // A single server may pass its limit for this. A host may not: all accounts would end with it.
+    let Some(budget) = server.engine.budget() else { return Ok(None) };
+    if named_bytes + range_bytes == 0 {
         return Ok(None);
     }
-    // Boxed, because this future is part of that of every transaction.
-    Box::pin(check_ranges(server, ranges)).await
+
+    let view = server.engine.view();
+    let is_compacted = view.compact_revision() >= view.revision();
+    match budget.reserve_tombstones(Deletion { named_bytes, range_bytes, is_compacted }) {
+        Some(reservation) => Ok(Some(reservation)),
+        None if is_compacted || range_bytes > Deletion::PART_BYTES => Err(TOO_MANY_DELETIONS),
+        None => Err(NOT_COMPACTED),
+    }
 }
 
-fn deleted_ranges<'a>(txn: &'a Txn, ranges: &mut Vec<&'a KeyRange>) {
-    for op in txn.success.iter().chain(&txn.failure) {
-        match op {
-            Op::DeleteRange(delete) if !delete.range.is_point() => ranges.push(&delete.range),
-            Op::Txn(nested) => deleted_ranges(nested, ranges),
-            _ => {}
+/// The keys that a command may delete.
+#[derive(Default)]
+struct Deleted<'a> {
+    /// The memory of the tombstones for single keys.
+    named_bytes: u64,
+    ranges: Vec<&'a KeyRange>,
+}
+
+impl<'a> Deleted<'a> {
+    fn add(&mut self, range: &'a KeyRange) {
+        if range.is_point() {
+            self.named_bytes += range.key.len() as u64 + TOMBSTONE_BYTES;
+        } else {
+            self.ranges.push(range);
+        }
+    }
+
+    fn add_all(&mut self, txn: &'a Txn) {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::DeleteRange(delete) => self.add(&delete.range),
+                Op::Txn(nested) => self.add_all(nested),
+                _ => {}
+            }
         }
     }
 }
 
-async fn check_ranges(
-    server: &ServerState,
-    ranges: Vec<&KeyRange>,
-) -> Result<Option<Reservation>, Status> {
+/// Checks that the process can hold the tombstones for `ranges`. Returns their memory, or 0 if
+/// there was no need to measure it.
+async fn check_ranges(server: &ServerState, ranges: Vec<&KeyRange>) -> Result<u64, Status> {
     let view = server.engine.view();
     let used = view.sizes().keys + view.sizes().movable;
     let of_process = used.max(server.engine.memory_in_use());
-    let Some(room) = server.engine.readers().shares.deletions(of_process) else { return Ok(None) };
+    let Some(room) = server.engine.readers().shares.deletions(of_process) else { return Ok(0) };
 
-    // A single server may pass its limit for this, and usually has room for deleting everything,
-    // because a tombstone is about as large as the key that it deletes.
-    let Some(budget) = server.engine.budget() else {
-        if room < used {
-            measure_tombstones(server, view, ranges, room).await?;
-        }
-        return Ok(None);
-    };
-
-    // A host may not: its neighbours would end with it.
-    let bytes = measure_tombstones(server, view, ranges, room).await?;
-    if bytes <= ALWAYS_ADMITTED {
-        return Ok(None);
+    // A single server usually has room for deleting everything, because a tombstone is about as
+    // large as the key that it deletes.
+    if server.engine.budget().is_none() && room >= used {
+        return Ok(0);
     }
-    budget.pool().reserve_unused(bytes).map(Some).ok_or(TOO_MANY_DELETIONS)
+
+    // A part always passes here, so that a full store can be emptied.
+    measure_tombstones(server, view, ranges, room.max(Deletion::PART_BYTES)).await
 }
 
 /// The memory of the tombstones for `ranges`. Fails once that is more than `room`.
@@ -230,7 +259,7 @@ async fn measure_tombstones(
         let keys = Records::new(Selection::range(query, revision), allowance.clone());
         let (_, bytes) = reader.run(Tombstones { keys, bytes: 0 }, Tombstones::measure).await?;
         total += bytes;
-        if total > room.max(ALWAYS_ADMITTED) {
+        if total > room {
             return Err(TOO_MANY_DELETIONS);
         }
     }

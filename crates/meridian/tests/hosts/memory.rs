@@ -44,9 +44,19 @@ async fn delete_and_compact(client: &mut Client, range_end: Bytes) -> Result<(),
     let deleted: pb::DeleteRangeResponse =
         client.call("/etcdserverpb.KV/DeleteRange", delete).await?;
 
-    let revision = deleted.header.unwrap().revision;
-    let compact = pb::CompactionRequest { revision, physical: true };
-    client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", compact).await.map(drop)
+    compact(client, deleted.header.unwrap().revision).await;
+    Ok(())
+}
+
+async fn compact(client: &mut Client, revision: i64) {
+    let request = pb::CompactionRequest { revision, physical: true };
+    let answer =
+        client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", request).await;
+
+    // A full store goes one revision beyond its last compaction by itself, and may have been first.
+    if let Err(status) = answer {
+        assert!(status.message().contains("has been compacted"), "{status}");
+    }
 }
 
 fn quick(name: &str) -> Value {
@@ -101,6 +111,37 @@ async fn a_deletion_that_would_take_the_host_past_its_limit_is_made_in_parts() {
         delete_and_compact(&mut client, format!("{end:08}").into()).await.unwrap();
     }
     assert_eq!(client.range(everything()).await.unwrap().count, 0);
+}
+
+#[tokio::test]
+async fn deletions_that_nobody_compacts_stop_before_they_fill_the_host() {
+    let host = Host::start(&[LIMIT]);
+    let mut quiet = host.connect(&host.create("quiet").await).await;
+    let mut client = host.connect(&host.declare(with_memory("shop", "32MiB")).await).await;
+    let keys = fill(&mut client, 0).await;
+
+    let delete = async |client: &mut Client, nth| {
+        let request = pb::DeleteRangeRequest { key: large_key(nth), ..Default::default() };
+        client.call::<_, pb::DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange", request).await
+    };
+    let mut deleted = 0;
+    let refusal = loop {
+        assert!(deleted < keys / 2, "{deleted} of {keys} keys have tombstones");
+        match delete(&mut client, deleted).await {
+            Ok(_) => deleted += 1,
+            Err(refusal) => break refusal,
+        }
+    };
+    assert!(refusal.message().contains("compact at the current revision"), "{refusal}");
+    quiet.put("key", "value").await;
+
+    let counted = pb::RangeRequest { count_only: true, ..everything() };
+    for nth in deleted..keys {
+        let revision = client.range(counted.clone()).await.unwrap().header.unwrap().revision;
+        compact(&mut client, revision).await;
+        delete(&mut client, nth).await.unwrap();
+    }
+    assert_eq!(client.range(counted).await.unwrap().count, 0);
 }
 
 #[tokio::test]
