@@ -93,7 +93,8 @@ fn large_deletions_share_what_the_process_has_not_used() {
 fn small_deletions_of_full_accounts_end_at_half_of_the_reserve_and_leave_each_a_way_out() {
     let pool = pool();
     let accounts: Vec<_> = (0..6).map(|_| greedy(&pool)).collect();
-    let (first, second) = (&accounts[0].0, &accounts[1].0);
+    let (first, _) = &accounts[0];
+    let (second, _) = &accounts[1];
 
     // Nobody compacts, so the tombstones stay.
     let key = Deletion { named_bytes: 64 * KIB, ..range(0) };

@@ -171,13 +171,13 @@ pub(super) async fn check_deletions(
         Command::Txn(txn) => deleted.add_all(txn),
         _ => {}
     }
+    let Deleted { named_bytes, ranges } = deleted;
 
     // Boxed, because this future is part of that of every transaction.
-    let Deleted { named_bytes, ranges } = deleted;
     let range_bytes =
         if ranges.is_empty() { 0 } else { Box::pin(check_ranges(server, ranges)).await? };
 
-    // A single server may pass its limit for this. A host may not: all accounts would end with it.
+    // A host is stricter than a single server, because all its accounts would end with it.
     let Some(budget) = server.engine.budget() else { return Ok(None) };
     if named_bytes + range_bytes == 0 {
         return Ok(None);
