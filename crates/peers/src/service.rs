@@ -183,7 +183,7 @@ impl PeerService {
         };
         tracing::warn!(
             reason,
-            caller = %member,
+            "remote-peer-id" = %member,
             "refused a peer connection"
         );
     }
