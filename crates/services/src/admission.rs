@@ -39,7 +39,7 @@ const TOO_MANY_DELETIONS: Status = Status::fixed(
 const NOT_COMPACTED: Status = Status::fixed(
     Code::ResourceExhausted,
     "meridian: deleted keys take memory until they are compacted, and --memory-limit leaves none; \
-     compact at the current revision and delete again, or raise the limit",
+     compact at the current revision and delete fewer keys at a time, or raise the limit",
 )
 .at_limit(Limit::RequestMemory);
 

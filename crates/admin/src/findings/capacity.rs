@@ -115,6 +115,7 @@ pub(super) fn remedy<'a>(finding: &'a Finding, member: &Loaded) -> &'a str {
     } else if is_at_its_limit(member) {
         "Delete keys, leases or roles and compact, or raise `memory` in the account's document."
     } else {
-        "Its host is full. Add a host, or raise --memory-limit."
+        "Its host is full. Add a host, raise --memory-limit, or delete keys and compact in any \
+         account on that host."
     }
 }

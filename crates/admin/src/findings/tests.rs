@@ -11,7 +11,7 @@ use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
 use super::observation::{CatalogueMember, Loaded, Observation, Reported};
-use crate::model::ResidentState;
+use crate::model::{MemoryUse, ResidentState};
 use crate::report::Use;
 
 const DAY: i64 = 86_400;
@@ -261,6 +261,21 @@ fn what_a_tenant_causes_is_in_the_verdict_of_its_account_and_not_of_the_service(
     assert_eq!(verdict_of_service("memory", true), Verdict::Healthy);
     for of_operator in ["memory", "writes", "archive-lag", "of-a-later-release"] {
         assert_eq!(verdict_of_service(of_operator, false), Verdict::Critical, "{of_operator}");
+    }
+}
+
+#[test]
+fn an_account_far_below_its_limit_is_told_all_ways_to_relieve_its_host() {
+    let mut facts = service();
+    let member = load(&mut facts, "shop", "h2");
+    member.has_too_many_keys = true;
+    member.memory =
+        Some(MemoryUse { data_bytes: 4, data_limit_bytes: Some(16), ..MemoryUse::default() });
+    member.findings.push(of_member(Critical, "memory", "cluster", "Writes fail."));
+
+    let remedy = &conclude(&facts, Some("shop")).findings[0].common.remedy;
+    for way in ["Add a host", "raise --memory-limit", "delete keys and compact"] {
+        assert!(remedy.contains(way), "{remedy}");
     }
 }
 

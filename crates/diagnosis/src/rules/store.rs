@@ -174,7 +174,7 @@ fn check_memory(runtime: &Runtime, out: &mut Findings) {
         }
         Pressure::TooManyKeys => {
             let keys = human_size(values.keys);
-            let problem = format!("The keys fill the memory limit with {keys}, and writes fail.");
+            let problem = format!("The keys take {keys} and get no more memory, so writes fail.");
             let remedy = format!("Raise --memory-limit, or {DELETE_AND_COMPACT}.");
             out.add(Critical, Check::Memory, problem, remedy);
         }

@@ -132,7 +132,7 @@ async fn deletions_that_nobody_compacts_stop_before_they_fill_the_host() {
             Err(refusal) => break refusal,
         }
     };
-    assert!(refusal.message().contains("compact at the current revision"), "{refusal}");
+    assert!(refusal.message().contains("current revision and delete fewer keys"), "{refusal}");
     quiet.put("key", "value").await;
 
     let counted = pb::RangeRequest { count_only: true, ..everything() };
