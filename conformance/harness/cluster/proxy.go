@@ -47,6 +47,8 @@ type Proxy struct {
 	how   Cut
 	by    map[string]Cut
 	pairs map[*pair]bool
+	// looksUpApart is set by LookUpApart.
+	looksUpApart bool
 }
 
 // pair is one connection of a caller and ours behind it.
@@ -88,11 +90,27 @@ func (p *Proxy) Close() {
 	p.Set(Refused)
 }
 
+// LookUpApart lets the other connections flow while the caller of one is being found. Otherwise all of them wait for that.
+func (p *Proxy) LookUpApart() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.looksUpApart = true
+}
+
+// AwaitFlow returns once no search for a caller holds up the connections.
+func (p *Proxy) AwaitFlow() { p.state(func() string { return "" }) }
+
 // Set changes the fault for the named callers, or for all. A connection that has lost bytes is closed when the fault ends, so
 // no data follows a gap.
 func (p *Proxy) Set(how Cut, callers ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(callers) > 0 {
+		for each := range maps.Clone(p.pairs) {
+			p.lookUpAhead(each.caller)
+		}
+	}
+
 	was, old := p.how, maps.Clone(p.by)
 	if len(callers) == 0 {
 		p.how = how
@@ -124,7 +142,19 @@ func (p *Proxy) stateLocked(caller func() string) Cut { return rule(p.how, p.by,
 func (p *Proxy) state(caller func() string) Cut {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.by) > 0 {
+		p.lookUpAhead(caller)
+	}
 	return p.stateLocked(caller)
+}
+
+// lookUpAhead gives up the lock while it finds a caller, if the proxy looks up apart. The pair remembers the answer.
+func (p *Proxy) lookUpAhead(caller func() string) {
+	if p.looksUpApart {
+		p.mu.Unlock()
+		defer p.mu.Lock()
+		caller()
+	}
 }
 
 func (p *Proxy) accept() {

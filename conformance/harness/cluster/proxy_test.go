@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -121,5 +122,52 @@ func TestOnlyTheNamedCallerIsCut(t *testing.T) {
 	}
 	if answer, err := ask(conns[1], "m2"); err != nil {
 		t.Errorf("m2: %q, %v", answer, err)
+	}
+}
+
+func TestALookupApartHoldsUpNoOtherConnection(t *testing.T) {
+	target, _ := echo(t)
+	var isFirst atomic.Bool
+	isFirst.Store(true)
+	searching, found := make(chan struct{}), make(chan struct{})
+	p, err := NewProxyWithCallers(target, func(net.Conn) string {
+		if !isFirst.Swap(false) {
+			close(searching)
+			<-found
+		}
+		return "m2"
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	defer close(found)
+	p.LookUpApart()
+	p.Set(Swallowed, "m1")
+
+	dial := func() net.Conn {
+		conn, err := net.Dial("tcp", p.Address())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	known := dial()
+	// The limit only ends a test that has failed.
+	if err := known.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	answers := bufio.NewScanner(known)
+	fmt.Fprintln(known, "before")
+	if !answers.Scan() {
+		t.Fatal(answers.Err())
+	}
+
+	dial()
+	<-searching
+	fmt.Fprintln(known, "meanwhile")
+	if !answers.Scan() || answers.Text() != "meanwhile" {
+		t.Errorf("during the search: %q, %v", answers.Text(), answers.Err())
 	}
 }

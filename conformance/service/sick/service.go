@@ -41,6 +41,9 @@ type Service struct {
 	mu sync.Mutex
 	// owners names the host of each socket, as of the last search.
 	owners map[process.Socket]string
+	// searchedAt is when that search began.
+	searchedAt   time.Time
+	looksUpApart bool
 }
 
 // HostCount is the number of hosts of a Service.
@@ -85,16 +88,40 @@ func (s *Service) keep(proxy *cluster.Proxy) *cluster.Proxy {
 	return proxy
 }
 
+// LookUpApart keeps the links that a partition does not cut from waiting while a proxy finds the host behind a connection.
+// It also spares a search for each connection that was given up while it waited, which would make the next ones wait longer still.
+func (s *Service) LookUpApart() {
+	for _, proxy := range s.proxies {
+		proxy.LookUpApart()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.looksUpApart = true
+}
+
+// AwaitProxies returns when each proxy of the hosts has been ready to pass bytes, also those of a new connection.
+func (s *Service) AwaitProxies() {
+	for _, proxy := range s.proxies {
+		proxy.AwaitFlow()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+}
+
 // callerOf names the host that has made a connection. A partition asks that of hundreds at once, so one search of the hosts' open
 // files serves all that it has found.
 func (s *Service) callerOf(accepted net.Conn) string {
-	socket := process.CallerOf(accepted)
+	socket, foundAt := process.CallerOf(accepted), time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if name, isKnown := s.owners[socket]; isKnown || socket == "" {
+	isClosed := socket == "" || s.looksUpApart && s.searchedAt.After(foundAt)
+	if name, isKnown := s.owners[socket]; isKnown || isClosed {
 		return name
 	}
 
+	s.searchedAt = time.Now()
 	s.owners = map[process.Socket]string{}
 	for _, h := range s.Hosts {
 		for _, open := range h.Launched().Sockets() {

@@ -46,7 +46,7 @@ type settings struct {
 	limit                             options.Size
 	rate, goal                        float64
 	faults                            []sick.Fault
-	isGreedyApart                     bool
+	isGreedyApart, areLookupsApart    bool
 }
 
 func parse() (s settings, err error) {
@@ -60,6 +60,7 @@ func parse() (s settings, err error) {
 	flag.IntVar(&s.greedy, "greedy", 2, "how many greedy accounts there are besides")
 	flag.IntVar(&s.greedyFloor, "greedy-floor", 100, "their throughput.floor; the others have the default")
 	flag.BoolVar(&s.isGreedyApart, "greedy-apart", false, "give each greedy tenant a process of its own, apart from the proxies of the hosts")
+	flag.BoolVar(&s.areLookupsApart, "lookups-apart", false, "let a proxy pass bytes while it finds out which connections a partition cuts")
 	flag.DurationVar(&s.faultLength, "fault-length", 25*time.Second, "how long a fault lasts")
 	flag.DurationVar(&s.faultPause, "fault-pause", 20*time.Second, "the least time between two faults")
 	flag.Float64Var(&s.goal, "goal", 99.99, "the percentage that must succeed with retries, and at the first call away from the struck host")
@@ -116,6 +117,9 @@ func Main(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(r.service.KeepIfFailed(err), r.service.Remove()) }()
 	// A step that fails must have set err by then.
 	defer must.Return(&err)
+	if r.areLookupsApart {
+		r.service.LookUpApart()
+	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -177,7 +181,7 @@ func (r *run) storm(ctx context.Context) error {
 		func() { r.clients.run(ctx, r.duration, r.injector.present) },
 		func() { r.kubernetes.run(ctx, r.duration, r.injector.present) },
 		func() { must.Do(r.injector.run(trouble)) },
-		func() { r.stalls = probeStalls(trouble) },
+		func() { r.stalls = probeStalls(trouble, r.service.AwaitProxies) },
 	}
 	for _, g := range r.greedyTenants {
 		run := g.run

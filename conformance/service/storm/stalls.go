@@ -20,7 +20,8 @@ const (
 )
 
 // stall is a time in which a proxy of the judge has not carried one byte to an echo in the judge, and back. No host is on that way,
-// and the hosts reach each other and their database through such proxies.
+// and the hosts reach each other and their database through such proxies. So is a time in which one of those has held up all of its
+// connections.
 type stall struct {
 	began, ended time.Time
 	// judgeCPU is the processor time that the judge has used meanwhile. If that is little, others have kept it from running.
@@ -31,7 +32,7 @@ type stall struct {
 type stalls []stall
 
 // probeStalls measures until ctx ends.
-func probeStalls(ctx context.Context) (found stalls) {
+func probeStalls(ctx context.Context, awaitProxies func()) (found stalls) {
 	echo := must.Get(net.Listen("tcp", "127.0.0.1:0"))
 	defer echo.Close()
 	go func() {
@@ -53,6 +54,7 @@ func probeStalls(ctx context.Context) (found stalls) {
 		process.Pause(ctx, probePause)
 		must.Get(connection.Write(message))
 		must.Get(io.ReadFull(connection, message))
+		awaitProxies()
 
 		if ended := time.Now(); ended.Sub(began) >= shortestStall {
 			found = append(found, stall{began, ended, ownCPU() - cpuBefore})
