@@ -9,9 +9,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
+use super::freezes::Freezes;
 use super::gauge::Gauge;
 use super::machine::{Detector, Observation, extra_rtt};
-use super::times::{BEAT, PROBATION, RECOVERY, SLOW_BEAT};
+use super::times::{BEAT, RECOVERY, SLOW_BEAT};
 use super::verdicts::{Condition, Resource, Verdicts};
 
 /// A resource is busy with checks for at most one part in this many, down to the slow beat.
@@ -19,6 +20,7 @@ const PAUSE_ROUND_TRIPS: u32 = 10;
 
 /// What this host has found out by itself about its own state and that of the others.
 pub(crate) struct Health {
+    pub(crate) freezes: Freezes,
     inner: Mutex<Inner>,
     verdicts: watch::Sender<Verdicts>,
     /// By the name of a host that does not answer directly, the one through which it does.
@@ -48,8 +50,6 @@ struct Clock {
     read_at: Instant,
     /// The longest planned time between two readings.
     tick: Duration,
-    /// When this process last went on after a pause in which it may have been replaced.
-    thawed_at: Option<Duration>,
 }
 
 impl Clock {
@@ -57,9 +57,6 @@ impl Clock {
         let passed = self.read_at.elapsed();
         self.read_at += passed;
         self.now += passed.min(self.tick + self.tick / 4);
-        if passed > RECOVERY {
-            self.thawed_at = Some(self.now);
-        }
         self.now
     }
 }
@@ -77,18 +74,14 @@ impl Health {
     pub(crate) fn new(own: &Host) -> Self {
         let inner = Inner {
             detector: Detector::new(own),
-            clock: Clock {
-                now: Duration::ZERO,
-                read_at: Instant::now(),
-                tick: BEAT,
-                thawed_at: None,
-            },
+            clock: Clock { now: Duration::ZERO, read_at: Instant::now(), tick: BEAT },
             backends: BTreeMap::new(),
             hosts: BTreeMap::new(),
             linked_at: BTreeMap::new(),
             own_extra_rtt_ms: None,
         };
         Self {
+            freezes: Freezes::new(),
             inner: Mutex::new(inner),
             verdicts: watch::Sender::default(),
             bypasses: watch::Sender::default(),
@@ -124,6 +117,7 @@ impl Health {
 
     /// Brings the verdicts up to date. Returns the former ones if they have changed.
     pub(crate) fn judge(&self, contents: &Contents) -> Option<Verdicts> {
+        self.freezes.last_thaw();
         let Inner { detector, clock, .. } = &mut *self.inner.lock();
         let mut other = detector.judge(clock.read(), contents);
         let has_changed = self.verdicts.send_if_modified(|known| {
@@ -161,13 +155,6 @@ impl Health {
     pub(crate) fn troubles(&self) -> Vec<(Resource, Condition)> {
         let Inner { detector, clock, .. } = &mut *self.inner.lock();
         detector.troubles(clock.read()).into_iter().collect()
-    }
-
-    /// True for a while after this process was frozen.
-    pub(crate) fn has_thawed(&self) -> bool {
-        let clock = &mut self.inner.lock().clock;
-        let now = clock.read();
-        clock.thawed_at.is_some_and(|at| now < at + PROBATION)
     }
 
     /// Notes that this host and `host` each have a member of an account in `backend`.

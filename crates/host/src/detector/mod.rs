@@ -8,8 +8,10 @@
 //! the placement, because that makes hosts load accounts.
 //!
 //! `times` has the few times from which all others follow. A `gauge` judges one series of samples,
-//! `peer` one other host, and `machine` all of them together. `handle` shares it between tasks.
+//! `peer` one other host, and `machine` all of them together. `handle` shares it between tasks,
+//! and `freezes` tells them when this process itself has stood still.
 
+mod freezes;
 mod gauge;
 mod handle;
 mod machine;
@@ -19,6 +21,7 @@ mod tests;
 pub(crate) mod times;
 mod verdicts;
 
+pub(crate) use self::freezes::Thaw;
 pub(crate) use self::handle::{Health, Interest};
 pub(crate) use self::machine::Observation;
 pub(crate) use self::peer::{Answer, LinkFailure};

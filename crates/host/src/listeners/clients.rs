@@ -95,12 +95,11 @@ impl ClientListener {
         };
         let Connection { stream, peer, permit } = connection;
 
-        let account = pass.account();
+        let serve = self.host.serve_client(pass.account(), stream, peer);
         tokio::select! {
             biased;
-            () = self.roster.withdrawn(pass) => {}
             () = place.evicted() => {}
-            () = self.host.serve_client(account, stream, peer) => {}
+            () = self.roster.while_trusted(pass, serve) => {}
         }
         drop(permit);
     }

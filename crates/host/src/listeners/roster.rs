@@ -1,7 +1,13 @@
 //! Decides which account a client opens, and ends its connection when that no longer holds.
+//!
+//! A host that was frozen may have missed a revocation, and its clients' requests are waiting in its
+//! sockets. So no connection is served after a thaw until the catalogue has been read again.
 
 use std::collections::HashMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use account::trust::{Index, Refusal};
 use account::{AccountId, Contents};
@@ -10,9 +16,11 @@ use rustls::pki_types::CertificateDer;
 use tls::Seconds;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::catch_up::CatchUp;
+use crate::detector::Thaw;
+use crate::detector::times::{BEAT, LONGEST_WAIT};
 use crate::host::Host;
 use crate::links::shares::{Place, Shares};
 use crate::tables::refusals::RefusalReason;
@@ -23,6 +31,8 @@ pub(super) struct Roster {
     known: RwLock<Known>,
     /// Tells the connections of an account that its trust has changed. Each holds one receiver.
     connected: Mutex<HashMap<AccountId, watch::Sender<()>>>,
+    /// The last thaw after which the connections have been told of all changes.
+    current_since: watch::Sender<Thaw>,
     shares: Shares,
     catch_up: CatchUp,
     /// The host's main runtime. Handshakes have another.
@@ -58,6 +68,7 @@ impl Roster {
             host,
             known: RwLock::default(),
             connected: Mutex::default(),
+            current_since: watch::Sender::default(),
             shares,
             catch_up: CatchUp::new(),
             runtime: Handle::current(),
@@ -66,11 +77,23 @@ impl Roster {
 
     /// Follows the catalogue for ever.
     pub(super) async fn follow(&self) {
-        let mut changes = self.host.catalogue().subscribe();
+        let catalogue = self.host.catalogue();
+        let freezes = &self.host.context().health.freezes;
+        let mut changes = catalogue.subscribe();
         loop {
+            let thaw = freezes.last_thaw();
+            let has_missed_nothing = thaw == *self.current_since.borrow() || !self.host.is_shared();
+            let is_current = has_missed_nothing || catalogue.fresh().await.is_ok();
             self.update();
-            if changes.changed().await.is_err() {
-                return;
+            if is_current {
+                self.current_since.send_replace(thaw);
+            }
+
+            tokio::select! {
+                biased;
+                changed = changes.changed() => if changed.is_err() { return },
+                () = freezes.thawed() => {}
+                () = sleep(BEAT), if !is_current => {}
             }
         }
     }
@@ -82,12 +105,12 @@ impl Roster {
         }
 
         // The contents are read under the lock, so that a slow caller cannot put older ones back.
+        // It is held to the end, so that no other caller returns before the connections are told.
         let mut known = self.known.write();
         let contents = catalogue.contents();
         let is_same = contents.has_same_accounts(&known.contents);
         let changed = if is_same { Vec::new() } else { known.index.update(&contents) };
         known.contents = contents;
-        drop(known);
 
         let mut connected = self.connected.lock();
         connected.retain(|_, connections| !connections.is_closed());
@@ -163,11 +186,40 @@ impl Roster {
         Ok((Pass { verdict, changes }, place))
     }
 
+    /// Runs `serve`, which has the connection of `pass`, for as long as that is known to be trusted.
+    pub(super) async fn while_trusted(&self, pass: Pass, serve: impl Future<Output = ()>) {
+        let freezes = &self.host.context().health.freezes;
+        let mut withdrawn = pin!(self.withdrawn(pass));
+        let mut serve = pin!(serve);
+
+        while let Some(thaw) = self.await_current(freezes.last_thaw()).await {
+            // A freeze needs no waker, because a task that is not polled serves nobody.
+            let thawed = poll_fn(|_| match freezes.last_thaw() > thaw {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            });
+            tokio::select! {
+                biased;
+                () = &mut withdrawn => return,
+                () = thawed => {}
+                () = &mut serve => return,
+            }
+        }
+    }
+
+    /// Waits until the roster has caught up with `thaw`, and returns the newest thaw that it has
+    /// caught up with. `None` if that takes so long that the client should try another host.
+    async fn await_current(&self, thaw: Thaw) -> Option<Thaw> {
+        let mut current_since = self.current_since.subscribe();
+        let current = Box::pin(timeout(LONGEST_WAIT, current_since.wait_for(|it| *it >= thaw)));
+        Some(*current.await.ok()?.ok()?)
+    }
+
     /// Completes when the account no longer trusts the certificate of `pass`, or is not active.
     ///
     /// As on a single server, a connection outlasts the expiry of its certificate. So the check is
     /// made for the time of the handshake.
-    pub(super) async fn withdrawn(&self, mut pass: Pass) {
+    async fn withdrawn(&self, mut pass: Pass) {
         let Verdict { account, chain, at, .. } = &pass.verdict;
         while pass.changes.changed().await.is_ok() {
             let verified = self.known.read().index.verify(*account, chain, *at);

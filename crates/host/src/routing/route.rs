@@ -153,7 +153,7 @@ async fn find(context: &Arc<Context>, id: AccountId, peer: &Peer) -> Option<Dest
 /// The members of a host that was frozen may have been retired, and find that out only by a read.
 async fn is_retired(context: &Context, visit: &Visit) -> bool {
     let engine = &visit.door().services().engine;
-    if context.is_shared() && context.health.has_thawed() {
+    if context.is_shared() && context.health.freezes.has_just_thawed() {
         drop(Box::pin(engine.linearizable_view()).await);
     }
     engine.status().stop_reason.is_some()

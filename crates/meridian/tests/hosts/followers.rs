@@ -1,6 +1,9 @@
 //! An account has warm followers where its clients enter, which hide the failure of its host.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use wire::etcdserverpb as pb;
 
 use super::diagnosis::says;
 use super::isolation::watch_everything;
@@ -141,4 +144,32 @@ async fn a_follower_that_misses_an_erasure_is_named_and_leaves_the_archive_empty
     entrance.process.signal("CONT");
     entrance.stop("TERM");
     assert!(!archive.path().join(format!("meridian.{id}.backup/owner")).exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_thawed_follower_serves_no_client_that_was_revoked_meanwhile() {
+    let bucket = Bucket::start().await;
+    let Followed { entrance, owner, name, client: mut revoked } = followed(&bucket, &[]).await;
+    let renewed = owner.credentials(&name, json!({ "rotate": true })).await;
+    let mut trusted = owner.connect(&renewed).await;
+    let (_requests, mut events) = watch_everything(&mut revoked).await;
+
+    entrance.process.signal("STOP");
+    owner.process.says(&["a host is down"]);
+    owner.call("POST", &format!("/v1/accounts/{name}/revoke"), json!({ "issued": "old" })).await;
+    trusted.put("secret", "new").await;
+
+    // The put waits in the host's socket, and the freeze outlasts the three seconds of the manual.
+    let put = pb::PutRequest { key: "intruder".into(), ..Default::default() };
+    let thaw = async {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        entrance.process.signal("CONT");
+    };
+    let (answer, ()) =
+        tokio::join!(revoked.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put), thaw);
+
+    answer.unwrap_err();
+    soon(events.message()).await.unwrap_err();
+    assert_eq!(get(&mut trusted, "intruder").await, None);
+    entrance.process.says(&["closing a connection that is no longer trusted"]);
 }
