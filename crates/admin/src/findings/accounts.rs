@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use account::{Account, Contents, Document, Host, Phase, placement};
-use diagnosis::{Expiry, Subject, period};
+use diagnosis::{Check as OfMember, Expiry, Subject, period};
 use host::{RefusalReason, Refused};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
@@ -252,6 +252,13 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
     }
 
     for Reported { subject, finding } in &member.findings {
+        // A member that lacks its leader says so itself. One whose host has failed is no trouble of
+        // the account, which is served by the others.
+        let is_of_other = matches!(subject, Subject::Member(other) if other != host);
+        if is_of_other && OfMember::named(&finding.check) == Some(OfMember::Leader) {
+            continue;
+        }
+
         let is_whole = matches!(subject, Subject::Cluster | Subject::Member(_));
         let part = if is_whole { "" } else { &finding.subject };
         let is_tenants = is_caused_by_tenant(finding, member);

@@ -280,6 +280,17 @@ fn an_account_far_below_its_limit_is_told_all_ways_to_relieve_its_host() {
 }
 
 #[test]
+fn an_account_lacks_its_leader_only_if_a_member_says_so_of_itself() {
+    let with = |subject| {
+        let finding = of_member(Warning, "leader", subject, "It has been cut off.");
+        found(|facts| load(facts, "shop", "h2").findings.push(finding))
+    };
+
+    assert_eq!(with("member h2"), ["Warning leader account shop"]);
+    assert!(with("member h3").is_empty());
+}
+
+#[test]
 fn what_the_catalogues_members_find_is_said_of_hosts() {
     let found = found(|facts| {
         for name in ["h1", "h2"] {
