@@ -1,6 +1,6 @@
 //! Decides which account a client opens, and ends its connection when that no longer holds.
 //!
-//! A host that was frozen may have missed a revocation, and its clients' requests are waiting in its
+//! A host that was frozen may have missed a revocation, and its clients' requests wait in its
 //! sockets. So no connection is served after a thaw until the catalogue has been read again.
 
 use std::collections::HashMap;
@@ -186,7 +186,7 @@ impl Roster {
         Ok((Pass { verdict, changes }, place))
     }
 
-    /// Runs `serve`, which has the connection of `pass`, for as long as that is known to be trusted.
+    /// Runs `serve`, which has the connection of `pass`, while that is known to be trusted.
     pub(super) async fn while_trusted(&self, pass: Pass, serve: impl Future<Output = ()>) {
         let freezes = &self.host.context().health.freezes;
         let mut withdrawn = pin!(self.withdrawn(pass));
