@@ -117,7 +117,9 @@ impl Health {
 
     /// Brings the verdicts up to date. Returns the former ones if they have changed.
     pub(crate) fn judge(&self, contents: &Contents) -> Option<Verdicts> {
+        // Without this call, a host whose clients are idle would take itself for frozen.
         self.freezes.last_thaw();
+
         let Inner { detector, clock, .. } = &mut *self.inner.lock();
         let mut other = detector.judge(clock.read(), contents);
         let has_changed = self.verdicts.send_if_modified(|known| {
