@@ -80,6 +80,7 @@ impl Roster {
         let catalogue = self.host.catalogue();
         let freezes = &self.host.context().health.freezes;
         let mut changes = catalogue.subscribe();
+        let mut was_current = true;
         loop {
             let thaw = freezes.last_thaw();
             let has_missed_nothing = thaw == *self.current_since.borrow() || !self.host.is_shared();
@@ -87,6 +88,14 @@ impl Roster {
             self.update();
             if is_current {
                 self.current_since.send_replace(thaw);
+            }
+
+            match (std::mem::replace(&mut was_current, is_current), is_current) {
+                (true, false) => tracing::warn!(
+                    "this host was frozen, and serves no client until it can read the catalogue"
+                ),
+                (false, true) => tracing::info!("this host serves its clients again"),
+                _ => {}
             }
 
             tokio::select! {

@@ -173,3 +173,26 @@ async fn a_thawed_follower_serves_no_client_that_was_revoked_meanwhile() {
     assert_eq!(get(&mut trusted, "intruder").await, None);
     entrance.process.says(&["closing a connection that is no longer trusted"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_thawed_host_serves_nobody_while_it_cannot_read_the_catalogue() {
+    let bucket = Bucket::start().await;
+    let host = Host::start_on(&bucket, &[REGION]);
+    let shop = host.create("shop").await;
+    let mut client = host.connect(&shop).await;
+    client.put("order", "paid").await;
+
+    host.process.signal("STOP");
+    bucket.set_silent(true);
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    host.process.signal("CONT");
+
+    // The member could answer this read from its memory.
+    let read = pb::RangeRequest { key: "order".into(), serializable: true, ..Default::default() };
+    soon(client.range(read)).await.unwrap_err();
+    host.process.says(&["serves no client until it can read the catalogue"]);
+
+    bucket.set_silent(false);
+    host.process.says(&["serves its clients again"]);
+    assert_eq!(get(&mut host.connect(&shop).await, "order").await.unwrap(), "paid");
+}
