@@ -30,4 +30,4 @@ pub use name::{Name, NameError};
 pub use record::{Account, AccountKey, KeyPair, Phase, Secret};
 pub use serial::Serial;
 pub use service::{Rotation, Service};
-pub use usage::{Footprint, HostLoad, Size};
+pub use usage::{Claim, Footprint, HostLoad, Size};

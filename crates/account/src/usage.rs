@@ -26,6 +26,21 @@ pub struct Footprint {
     pub trial: Option<u64>,
     /// How many such trials in a row have failed, without the one that is noted.
     pub failed_trials: u32,
+    /// What it has of the memory of a crowded host, while it is loaded there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Claim>,
+}
+
+/// The memory that a host has granted to the data of an account, and grants again after a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Claim {
+    /// The name of that host.
+    pub host: String,
+    /// The size up to which the data may grow.
+    pub bytes: u64,
+    /// What the data takes beyond that.
+    pub excess: u64,
 }
 
 /// The size of an account's store.

@@ -46,15 +46,38 @@ struct Data {
     /// The sum of the [`Reservation`]s.
     reserved: u64,
     claim: u64,
+    /// What a [`KeptClaim`] holds, until the store is loaded.
+    kept: Option<Holding>,
 }
 
 impl Data {
     /// What the pool counts. The use can exceed the claim, because an entry that is in the journal
     /// has to be applied.
     fn counted(&self) -> u64 {
-        self.claim.max(self.used + self.reserved)
+        let kept = self.kept.map_or(0, Holding::total);
+        self.claim.max(self.used + self.reserved).max(kept)
     }
 }
+
+/// The memory that the pool counts for the data of one store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holding {
+    /// The size up to which the store may grow, whatever its neighbours do.
+    pub claim: u64,
+    /// What it uses beyond that, mostly for deletions that are not compacted yet.
+    pub excess: u64,
+}
+
+impl Holding {
+    const fn total(self) -> u64 {
+        self.claim.saturating_add(self.excess)
+    }
+}
+
+/// The memory that a store had before its host restarted, set aside until it is loaded again.
+/// Dropping this frees the memory if the store has not come.
+#[derive(Debug)]
+pub struct KeptClaim(MemoryBudget);
 
 /// The presence of an account's store in the pool. Dropping it gives up the claim for the data.
 #[derive(Debug)]
@@ -158,6 +181,13 @@ impl MemoryBudget {
         self.0.data.lock().counted() + self.clients_claim()
     }
 
+    /// What a later process needs for [`MemoryBudget::keep`].
+    #[must_use]
+    pub fn holding(&self) -> Holding {
+        let data = self.0.data.lock();
+        Holding { claim: data.claim, excess: data.used.saturating_sub(data.claim) }
+    }
+
     /// What the clients take now.
     #[must_use]
     pub fn client_bytes(&self) -> u64 {
@@ -170,6 +200,30 @@ impl MemoryBudget {
         self.0.refusals.load(Relaxed)
     }
 
+    /// Sets aside what the store held in an earlier process. `None` if it is loaded already, or the
+    /// pool could not have held that much. The caller sees to it that the claims fit into the room.
+    #[must_use]
+    pub fn keep(&self, holding: Holding) -> Option<KeptClaim> {
+        let mut data = self.0.data.lock();
+        let pool = self.pool();
+        let mut ledger = pool.ledger();
+        let fits = holding.total() <= pool.room_with_deletions().saturating_sub(ledger.claimed);
+        if data.is_seated || !fits {
+            return None;
+        }
+
+        let before = data.counted();
+        data.kept = Some(holding);
+        pool.exchange(&mut ledger, before, data.counted());
+        Some(KeptClaim(self.clone()))
+    }
+
+    /// True if memory is set aside for the store, so that its load takes none from others.
+    #[must_use]
+    pub fn is_kept(&self) -> bool {
+        self.0.data.lock().kept.is_some()
+    }
+
     /// Makes room for a store that is expected to take `bytes`. `None` if they are not free. The
     /// limit does not apply, because only a store that is loaded can be emptied.
     #[must_use]
@@ -178,7 +232,7 @@ impl MemoryBudget {
         assert!(!data.is_seated, "an account has one member on a host");
 
         // A store that is past its own limit may use the reserve, as may the host's own work.
-        if bytes <= self.limit() && self.pool().is_overrun() {
+        if bytes <= self.limit() && data.kept.is_none() && self.pool().is_overrun() {
             return None;
         }
         if !self.take_free(&mut data, bytes.max(MEMBER_BYTES)) {
@@ -209,15 +263,25 @@ impl MemoryBudget {
         // Deletions take a full store past its limit, and may take its host past the room. It must
         // load again there, or it could never be compacted.
         let pool = self.pool();
-        let room = if bytes > self.limit() { pool.room_with_reserve() } else { pool.room() };
+        let room = match data.kept {
+            _ if bytes > self.limit() => pool.room_with_reserve(),
+            Some(_) => pool.room_with_deletions(),
+            None => pool.room(),
+        };
 
         let mut ledger = pool.ledger();
-        let others = ledger.claimed - data.counted();
-        if others + bytes > room && !basics::planted("loads-not-admitted") {
+        let before = data.counted();
+        let is_set_aside = data.kept.is_some_and(|kept| bytes <= kept.total());
+        let is_free = ledger.claimed - before + bytes <= room;
+        if !is_set_aside && !is_free && !basics::planted("loads-not-admitted") {
             return false;
         }
-        let before = data.counted();
-        data.claim = bytes;
+
+        // An excess does not become a claim, or the store could grow into the reserve later.
+        if let Some(kept) = &mut data.kept {
+            kept.excess = kept.excess.max(bytes.saturating_sub(kept.claim));
+        }
+        data.claim = data.kept.map_or(bytes, |kept| kept.claim);
         pool.exchange(&mut ledger, before, data.counted());
         true
     }
@@ -236,6 +300,7 @@ impl MemoryBudget {
             data.used = used;
             data.passing = passing;
             data.claim = data.claim.min(most);
+            data.kept = None;
         });
         if used + used / 16 + HEADROOM / 2 > data.claim {
             self.extend(&mut data, used);
@@ -372,11 +437,17 @@ impl Drop for Seat {
         let mut data = self.0.0.data.lock();
         let before = data.counted();
 
-        // A call that holds a reservation may outlast the store.
-        *data = Data { reserved: data.reserved, ..Data::default() };
+        // A call that holds a reservation may outlast the store, and a failed load is tried again.
+        *data = Data { reserved: data.reserved, kept: data.kept, ..Data::default() };
         let mut ledger = pool.ledger();
         ledger.stores -= 1;
         pool.exchange(&mut ledger, before, data.counted());
+    }
+}
+
+impl Drop for KeptClaim {
+    fn drop(&mut self) {
+        self.0.edit(&mut self.0.0.data.lock(), |data| data.kept = None);
     }
 }
 

@@ -10,7 +10,8 @@
 //! For each it holds a *claim*, which is a little more than it uses. The claims add up to no more
 //! than the pool has, and nobody can take a claim away. So an account that does not grow is never
 //! refused because of a neighbour. One that grows needs a larger claim, which it gets only within
-//! its own limit, and only if enough stays free for smaller accounts.
+//! its own limit, and only if enough stays free for smaller accounts. Nor does a restart take a
+//! claim away, if the new process [keeps](MemoryBudget::keep) it.
 //!
 //! What nobody has claimed is lent out for values, which can move to disk when it is needed.
 //!
@@ -24,7 +25,7 @@ mod spare;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{Deletion, MEMBER_BYTES, MemoryBudget, Reservation, Seat};
+pub use budget::{Deletion, Holding, KeptClaim, MEMBER_BYTES, MemoryBudget, Reservation, Seat};
 pub use charge::{Charge, Purpose};
 pub use pool::MemoryPool;
 pub use spare::Spare;

@@ -132,6 +132,12 @@ impl MemoryPool {
         self.room() + self.reserve_bytes()
     }
 
+    /// The most that the data of all stores can come to. Small deletions use half of the reserve,
+    /// and those of the last resort a quarter.
+    pub(crate) fn room_with_deletions(&self) -> u64 {
+        self.room() + self.reserve_bytes() / 4 * 3
+    }
+
     fn reserve_bytes(&self) -> u64 {
         self.0.limit.unwrap_or(0) / 8
     }

@@ -116,6 +116,75 @@ fn small_deletions_of_full_accounts_end_at_half_of_the_reserve_and_leave_each_a_
     assert!(second.reserve_tombstones(compacted(range(MIB))).is_none());
 }
 
+/// The holdings of six full accounts, of which the first has deleted until it was refused.
+fn holdings_of_a_full_host() -> Vec<Holding> {
+    let pool = pool();
+    let accounts: Vec<_> = (0..6).map(|_| greedy(&pool)).collect();
+    let (first, _) = &accounts[0];
+    while first.reserve_tombstones(range(MIB)).is_some() {
+        first.record(first.data_bytes() + MIB, 0);
+    }
+    assert!(pool.claimed() > pool.room());
+    accounts.iter().map(|(budget, _)| budget.holding()).collect()
+}
+
+proptest! {
+    #[test]
+    fn kept_claims_are_loaded_in_any_order_however_much_the_first_grow(
+        holdings in Just(holdings_of_a_full_host()).prop_shuffle(),
+    ) {
+        let pool = pool();
+        let budgets = Vec::from_iter(holdings.iter().map(|_| pool.budget()));
+        let _kept = Vec::from_iter(budgets.iter().zip(&holdings).map(|(it, held)| it.keep(*held)));
+        let claimed = pool.claimed();
+        pool.record_use(200 * MIB);
+
+        let mut seats = Vec::new();
+        for (budget, held) in budgets.iter().zip(&holdings) {
+            let bytes = held.claim + held.excess;
+            drop(budget.admit(bytes).expect("a load that fails"));
+            seats.push(budget.admit(bytes).expect("its next attempt"));
+            prop_assert!(budget.admit_more(MIB) && budget.admit_more(bytes));
+            budget.record(bytes, 0);
+
+            prop_assert!(!budget.may_grow(0));
+            prop_assert_eq!((budget.holding(), pool.claimed()), (*held, claimed));
+        }
+    }
+}
+
+#[test]
+fn a_kept_store_may_have_gained_what_deletions_could_add_but_its_claim_stays() {
+    let pool = pool();
+    let budget = pool.budget();
+    budget.set_limit(200 * MIB);
+    let holding = |claim, excess| Holding { claim: claim * MIB, excess: excess * MIB };
+    assert!(budget.keep(holding(120, 24)).is_none());
+
+    let _kept = budget.keep(holding(120, 0)).unwrap();
+    let _seat = budget.admit(MIB).unwrap();
+    assert!(!budget.admit_more(144 * MIB));
+    assert!(budget.admit_more(143 * MIB));
+    assert_eq!(budget.holding(), holding(120, 23));
+}
+
+#[test]
+fn a_kept_claim_ends_with_its_guard_or_with_the_store_that_has_come() {
+    let pool = pool();
+    let budget = pool.budget();
+    let holding = Holding { claim: 20 * MIB, excess: MIB };
+    let kept = budget.keep(holding).unwrap();
+    assert_eq!(pool.claimed(), 21 * MIB);
+    drop(kept);
+    assert_eq!(pool.claimed(), 0);
+
+    let _kept = budget.keep(holding).unwrap();
+    let seat = budget.admit(MIB).unwrap();
+    budget.record(MIB, 0);
+    drop(seat);
+    assert_eq!(pool.claimed(), 0);
+}
+
 #[test]
 fn tombstones_count_from_their_deletion_until_the_next_measurement() {
     let pool = pool();

@@ -23,6 +23,7 @@ use crate::links::link::{LinkError, Links, Purpose, Stream};
 use crate::links::shares::Shares;
 use crate::members::Members;
 use crate::tables::call_log::CallLog;
+use crate::tables::kept::Kept;
 use crate::tables::loads::Loads;
 use crate::tables::measurement::Measurement;
 use crate::tables::refusals::Refusals;
@@ -119,6 +120,8 @@ pub(crate) struct Context {
     pub(crate) pool: MemoryPool,
     /// The budgets of the accounts that have a member or a client here.
     budgets: Mutex<BTreeMap<AccountId, Weak<MemoryBudget>>>,
+    /// The memory that is set aside for the accounts which the last process had loaded.
+    pub(crate) kept: Mutex<BTreeMap<AccountId, Kept>>,
     /// The sizes of accounts that have been unloaded or deleted, until they are published.
     pub(crate) last_measurements: Mutex<BTreeMap<AccountId, Measurement>>,
     /// Notified for each new one of those.
@@ -142,6 +145,7 @@ impl Context {
             has_new_follower: Notify::new(),
             pool,
             budgets: Mutex::default(),
+            kept: Mutex::default(),
             last_measurements: Mutex::default(),
             has_measured: Notify::new(),
             link_shares: Shares::new(parts.incoming_links),

@@ -54,7 +54,7 @@ impl<'a> Admission<'a> {
             let footprint = context.catalogue.contents().footprint(entry.id);
             let needed = footprint.data_memory.max(MEMBER_BYTES);
 
-            if self.would_crowd_out(needed) {
+            if !entry.budget.is_kept() && self.would_crowd_out(needed) {
                 sleep_until(context.catalogue.hosts_changed_at() + SMALL_ONES_FIRST).await;
             }
             spare::make_room(context, needed).await;

@@ -5,10 +5,12 @@
 //! may be loaded, and note their findings in its `footprints`. `copies` has the account's other
 //! hosts load it too. `followers` runs a further member where clients enter, if `spare` has the
 //! memory and the account's first host has one of its `seats` free. `changes` wakes the tasks when
-//! the catalogue changes, and `usage` publishes what they carry.
+//! the catalogue changes, and `usage` publishes what they carry. Their `claims` on memory outlast a
+//! restart.
 
 pub(crate) mod admission;
 pub(crate) mod changes;
+pub(crate) mod claims;
 pub(crate) mod copies;
 pub(crate) mod followers;
 mod footprints;

@@ -10,7 +10,7 @@ use account::{AccountId, Change, Contents, Footprint, HostLoad, Phase};
 use engine::replication::Role;
 use tokio::time::{Instant, timeout_at};
 
-use super::spare;
+use super::{claims, spare};
 use crate::catalogue::CatalogueError;
 use crate::context::Context;
 use crate::tables::measurement::{Measurement, differ};
@@ -50,6 +50,7 @@ pub(crate) async fn keep_published(context: &Context) -> Infallible {
             drop(publish(context, None, Precision::Coarse).await);
         }
 
+        claims::release_unneeded(context);
         let load = work.measure(context);
         let is_published = publish(context, Some(load), Precision::Coarse).await.is_ok();
         if is_published && Instant::now() >= next_relief && relieve(context, &load, &work).await {
@@ -58,7 +59,7 @@ pub(crate) async fn keep_published(context: &Context) -> Infallible {
     }
 }
 
-/// Publishes the sizes of all accounts, for the hosts that will load them next.
+/// Publishes the sizes and claims of all accounts, for the hosts that will load them next.
 pub(crate) async fn publish_last(context: &Context) -> Result<(), CatalogueError> {
     publish(context, None, Precision::Exact).await
 }
@@ -112,30 +113,41 @@ async fn publish(
     let departed = context.last_measurements.lock().clone();
     let mut measured: BTreeMap<_, _> =
         departed.iter().map(|(id, last)| (*id, (*last, Precision::Exact))).collect();
+    let mut holdings = BTreeMap::new();
     for entry in context.residents.all() {
         let Some(door) = entry.open_door() else { continue };
         let engine = &door.services().engine;
         if engine.cluster().role() == Role::Leader {
             measured.insert(entry.id, (Measurement::of(&entry, engine), precision));
+            holdings.insert(entry.id, entry.budget.holding());
         }
     }
+    let is_crowded = capacity::is_crowded(&memory_load(context));
 
     let changes = |contents: &Contents| {
         let mut changes =
             Vec::from_iter(load.and_then(|load| load_change(context, contents, load)));
         for (id, (measurement, precision)) in &measured {
             let known = contents.footprint(*id);
+            let holding =
+                holdings.get(id).filter(|_| is_crowded || claims::is_own(context, &known));
+            let claim = holding.map(|holding| claims::claim_of(context, *holding));
             let is_due = measurement.differs_much_from(&known)
+                || claim != known.claim
                 || matches!(precision, Precision::Exact) && known.size != Some(measurement.size);
             let keeps_store = contents.account_by_id(*id).is_some_and(|account| {
                 matches!(account.phase, Phase::Active | Phase::Deleted { .. })
             });
             if is_due && keeps_store {
-                changes.push(Change::Footprint(*id, Some(measurement.put_into(&known))));
+                let footprint = Footprint { claim, ..measurement.put_into(&known) };
+                changes.push(Change::Footprint(*id, Some(footprint)));
             }
         }
         if changes.is_empty() {
             changes.extend(leftovers(contents).chain(forgotten_trials(context, contents)));
+        }
+        if changes.is_empty() {
+            changes.extend(claims::ended(context, contents));
         }
         changes.truncate(RECORDS_AT_ONCE);
         changes

@@ -10,7 +10,7 @@ use account::{Change, Contents, Host, Presence};
 use tokio::time::timeout;
 
 use super::verdicts;
-use crate::accounts::usage;
+use crate::accounts::{claims, usage};
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
 use crate::detector::Observation;
@@ -74,6 +74,9 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
 
     if let Err(error) = publish(context, Presence::Up).await {
         tracing::warn!(%error, "cannot register this host yet");
+    }
+    if context.stage() == Stage::Starting {
+        claims::keep(context);
     }
     context.advance(Stage::Serving);
 

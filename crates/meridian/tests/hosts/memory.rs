@@ -232,6 +232,58 @@ async fn an_account_whose_deletions_have_taken_it_past_the_room_is_loaded_again(
 }
 
 #[tokio::test]
+async fn a_full_host_that_restarts_has_room_for_all_that_it_had_whoever_comes_first() {
+    let host = Host::start(&[LIMIT]);
+    let quiet = host.create("quiet").await;
+    let mut client = host.connect(&quiet).await;
+    client.put("order", "open").await;
+
+    // Each stays connected, and so loaded.
+    let mut full = Vec::new();
+    for nth in 0..5 {
+        let account = host.declare(quick(&format!("full-{nth}"))).await;
+        let mut client = host.connect(&account).await;
+        let keys = fill(&mut client, 0).await;
+        full.push((account, client, keys));
+    }
+    for (_, client, keys) in &mut full {
+        for nth in 0..*keys {
+            let delete = pb::DeleteRangeRequest { key: large_key(nth), ..Default::default() };
+            let path = "/etcdserverpb.KV/DeleteRange";
+            if client.call::<_, pb::DeleteRangeResponse>(path, delete).await.is_err() {
+                break;
+            }
+        }
+    }
+
+    // The small ones come first, and write all that they may before the next one comes.
+    let host = host.stop("TERM").start();
+    for (account, _, keys) in full.iter().rev() {
+        let mut client = soon(host.connect(account)).await;
+        assert_eq!(get(&mut client, "order").await, None);
+        fill(&mut client, *keys).await;
+    }
+    soon(host.connect(&quiet)).await.put("order", "paid").await;
+}
+
+#[tokio::test]
+async fn the_memory_of_an_account_that_does_not_come_back_after_a_restart_is_freed() {
+    let host = Host::start(&[LIMIT]);
+    let gone = host.declare(with_memory("gone", "32MiB")).await;
+    let shop = host.declare(with_memory("shop", "32MiB")).await;
+    let mut client = host.connect(&gone).await;
+    fill(&mut client, 0).await;
+
+    let mut setup = host.stop("TERM");
+    setup.flags.push("--unload-after=1s".to_owned());
+    let host = setup.start();
+    let mut client = host.connect(&shop).await;
+    for nth in 0..40 {
+        soon(async { while put_large_key(&mut client, nth).await.is_err() {} }).await;
+    }
+}
+
+#[tokio::test]
 async fn a_branch_and_a_rollback_are_refused_without_room_for_a_copy_of_the_keys() {
     let archive = tempfile::tempdir().unwrap();
     let host = Host::start(&[LIMIT, &format!("--archive=file://{}", archive.path().display())]);
