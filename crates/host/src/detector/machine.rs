@@ -39,6 +39,8 @@ struct Checks {
     valid_from: Duration,
     /// When it was last seen to have failed.
     failed: Option<Duration>,
+    /// The same, but only for an error, such as that of a full disk.
+    refused: Option<Duration>,
 }
 
 impl Checks {
@@ -61,6 +63,7 @@ impl Checks {
             Condition::Failed => {
                 self.valid_from = now + RECOVERY;
                 self.failed = Some(now);
+                self.refused = self.gauge.error().map(|_| now).or(self.refused);
             }
         }
         condition
@@ -241,9 +244,10 @@ impl Detector {
         });
 
         // Stopping its accounts frees a little of a full disk, which they would fill again. But a
-        // full disk still serves reads and deletes, which is better than nothing.
+        // full disk still serves reads and deletes, which is better than nothing. One that hangs
+        // again and again gets the penalty of a peer that is back too soon, which ends the moves.
         let disk = self.own.get(&Resource::Disk);
-        let is_unfit = has_fault || is_within(disk.and_then(|it| it.failed), PROBATION);
+        let is_unfit = has_fault || is_within(disk.and_then(|it| it.refused), PROBATION);
         let disk_worked = disk.and_then(|it| it.gauge.last_good());
         let has_given_up = has_fault && is_down;
         let is_leaving = has_given_up || is_within(disk_worked, SLOW_BEAT + RECOVERY);

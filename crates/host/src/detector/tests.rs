@@ -10,10 +10,11 @@
 //! |---|---|
 //! | `wait MILLISECONDS` | time passes |
 //! | `kill H`, `freeze H`, `thaw H` | the process ends, stands still, or goes on |
+//! | `fill H`, `empty H` | the disk refuses writes, or takes them again |
 //! | `cut H X`, `mend H X` | the host, backend or disk X stops answering H, or answers again |
 //! | `slow H X MILLISECONDS` | X takes this long to answer H |
 //!
-//! In the last three, H may be `all`.
+//! In the last two rows, H may be `all`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,6 +52,7 @@ struct Service {
     catalogue: Contents,
     processes: BTreeMap<String, Process>,
     frozen: BTreeSet<String>,
+    full: BTreeSet<String>,
     delays: BTreeMap<(String, String), Duration>,
     output: String,
 }
@@ -89,6 +91,8 @@ impl Service {
             ["kill", host] => self.kill(host),
             ["freeze", host] => assert!(self.frozen.insert(host.to_owned())),
             ["thaw", host] => assert!(self.frozen.remove(host)),
+            ["fill", host] => assert!(self.full.insert(host.to_owned())),
+            ["empty", host] => assert!(self.full.remove(host)),
             ["cut", host, target] => self.delay(host, target, Duration::MAX),
             ["mend", host, target] => self.delay(host, target, Duration::ZERO),
             ["slow", host, target, time] => self.delay(host, target, millis(time)),
@@ -155,9 +159,9 @@ impl Service {
             {
                 *sample = Sample::Due(now + BEAT);
                 let answered = peer.map(|it| Observation::Answered(it, self.answer(target, name)));
-                process
-                    .detector
-                    .observe(now, answered.unwrap_or(Observation::CheckEnded(resource, None)));
+                let is_full = resource == Resource::Disk && self.full.contains(name);
+                let ended = Observation::CheckEnded(resource, is_full.then(|| "full".to_owned()));
+                process.detector.observe(now, answered.unwrap_or(ended));
             }
         }
     }
