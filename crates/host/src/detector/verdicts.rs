@@ -107,6 +107,10 @@ impl Verdicts {
             || self.condition(&Resource::backend(backend)) == Condition::Failed
     }
 
+    pub(crate) fn is_silent(&self, host: &str) -> bool {
+        self.peers.get(host).is_some_and(|peer| peer.link != Condition::Working)
+    }
+
     pub(crate) fn is_lost(&self, host: &str) -> bool {
         self.peers.get(host).is_some_and(|peer| peer.link == Condition::Failed)
     }

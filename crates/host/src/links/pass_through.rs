@@ -23,15 +23,16 @@ where
     let mut there = Direction::default();
     let mut back = Direction::default();
     poll_fn(|cx| {
-        let there = there.poll(cx, one, other)?;
-        let back = back.poll(cx, other, one)?;
+        let there = there.poll(cx, one, other, |_| {})?;
+        let back = back.poll(cx, other, one, |_| {})?;
         if there.is_ready() && back.is_ready() { Poll::Ready(Ok(())) } else { Poll::Pending }
     })
     .await
 }
 
+/// The copying from one stream to another.
 #[derive(Default)]
-struct Direction {
+pub(super) struct Direction {
     /// What was read, and the writer has not taken yet. Nothing more is read until it has.
     unwritten: Vec<u8>,
     needs_flush: bool,
@@ -47,10 +48,35 @@ enum Phase {
 }
 
 impl Direction {
-    fn poll<S>(&mut self, cx: &mut Context<'_>, from: &mut S, to: &mut S) -> Poll<io::Result<()>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
+    /// As [`Direction::poll_copy`], and then shuts `to` down.
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut (impl AsyncRead + Unpin),
+        to: &mut (impl AsyncWrite + Unpin),
+        inspect: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<()>> {
+        ready!(self.poll_copy(cx, from, to, inspect))?;
+        if self.phase == Phase::ShuttingDown {
+            ready!(Pin::new(to).poll_shutdown(cx))?;
+            self.phase = Phase::Done;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// What was read and is not written yet.
+    pub(super) fn into_unwritten(self) -> Vec<u8> {
+        self.unwritten
+    }
+
+    /// Copies until `from` has ended. `inspect` sees every byte before `to` does.
+    pub(super) fn poll_copy(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut (impl AsyncRead + Unpin),
+        to: &mut (impl AsyncWrite + Unpin),
+        mut inspect: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<()>> {
         // tokio's sockets return `Pending` when the task has had its share, which ends this loop.
         while self.phase == Phase::Copying {
             if !self.unwritten.is_empty() {
@@ -74,14 +100,10 @@ impl Direction {
             if buffer.filled().is_empty() {
                 self.phase = Phase::ShuttingDown;
             } else {
+                inspect(buffer.filled());
                 self.needs_flush = true;
                 self.unwritten = write_some(cx, to, buffer.filled())?.to_vec();
             }
-        }
-
-        if self.phase == Phase::ShuttingDown {
-            ready!(Pin::new(to).poll_shutdown(cx))?;
-            self.phase = Phase::Done;
         }
         Poll::Ready(Ok(()))
     }

@@ -4,8 +4,9 @@
 //! patiently for a connection to become ready, but after a refusal it backs off for up to two
 //! minutes.
 //!
-//! Forwarding copies bytes, and knows nothing of HTTP/2. So the GOAWAY of a member that moves
-//! reaches its clients through any host, and their next connection is routed anew.
+//! Forwarding copies bytes. So the GOAWAY of a member that moves reaches its clients through any
+//! host, and their next connection is routed anew. The calls for a host that is silent wait here
+//! (`links::relay`).
 //!
 //! A host on which the account is not placed loads a warm follower if it can, and forwards only if
 //! that takes long. Such a client gets a GOAWAY when the follower serves.
@@ -29,8 +30,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::accounts::visits;
 use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
+use crate::detector::Verdicts;
 use crate::links::link::{self, Entrance, LinkError, Purpose, Stream};
-use crate::links::pass_through::pass_through;
+use crate::links::relay::Relay;
 use crate::tables::call_log::Waiting;
 use crate::tables::refusals::RefusalReason;
 use crate::tables::residents::{CountedClient, Entry, FollowerSeat, Orders, Tenure, Visit};
@@ -92,14 +94,19 @@ pub(crate) async fn serve_client(
         }
         Ok(Some(Destination::There(host, link))) => {
             charge.force(2 * CONNECTION_BYTES);
+            let counted = Counted::new(&context.counters.forwarded);
+            let mut relay = Relay::new(client);
+            let is_silent = |it: &Verdicts| it.is_silent(&host.name);
             tokio::select! {
                 biased;
-                () = forward(context, id, &host, client, link) => {}
+                _ = relay.run(link, context.health.subscribe(), is_silent) => {}
+                () = replaced(context, id, &host) => {}
                 () = context.health.way_changed(&host) => {}
                 () = other_way_opens(context, id, &host) => {}
                 () = region_lost(context, id, &host, &peer) => {}
                 never = ask_for_follower(context, id) => match never {},
             }
+            Box::pin(relay.close(|| drop(counted))).await;
         }
         Ok(None) | Err(_) => {}
     }
@@ -281,22 +288,6 @@ async fn ask_hosts(
         }
     }
     Err(miss)
-}
-
-async fn forward(
-    context: &Context,
-    id: AccountId,
-    host: &Host,
-    mut client: Stream,
-    mut link: Stream,
-) {
-    let _counted = Counted::new(&context.counters.forwarded);
-
-    tokio::select! {
-        biased;
-        _ = pass_through(&mut client, &mut link) => {}
-        () = replaced(context, id, host) => {}
-    }
 }
 
 /// Completes when others have the account of `host`, and it cannot tell its clients so. A machine
