@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
-use crate::pool::{MIN_LIMIT, MemoryPool};
+use crate::pool::{Ledger, MIN_LIMIT, MemoryPool};
 use crate::{KIB, MIB};
 
 /// The memory of a member whose store is empty.
@@ -318,6 +318,14 @@ impl MemoryBudget {
         wanted < data.claim.min(self.limit())
     }
 
+    /// True if [`MemoryBudget::may_grow`] would allow a small write now. This claims nothing.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        let data = self.0.data.lock();
+        let attainable = self.attainable(&data, &self.pool().ledger());
+        data.used.saturating_sub(data.passing) < attainable.max(data.claim).min(self.limit())
+    }
+
     /// Sets memory aside for a deletion. `None` if the host cannot afford it, and the client has to
     /// compact and delete less at a time.
     #[must_use]
@@ -363,10 +371,15 @@ impl MemoryBudget {
         let pool = self.pool();
         let mut ledger = pool.ledger();
         let before = data.counted();
-        let available = pool.room().saturating_sub(ledger.claimed - before);
-        let granted = with_headroom(wanted).min(pool.largest_claim(available)).min(self.limit());
+        let granted = with_headroom(wanted).min(self.attainable(data, &ledger));
         data.claim = data.claim.max(granted);
         pool.exchange(&mut ledger, before, data.counted());
+    }
+
+    /// The largest claim that limit and pool would grant now.
+    fn attainable(&self, data: &Data, ledger: &Ledger) -> u64 {
+        let available = self.pool().room().saturating_sub(ledger.claimed - data.counted());
+        self.pool().largest_claim(available).min(self.limit())
     }
 
     fn edit(&self, data: &mut Data, edit: impl FnOnce(&mut Data)) {

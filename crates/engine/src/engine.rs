@@ -9,6 +9,7 @@ use budget::MemoryBudget;
 use journal::FailureSignal;
 use state::{Auth, Command, Epoch, Intake, Outcome, Revision, State, View};
 use storage::Spawner;
+use storage::values::Pressure;
 use tokio::sync::{mpsc, watch};
 
 use crate::commit::{self, Committed, Shared};
@@ -252,6 +253,13 @@ impl Engine {
         let mut status = self.shared.status.lock().clone();
         let now = self.shared.clock.monotonic();
         status.journal_is_full = self.shared.journal_room.is_full(status.applied, now);
+
+        // The pressure is that of the last entry, and other stores may have made room since.
+        let pressure = &mut status.values.pressure;
+        let budget = self.shared.options.budget.as_ref();
+        if *pressure == Pressure::TooManyKeys && budget.is_some_and(MemoryBudget::has_room) {
+            *pressure = Pressure::None;
+        }
         Status { shortage: reserve.shortage(), reserved_bytes: reserve.held_bytes(), ..status }
     }
 

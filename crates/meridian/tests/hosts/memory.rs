@@ -99,6 +99,30 @@ async fn an_account_at_its_budget_stops_alone_and_can_be_emptied() {
 }
 
 #[tokio::test]
+async fn an_idle_account_is_no_longer_called_full_once_its_neighbour_has_made_room() {
+    let host = Host::start(&[LIMIT]);
+    let mut large = host.connect(&host.declare(with_memory("large", "32MiB")).await).await;
+    let mut small = host.connect(&host.declare(quick("small")).await).await;
+    let keys = fill(&mut large, 0).await;
+    fill(&mut small, 0).await;
+
+    let is_called_full = async || {
+        let diagnosis = host.call("GET", "/v1/diagnosis", Value::Null).await;
+        let mut findings = diagnosis["findings"].as_array().unwrap().iter();
+        findings.any(|it| it["check"] == "memory" && it["accounts"].to_string().contains("small"))
+    };
+    soon(async { while !is_called_full().await {} }).await;
+
+    // Each step is small enough for a full host.
+    let counted = pb::RangeRequest { count_only: true, ..everything() };
+    compact(&mut large.clone(), large.range(counted).await.unwrap().header.unwrap().revision).await;
+    for end in (2..keys + 2).step_by(2) {
+        delete_and_compact(&mut large, format!("{end:08}").into()).await.unwrap();
+    }
+    soon(async { while is_called_full().await {} }).await;
+}
+
+#[tokio::test]
 async fn a_deletion_that_would_take_the_host_past_its_limit_is_made_in_parts() {
     let host = Host::start(&[LIMIT]);
     let mut client = host.connect(&host.declare(with_memory("shop", "20MiB")).await).await;
