@@ -59,7 +59,8 @@ impl Task for BranchTask {
         let query = if self.is_dry_run { "?dry_run=true" } else { "" };
         let request =
             Request::post(format!("/v1/accounts/{}/branch{query}", self.source)).json(&self.body);
-        let answer: Branch = job::run(admin, &self.body.name, request, console.err)?;
+        let leaves = job::Leaves::Filling.unless(self.is_dry_run);
+        let answer: Branch = job::run(admin, &self.body.name, request, leaves, console.err)?;
 
         let Branch { name, source, at, changes, warnings } = &answer;
         warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));

@@ -14,14 +14,30 @@ use crate::commands::progress;
 /// The pause between two questions for the progress. Work that takes less shows none.
 const POLL: Duration = Duration::from_secs(1);
 
+/// What a request may leave behind if its host stops in the middle of the work.
+#[derive(Clone, Copy)]
+pub(super) enum Leaves {
+    Nothing,
+    Filling,
+    Rollback,
+}
+
+impl Leaves {
+    /// The same, unless the request only asks what would happen.
+    pub(super) const fn unless(self, is_dry_run: bool) -> Self {
+        if is_dry_run { Self::Nothing } else { self }
+    }
+}
+
 /// Sends `request`, which writes to `account`, and reports its steps to `err`.
 pub(super) fn run<T: DeserializeOwned + Send>(
     admin: &AdminClient,
     account: &str,
     request: Request,
+    leaves: Leaves,
     err: &mut dyn Write,
 ) -> Result<T, String> {
-    watch(admin, account, || admin.call::<T>(request.within(TIMEOUT)), err)
+    watch(admin, account, || admin.call::<T>(request.within(TIMEOUT)), leaves, err)
 }
 
 /// As [`run`], for a request that `call` makes.
@@ -29,6 +45,7 @@ pub(super) fn watch<T: Send>(
     admin: &AdminClient,
     account: &str,
     call: impl FnOnce() -> Result<T, ClientError> + Send,
+    leaves: Leaves,
     err: &mut dyn Write,
 ) -> Result<T, String> {
     let mut lines = progress::open("account", err, &[])?;
@@ -54,19 +71,31 @@ pub(super) fn watch<T: Send>(
             };
         }
         let answer = answer.ok_or("the request has ended without an answer")?;
-        answer.map_err(|error| with_remedy(&error, account, admin.flags()))
+        answer.map_err(|error| with_remedy(&error, leaves, account, admin.flags()))
     })
 }
 
 /// A host that stops in the middle of the work cannot say what it has left behind.
-fn with_remedy(error: &ClientError, account: &str, flags: &str) -> String {
-    match error {
-        ClientError::Refused(refusal) if refusal.code != Code::Unavailable => error.to_string(),
-        _ => format!(
-            "{error}\nIf `meridian account list{flags}` shows {account} as filling, its branch, \
-             restore or creation is unfinished: run that command again."
-        ),
+fn with_remedy(error: &ClientError, leaves: Leaves, account: &str, flags: &str) -> String {
+    if matches!(error, ClientError::Refused(refusal) if refusal.code != Code::Unavailable) {
+        return error.to_string();
     }
+
+    let remedy = match leaves {
+        Leaves::Nothing => "Nothing has changed. If a host has just failed, another takes over \
+                            within seconds: try again."
+            .to_owned(),
+        Leaves::Filling => format!(
+            "If `meridian account list{flags}` shows {account} as filling, its branch, restore or \
+             creation is unfinished: run that command again."
+        ),
+        Leaves::Rollback => format!(
+            "The rollback may have been made. `meridian account show {account}{flags}` tells: a \
+             whole one has raised the revision far, and an interrupted one is reported. Otherwise \
+             try again; if a host has failed, another takes over within seconds."
+        ),
+    };
+    format!("{error}\n{remedy}")
 }
 
 /// The state of the request after a pause.
@@ -120,8 +149,11 @@ mod tests {
         let refused =
             |code| ClientError::Refused(ApiError { code, message: "no".into(), account: None });
         for error in [ClientError::Unanswered("closed".into()), refused(Code::Unavailable)] {
-            assert!(with_remedy(&error, "copy", "").contains("shows copy as filling"), "{error}");
+            let says = |leaves, words| with_remedy(&error, leaves, "copy", "").contains(words);
+            assert!(says(Leaves::Filling, "shows copy as filling"), "{error}");
+            assert!(says(Leaves::Rollback, "`meridian account show copy`"), "{error}");
+            assert!(says(Leaves::Rollback.unless(true), "Nothing has changed"), "{error}");
         }
-        assert_eq!(with_remedy(&refused(Code::Conflict), "copy", ""), "no");
+        assert_eq!(with_remedy(&refused(Code::Conflict), Leaves::Filling, "copy", ""), "no");
     }
 }

@@ -143,7 +143,8 @@ impl RestoreTask {
     ) -> Result<Restore, String> {
         let query = if self.is_dry_run { "?dry_run=true" } else { "" };
         let request = Request::post(format!("/v1/accounts/{name}/restore{query}")).json(&self.body);
-        let answer: Restore = job::run(admin, name, request, console.err)?;
+        let leaves = job::Leaves::Filling.unless(self.is_dry_run);
+        let answer: Restore = job::run(admin, name, request, leaves, console.err)?;
         console.say(&describe(name, answer.outcome));
         if let Some(changes) = &answer.changes {
             console.say(&changes::table(changes));

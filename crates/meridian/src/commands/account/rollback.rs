@@ -61,6 +61,7 @@ impl Task for RollbackTask {
                 admin,
                 name.as_str(),
                 request.json(&choice.request(preview)),
+                job::Leaves::Rollback.unless(!query.is_empty()),
                 console.err,
             )
         };

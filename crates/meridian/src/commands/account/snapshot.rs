@@ -153,6 +153,6 @@ impl Opened {
             block_on(async { Ok(admin.upload(request, file).await) })
                 .map_err(ClientError::Unanswered)?
         };
-        job::watch(admin, account.as_str(), upload, err)
+        job::watch(admin, account.as_str(), upload, job::Leaves::Filling, err)
     }
 }
