@@ -168,6 +168,12 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
     for (host, member) in account.members.iter().chain(&account.followers) {
         lines.push(("host", format!("{host}: {}", describe_member(member))));
     }
+    let mut members = account.members.values().chain(account.followers.values());
+    let has_leader = members.any(|member| member.store.as_ref().is_some_and(|it| it.is_leader));
+    if account.state == AccountState::Serving && !has_leader {
+        let text = "none that answers; `meridian doctor` names a host that has failed";
+        lines.push(("leader", text.to_owned()));
+    }
     let is_meant_to_run = !matches!(account.state, AccountState::Deleted | AccountState::Erasing);
     for host in &account.placement {
         if is_meant_to_run && !account.members.contains_key(host) {
@@ -277,7 +283,10 @@ fn identity(account: &AccountView, flags: &str) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
-    use admin::model::BackupReport;
+    use account::Document;
+    use admin::document::Written;
+    use admin::model::{BackupReport, Throttling};
+    use serde_json::json;
 
     use super::*;
 
@@ -297,5 +306,28 @@ mod tests {
         };
         assert_eq!(with(0), "not known until its host has reached the archive; failing: away");
         assert_eq!(with(7), "up to revision 7, 5.0 s behind; failing: away");
+    }
+
+    #[test]
+    fn an_account_that_only_followers_serve_is_said_to_lack_its_leader() {
+        let document = Written::from(&Document::new("shop".parse().unwrap()));
+        let lacks_leader = |is_leader| {
+            let id = "00000000000000ff";
+            let store = json!({
+                "is_leader": is_leader, "revision": 1, "keys": 0, "size_bytes": 0, "alarms": [],
+            });
+            let follower = json!({
+                "id": id, "name": "shop", "state": "serving", "connections": 1, "store": store,
+                "throttling": Throttling::default(),
+            });
+            let account = json!({
+                "id": id, "name": "shop", "state": "serving", "document": document,
+                "created": "", "endpoints": [], "is_encrypted": false, "is_rotating": false,
+                "placement": ["h1"], "members": {}, "followers": { "h2": follower }, "warnings": [],
+            });
+            let lines = usage(&serde_json::from_value(account).unwrap());
+            lines.iter().any(|(label, _)| *label == "leader")
+        };
+        assert_eq!([lacks_leader(false), lacks_leader(true)], [true, false]);
     }
 }
