@@ -18,8 +18,9 @@ pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Foun
         let mut out = out.about(Owner::Host(&host.name), "");
         if let Some(load) = contents.load_of(host).filter(|load| capacity::is_crowded(load)) {
             let problem = format!(
-                "Its accounts have claimed {} of the {} that it has for them. When the rest is \
-                 gone, the largest are refused writes, and further ones are not loaded.",
+                "Its accounts have claimed {} of the {} that it has for them. Only clients and \
+                 deleted keys may go beyond that. Once it is used up, any account that grows is \
+                 refused writes, and further ones are not loaded.",
                 human_size(load.claimed),
                 human_size(load.room.unwrap_or_default())
             );

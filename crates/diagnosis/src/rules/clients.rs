@@ -59,9 +59,11 @@ pub(super) fn check_limits(runtime: &Runtime, out: &mut Findings) {
                 Check::SlowReader,
                 "Make the client read faster or in pages, or raise --memory-limit.",
             ),
-            Limit::RequestMemory => {
-                (Notice, Check::RequestMemory, "Split the request, or raise --memory-limit.")
-            }
+            Limit::RequestMemory => (
+                Notice,
+                Check::RequestMemory,
+                "Split the request, compact if it deletes keys, or raise --memory-limit.",
+            ),
             Limit::Level => (
                 Warning,
                 Check::Level,
