@@ -7,6 +7,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::task::ready;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -77,7 +78,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Relay<S> {
             let back = responses.poll_copy(cx, link, client, |it| frames.responses.note(it))?;
             if back.is_pending() && calls == Calls::Pass {
                 // A client that has ended its half still gets the responses.
-                let _ = requests.poll(cx, client, link, |it| frames.requests.note(it))?;
+                ready!(requests.poll(cx, client, link, |it| frames.requests.note(it)))?;
             }
             back.map(Ok)
         })
