@@ -19,12 +19,14 @@ pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Foun
         if let Some(load) = contents.load_of(host).filter(|load| capacity::is_crowded(load)) {
             let problem = format!(
                 "Its accounts have claimed {} of the {} that it has for them. Only clients and \
-                 deleted keys may go beyond that. Once it is used up, any account that grows is \
-                 refused writes, and further ones are not loaded.",
+                 deleted keys may go beyond that. Accounts that grow are refused writes before it \
+                 is all used, the largest first, and further ones may not be loaded.",
                 human_size(load.claimed),
                 human_size(load.room.unwrap_or_default())
             );
-            out.add(Warning, Check::HostMemory, problem, MORE_ROOM);
+            let remedy = "Add a host, or raise --memory-limit. Deleting keys and compacting in any \
+                          account on this host also makes room.";
+            out.add(Warning, Check::HostMemory, problem, remedy);
         }
 
         let Some(Ok(observation)) = answers.get(&host.name) else { continue };

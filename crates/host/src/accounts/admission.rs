@@ -124,7 +124,7 @@ impl<'a> Admission<'a> {
 
         format!(
             "it needs {} of memory, which host {} does not have free. It waits for a host that \
-             does: add one, or raise --memory-limit",
+             does: add one, or raise --memory-limit, or delete and compact in a loaded account",
             human_size(needed),
             context.name()
         )

@@ -42,7 +42,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Relay<S> {
     }
 
     /// Copies until `link` has ended, or either stream fails. The other host is silent while
-    /// `is_silent` holds for the `verdicts`. Call [`Relay::close`] after this, or after dropping it.
+    /// `is_silent` holds for the `verdicts`. Call [`Relay::close`] when this ends or is dropped.
     pub(crate) async fn run<V>(
         &mut self,
         mut link: S,
