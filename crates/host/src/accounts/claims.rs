@@ -5,7 +5,7 @@
 //! that is crowded notes its claims in the footprints, and its next process sets them aside before
 //! it serves. A host with more to spare has room for all of them anyway, and saves the writes.
 
-use account::{Change, Claim, Contents, Footprint, Phase};
+use account::{AccountId, Change, Claim, Contents, Footprint, Phase};
 use budget::Holding;
 use tokio::time::Instant;
 
@@ -21,13 +21,17 @@ pub(super) fn claim_of(context: &Context, holding: Holding) -> Claim {
     Claim { host: context.name().to_owned(), bytes: holding.claim, excess: holding.excess }
 }
 
+fn is_active(contents: &Contents, id: AccountId) -> bool {
+    contents.account_by_id(id).is_some_and(|account| account.phase == Phase::Active)
+}
+
 /// Sets aside the claims of the last process. Under a lower limit, the small ones come first.
 pub(crate) fn keep(context: &Context) {
     let contents = context.catalogue.contents();
     let mut noted = Vec::new();
-    for (id, footprint) in contents.footprints.iter().filter(|(_, it)| is_own(context, it)) {
-        let is_active = contents.account_by_id(*id).is_some_and(|it| it.phase == Phase::Active);
-        if let Some(claim) = footprint.claim.as_ref().filter(|_| is_active) {
+    for (id, footprint) in &contents.footprints {
+        let Some(claim) = &footprint.claim else { continue };
+        if is_own(context, footprint) && is_active(&contents, *id) {
             noted.push((*id, Holding { claim: claim.bytes, excess: claim.excess }));
         }
     }
@@ -49,8 +53,7 @@ pub(crate) fn keep(context: &Context) {
 pub(super) fn release_unneeded(context: &Context) {
     let contents = context.catalogue.contents();
     context.kept.lock().retain(|id, kept| {
-        let is_active = contents.account_by_id(*id).is_some_and(|it| it.phase == Phase::Active);
-        let is_expected = is_active
+        let is_expected = is_active(&contents, *id)
             && is_own(context, &contents.footprint(*id))
             && kept.since.elapsed() < context.parts.unload_after;
         let is_loading = context.residents.get(*id).is_some_and(|entry| entry.is_loading());

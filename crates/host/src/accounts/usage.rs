@@ -129,9 +129,14 @@ async fn publish(
             Vec::from_iter(load.and_then(|load| load_change(context, contents, load)));
         for (id, (measurement, precision)) in &measured {
             let known = contents.footprint(*id);
-            let holding =
-                holdings.get(id).filter(|_| is_crowded || claims::is_own(context, &known));
-            let claim = holding.map(|holding| claims::claim_of(context, *holding));
+
+            // A claim stays noted once it is, or a host at the threshold would rewrite them all.
+            let is_noted = is_crowded || claims::is_own(context, &known);
+            let claim = match holdings.get(id) {
+                Some(holding) if is_noted => Some(claims::claim_of(context, *holding)),
+                _ => None,
+            };
+
             let is_due = measurement.differs_much_from(&known)
                 || claim != known.claim
                 || matches!(precision, Precision::Exact) && known.size != Some(measurement.size);
@@ -146,6 +151,7 @@ async fn publish(
         if changes.is_empty() {
             changes.extend(leftovers(contents).chain(forgotten_trials(context, contents)));
         }
+        // These wait for a round of their own, because they may concern the same footprints.
         if changes.is_empty() {
             changes.extend(claims::ended(context, contents));
         }

@@ -63,7 +63,9 @@ impl Checks {
             Condition::Failed => {
                 self.valid_from = now + RECOVERY;
                 self.failed = Some(now);
-                self.refused = self.gauge.error().map(|_| now).or(self.refused);
+                if self.gauge.error().is_some() {
+                    self.refused = Some(now);
+                }
             }
         }
         condition

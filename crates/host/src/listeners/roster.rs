@@ -90,13 +90,14 @@ impl Roster {
                 self.current_since.send_replace(thaw);
             }
 
-            match (std::mem::replace(&mut was_current, is_current), is_current) {
+            match (was_current, is_current) {
                 (true, false) => tracing::warn!(
                     "this host was frozen, and serves no client until it can read the catalogue"
                 ),
                 (false, true) => tracing::info!("this host serves its clients again"),
                 _ => {}
             }
+            was_current = is_current;
 
             tokio::select! {
                 biased;
