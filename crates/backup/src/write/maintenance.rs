@@ -16,7 +16,7 @@ use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
 use crate::envelope::Version;
 use crate::error::Error;
-use crate::name::{Name, Point, TimelineId};
+use crate::name::{KeyId, Name, Point, TimelineId};
 use crate::note::Note;
 
 /// The longest time between two listings.
@@ -72,6 +72,33 @@ enum Pause {
     AfterFailure,
 }
 
+/// What a round has begun with.
+struct Mark {
+    uploaded: u64,
+    copied: u64,
+    circumstances: Circumstances,
+}
+
+/// Any change of these calls for a round.
+#[derive(PartialEq, Eq)]
+struct Circumstances {
+    key: KeyId,
+    is_broken: bool,
+    next_challenge: u64,
+}
+
+impl Mark {
+    fn of(context: &Context) -> Self {
+        let uploaded = context.stats.lock().uploaded_bytes;
+        let circumstances = Circumstances {
+            key: context.binding.store.key(),
+            is_broken: context.is_broken(),
+            next_challenge: context.next_challenge(),
+        };
+        Self { uploaded, copied: context.copied_since_checkpoint(), circumstances }
+    }
+}
+
 /// The maintenance of one open timeline.
 pub(super) struct Maintenance<'a> {
     context: &'a Context,
@@ -109,16 +136,18 @@ impl<'a> Maintenance<'a> {
     pub(super) async fn run(mut self) {
         let context = self.context;
         while context.is_open() {
+            // The copier goes on during the round, and what it adds must count for the next one.
+            let before = Mark::of(context);
             match self.round().await {
                 Ok(Next::LeaveTimeline) => return,
                 Ok(Next::After(remaining)) => {
                     let limit = period(context.options.retention);
-                    wait(context, Pause::Regular(remaining), limit).await;
+                    wait(context, &before, Pause::Regular(remaining), limit).await;
                 }
                 Err(error) => {
                     context.report("maintain the archive", &error);
                     let limit = context.options.interval * RETRY_INTERVALS;
-                    wait(context, Pause::AfterFailure, limit).await;
+                    wait(context, &before, Pause::AfterFailure, limit).await;
                 }
             }
         }
@@ -398,21 +427,16 @@ fn period(retention: Retention) -> Duration {
     }
 }
 
-/// Waits until enough is uploaded, the key changes, damage is found, a challenge arrives or `limit`
-/// has passed, and trims the journal meanwhile.
-async fn wait(context: &Context, pause: Pause, limit: Duration) {
-    let uploaded = || context.stats.lock().uploaded_bytes;
-    let circumstances =
-        || (context.binding.store.key(), context.is_broken(), context.next_challenge());
+/// Waits until enough is uploaded since `before`, the circumstances change or `limit` has passed,
+/// and trims the journal meanwhile.
+async fn wait(context: &Context, before: &Mark, pause: Pause, limit: Duration) {
     let began = Instant::now();
-    let uploaded_before = uploaded();
-    let copied_before = context.copied_since_checkpoint();
-    let at_first = circumstances();
     let is_over = || {
+        let now = Mark::of(context);
         let is_enough = matches!(pause, Pause::Regular(Remaining { stored, copied })
-            if uploaded() - uploaded_before >= stored
-                || context.copied_since_checkpoint().saturating_sub(copied_before) >= copied);
-        is_enough || began.elapsed() >= limit || circumstances() != at_first
+            if now.uploaded - before.uploaded >= stored
+                || now.copied.saturating_sub(before.copied) >= copied);
+        is_enough || began.elapsed() >= limit || now.circumstances != before.circumstances
     };
 
     loop {
