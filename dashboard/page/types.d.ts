@@ -78,6 +78,16 @@ export type Service = {
   backend: { journal: string; place: string; archive: string | null; is_encrypted: boolean } | null;
   hosts: Host[];
   accounts: Account[];
+  /** A host of an earlier release sends none. */
+  jobs?: Duty[];
+};
+export type Duty = Record<"seconds" | "done_bytes" | "total_bytes", number> & {
+  account: string | null;
+  host: string;
+  task: string;
+  overdue: boolean;
+  step: string | null;
+  obstacle: string | null;
 };
 export type Host = Record<"name" | "state" | "region" | "version", string> & {
   client_urls: string[];

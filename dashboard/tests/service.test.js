@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { existsSync, renameSync } from "node:fs";
 import { after, test } from "node:test";
 import { checkAppearance, follow, open, see } from "./support/browser.js";
-import { cleanUp, scratch } from "./support/server.js";
+import { cleanUp, eventually, scratch } from "./support/server.js";
 import { startHost } from "./support/service.js";
 import { startTunnel } from "./support/tunnel.js";
 
@@ -49,4 +50,20 @@ test("an account with a problem is found among many, and its commands open its o
   execFileSync(process.env.MERIDIAN ?? "meridian", credentials.slice(1), { cwd: folder });
   const own = await startTunnel(dashboard.slice(2).map((word) => word.replace(/^web-shop\//, `${folder}/$&`)));
   await see(await open(t, `${own.url}#keys`), "second");
+});
+
+test("an erasure that waits for the archive is listed as an overdue job", async (t) => {
+  const archive = scratch();
+  const host = await startHost("h1", [`--archive=file://${archive}`]);
+  await host.apply([{ name: "shop" }]);
+  const backups = `${archive}/meridian.catalogue.backup`;
+  await eventually(async () => existsSync(backups));
+  renameSync(backups, `${archive}/aside`);
+  await fetch(`${host.admin}/v1/accounts/shop?erase=true`, { method: "DELETE" });
+
+  const page = await open(t, (await startTunnel([`--admin=${host.admin}`])).url);
+  await see(page, "erasure", "td[data-title=Job]");
+  await see(page, "overdue", "td[data-title=State]");
+  await see(page, "mount the backup volume", "td[data-title=Progress]");
+  await checkAppearance(page, "jobs");
 });

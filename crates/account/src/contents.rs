@@ -61,9 +61,11 @@ pub enum Change {
     Account(Box<Account>),
     /// Frees the name of an account that has been erased.
     RemoveAccount(Name),
-    /// Notes for good that an account was erased. The mere lack of a record does not show that: the
-    /// catalogue may have been restored to a time before the account was created.
+    /// Tells every host that an account was erased. The mere lack of a record does not show that:
+    /// the catalogue may have been restored to a time before the account was created.
     Erased(AccountId),
+    /// Removes that mark, once every host has obeyed it.
+    RemoveErased(AccountId),
     /// Sets or lifts an account's protection. Write the account with it, so that a deletion that
     /// was planned meanwhile is planned again.
     Protection {
@@ -171,6 +173,12 @@ impl Contents {
         self.erased.contains(&id) || self.account_by_id(id).is_some_and(is_erasing)
     }
 
+    /// The accounts that have a [mark](Change::Erased) of their erasure.
+    #[must_use]
+    pub fn erased(&self) -> &BTreeSet<AccountId> {
+        &self.erased
+    }
+
     /// True if these contents have the record that `change` writes.
     #[must_use]
     pub fn has_record_of(&self, change: &Change) -> bool {
@@ -178,7 +186,7 @@ impl Contents {
             Change::Service(_) => self.service.is_some(),
             Change::Account(account) => self.accounts.contains_key(account.name()),
             Change::RemoveAccount(name) => self.accounts.contains_key(name),
-            Change::Erased(id) => self.erased.contains(id),
+            Change::Erased(id) | Change::RemoveErased(id) => self.erased.contains(id),
             Change::Load(name, _) => self.loads.contains_key(name),
             Change::Footprint(id, _) => self.footprints.contains_key(id),
             Change::Protection { id, .. } => self.protected.contains(id),
@@ -248,6 +256,8 @@ impl Contents {
             self.loads.remove(name);
         } else if let Some(id) = key.strip_prefix(FOOTPRINTS).and_then(AccountId::parse) {
             self.footprints.remove_mut(&id);
+        } else if let Some(id) = key.strip_prefix(ERASED).and_then(AccountId::parse) {
+            Arc::make_mut(&mut self.erased).remove(&id);
         } else if let Some(name) = key.strip_prefix(ACCOUNTS)
             && let Some(account) = self.accounts.get(name)
         {
@@ -289,7 +299,7 @@ impl Change {
             Self::Service(_) => SERVICE.to_owned(),
             Self::Account(account) => format!("{ACCOUNTS}{}", account.name()),
             Self::RemoveAccount(name) => format!("{ACCOUNTS}{name}"),
-            Self::Erased(id) => format!("{ERASED}{id}"),
+            Self::Erased(id) | Self::RemoveErased(id) => format!("{ERASED}{id}"),
             Self::Load(name, _) => format!("{LOADS}{name}"),
             Self::Footprint(id, _) => format!("{FOOTPRINTS}{id}"),
             Self::Figures { key, .. } => key.clone(),
@@ -310,7 +320,7 @@ impl Change {
             Self::Figures { json, .. } => return json.clone(),
             Self::Erased(_) | Self::Protection { is_protected: true, .. } => Ok(b"{}".to_vec()),
             Self::Protection { is_protected: false, .. } => return None,
-            Self::RemoveAccount(_) | Self::RemoveHost(_) => return None,
+            Self::RemoveAccount(_) | Self::RemoveHost(_) | Self::RemoveErased(_) => return None,
         };
         Some(json.expect("records have only strings as keys"))
     }
@@ -448,6 +458,9 @@ mod tests {
         contents.set("erased/00000000000000ff", Some(b"{}"));
         assert!(contents.is_erased(AccountId(255)));
         assert_eq!(Change::Erased(AccountId(255)).key(), "erased/00000000000000ff");
+
+        contents.apply(&Change::RemoveErased(AccountId(255)));
+        assert!(contents.erased().is_empty());
     }
 
     #[test]

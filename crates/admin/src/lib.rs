@@ -22,6 +22,7 @@ mod findings;
 mod guard;
 pub mod history;
 mod hosts;
+pub mod jobs;
 mod metrics;
 pub mod model;
 mod openapi;

@@ -12,6 +12,7 @@ use budget::MemoryBudget;
 use serde::{Deserialize, Serialize};
 
 use crate::document::{FieldChange, Written};
+use crate::jobs::JobView;
 
 /// What documents change, or would change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -122,6 +123,9 @@ pub struct AccountView {
     /// Its warm followers on further hosts, by the host's name.
     #[serde(default)]
     pub followers: BTreeMap<String, ResidentReport>,
+    /// Its jobs that run or are overdue.
+    #[serde(default)]
+    pub jobs: Vec<JobView>,
     /// Why this may be incomplete or out of date, and what holds up its erasure or its move.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
@@ -296,6 +300,9 @@ pub struct HostReport {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub moves: BTreeMap<AccountId, String>,
+    /// Its jobs for accounts that run or are overdue.
+    #[serde(default)]
+    pub jobs: Vec<JobView>,
     /// Its round trip to the journal.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::schemas::Distance"))]

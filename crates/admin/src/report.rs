@@ -7,6 +7,7 @@ use diagnosis::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 use wire::doctor::Severity;
 
+use crate::jobs::JobView;
 use crate::model::{AccountState, RegionView};
 
 /// What is wrong with a service, and its hosts and accounts at a glance.
@@ -32,6 +33,9 @@ pub struct Diagnosis {
     pub hosts: Vec<HostRow>,
     /// In the order of their names.
     pub accounts: Vec<AccountRow>,
+    /// The jobs that run, and then those that are overdue.
+    #[serde(default)]
+    pub jobs: Vec<JobView>,
 }
 
 impl Diagnosis {

@@ -5,15 +5,15 @@ use std::time::Duration;
 use account::AccountId;
 use diagnosis::Asker;
 use host::Resident;
-use host::life::jobs::MoveReport;
 use host::life::missing::{self, Missing};
-use server::hosted::StoreName;
+use host::life::schedule::Task;
 use services::Services;
 use state::AlarmType;
 
 use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
+use crate::jobs::{self, MOVING};
 use crate::model::{
     BackupReport, HostReport, ResidentReport, ResidentState, StoreReport, Throttling,
 };
@@ -67,21 +67,15 @@ fn report(api: &Api, missing: Vec<Missing>, is_wanted: impl Fn(AccountId) -> boo
         residents.push(report);
     }
 
-    let mut erasures = api.life.obstacles.all();
-    erasures.retain(|id, _| is_wanted(*id));
-    let obstacle = |(store, report): (&StoreName, &MoveReport)| match *store {
-        StoreName::Account(id) if is_wanted(AccountId(id)) => {
-            Some((AccountId(id), report.obstacle.clone()?))
-        }
-        _ => None,
-    };
-    let moves = api.life.moves.lock().iter().filter_map(obstacle).collect();
+    let mut all = api.life.jobs();
+    all.retain(|job| job.id.is_some_and(&is_wanted));
     let journal_distance_seconds = api.host.journal_distance().as_ref().map(Duration::as_secs_f64);
     HostReport {
         host: api.host.name().to_owned(),
         residents,
-        erasures,
-        moves,
+        erasures: jobs::obstacles(&all, &[Task::Erasure]),
+        moves: jobs::obstacles(&all, &MOVING),
+        jobs: jobs::views(api.host.name(), &all),
         journal_distance_seconds,
     }
 }

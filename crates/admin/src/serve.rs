@@ -9,7 +9,6 @@ use config::grants::Grant;
 use config::{Config, HostSettings, Listen, ListenAddress, Tls};
 use futures::future::join_all;
 use host::Running;
-use host::life::{Life, erasure, moves, upkeep};
 use observe::process::Started;
 use security::Credentials;
 use server::member::MemberError;
@@ -84,7 +83,7 @@ impl Admin {
         std::future::pending().await
     }
 
-    /// Gives the listeners their host, serves the other hosts, and looks after the accounts.
+    /// Gives the listeners their host, and serves the other hosts.
     #[boxed]
     pub async fn run(&self, running: &Running) -> Infallible {
         let (sender, own_connections) = mpsc::channel(MAX_CONNECTIONS);
@@ -92,21 +91,14 @@ impl Admin {
             host: running.host().clone(),
             site: Arc::clone(running.site()),
             config: running.settings().member.clone(),
-            life: Arc::new(Life::new(running)),
+            life: Arc::clone(running.life()),
             recorder: Arc::clone(running.recorder()),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });
         self.api.send_replace(Some(Arc::clone(&api)));
-
-        let hosts = serve_hosts(self, &api, own_connections);
-        let (never, ..) = tokio::join!(
-            hosts,
-            erasure::run(&api.life),
-            moves::run(&api.life),
-            upkeep::run(&api.life, &*api)
-        );
-        never
+        api.life.ask_through(Arc::<Api>::downgrade(&api));
+        serve_hosts(self, &api, own_connections).await
     }
 
     fn backing(&self) -> Backing {

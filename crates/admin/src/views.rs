@@ -10,6 +10,7 @@ use host::life::records::{find, time_text};
 use crate::api::{Api, Known};
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
+use crate::jobs::JobView;
 use crate::model::{
     AccountList, AccountState, AccountView, HostReport, LastSize, ResidentReport, ResidentState,
 };
@@ -27,6 +28,8 @@ struct Survey {
     members: HashMap<AccountId, Members>,
     /// What holds up the erasure or the move of an account, and on which host.
     obstacles: HashMap<AccountId, String>,
+    /// By the name of the account.
+    jobs: HashMap<String, Vec<JobView>>,
     answered: Answered,
     /// The others, each with the reason.
     silent_hosts: BTreeMap<String, String>,
@@ -116,6 +119,10 @@ impl Survey {
                         let members = survey.members.entry(resident.id).or_default();
                         members.insert(host.clone(), resident);
                     }
+                    for job in report.jobs {
+                        let account = job.account.clone().unwrap_or_default();
+                        survey.jobs.entry(account).or_default().push(job);
+                    }
                     for (id, why) in report.erasures {
                         let text = format!("the erasure is held up on host {host}: {why}");
                         survey.obstacles.insert(id, text);
@@ -183,6 +190,7 @@ impl Survey {
             regions,
             members,
             followers,
+            jobs: self.jobs.remove(account.name().as_str()).unwrap_or_default(),
             warnings,
         }
     }

@@ -25,8 +25,8 @@ use tokio::time::timeout;
 use crate::context::Parts;
 use crate::health::memory;
 use crate::host::Host;
+use crate::life::{Life, runner};
 use crate::listeners::{ClientListener, Links, PeerPort};
-use crate::locator::ByCatalogue;
 use crate::recorder::Recorder;
 use crate::service;
 
@@ -46,7 +46,7 @@ pub struct Running {
     listener: Arc<ClientListener>,
     links: Links,
     recorder: Arc<Recorder>,
-    pub(crate) peer_port: Arc<PeerPort>,
+    life: Arc<Life>,
     /// Those for clients. Taken by [`Running::run`].
     gates: Mutex<Vec<Gate>>,
     /// The data directory had a member of the catalogue before this start.
@@ -99,7 +99,7 @@ impl Running {
             incoming_links,
         });
         links.attach(&host);
-        site.backends().locate_by(Box::new(ByCatalogue(Arc::clone(&host.context().catalogue))));
+        let life = Life::with_port(host.clone(), Arc::clone(&site), &settings, peer_port);
         let listener = ClientListener::new(host.clone(), &settings, files, clients);
 
         Ok(Self {
@@ -112,7 +112,7 @@ impl Running {
             site,
             host,
             links,
-            peer_port,
+            life: Arc::new(life),
         })
     }
 
@@ -142,7 +142,7 @@ impl Running {
         let mut background = JoinSet::new();
         background.spawn(Arc::clone(&self.listener).follow_catalogue());
         let (port, links, host) =
-            (Arc::clone(&self.peer_port), self.links.clone(), self.host.clone());
+            (Arc::clone(&self.life.peer_port), self.links.clone(), self.host.clone());
         background.spawn(async move { port.serve(&links, &host).await });
         let pool = self.host.memory().clone();
         let host = self.host.clone();
@@ -171,7 +171,11 @@ impl Running {
             }
             reason
         };
-        let reason = self.host.run(stop).await?;
+        let reason = tokio::select! {
+            biased;
+            ended = self.host.run(stop) => ended?,
+            never = runner::run(&self.life) => match never {},
+        };
         refusal.map_or(Ok(reason), |why| Err(MemberError::refused(why)))
     }
 
@@ -210,6 +214,12 @@ impl Running {
     #[must_use]
     pub fn host(&self) -> &Host {
         &self.host
+    }
+
+    /// What it does to its accounts.
+    #[must_use]
+    pub fn life(&self) -> &Arc<Life> {
+        &self.life
     }
 
     /// What keeps the service records of its accounts.

@@ -9,6 +9,7 @@ import { poll } from "../poll.js";
 import { yamlLines } from "../values/yaml.js";
 import { examineService, unanswered } from "../verdict.js";
 import { badge, card, note, prose, table, tiles } from "../widgets.js";
+import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
 import { serviceRecord } from "./record.js";
 
@@ -88,7 +89,7 @@ export function account({ root, query, session, signal }) {
     const verdict = await examineService(name).catch((error) => unanswered(error.message));
     const found = verdict.service?.accounts[0];
     verdictCard.update(verdict, found ? describe(found) : null);
-    if (found) refresh(numbers, h("div", "stack", figures(found), regionCard(found)));
+    if (found) refresh(numbers, h("div", "stack", figures(found), dutyCard(verdict.service?.jobs), regionCard(found)));
   });
 
   // This call fails by itself, so the findings are there even while the document cannot be read.

@@ -6,6 +6,7 @@ import { bytes, count, measured, plural, visible } from "../format.js";
 import { onVerdict } from "../verdict.js";
 import { badge, card, table, tiles } from "../widgets.js";
 import { accountTable } from "./accounts.js";
+import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
 
 /** @type {Record<string, string>} */
@@ -84,7 +85,7 @@ export function service({ root, query, signal }) {
     verdictCard.update(verdict, verdict.service ? describe(verdict.service) : null);
     if (!verdict.service) return;
     refresh(numbers, figures(verdict.service));
-    refresh(hosts, hostCard(verdict.service.hosts));
+    refresh(hosts, h("div", "stack", hostCard(verdict.service.hosts), dutyCard(verdict.service.jobs)));
     accounts.update(verdict.service.accounts);
   });
 }

@@ -17,6 +17,7 @@ use super::model::{BackendList, BackendView, MoveRequest, MoveView, RelocationVi
 use crate::api::Known;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
+use crate::jobs::{self, JobView, MOVING};
 use crate::request::Request;
 
 /// A backend would wait a minute for a database that does not answer.
@@ -105,19 +106,15 @@ fn out_of_reach(contents: &Contents) -> impl Iterator<Item = MoveView> {
 /// `GET /v1/backends/host`
 pub(crate) async fn of_host(call: Call) -> Result<Reply, ApiError> {
     let api = &call.api;
-    let contents = api.host.catalogue().contents();
-    let mut moves = Vec::new();
-    for (store, report) in api.life.moves.lock().clone() {
-        let account = match store {
-            StoreName::Catalogue => None,
-            StoreName::Account(id) => match contents.account_by_id(AccountId(id)) {
-                Some(account) => Some(account.name().to_string()),
-                None => continue,
-            },
-        };
-        let (done_bytes, total_bytes) = (report.done_bytes, report.total_bytes);
-        moves.push(MoveView { account, done_bytes, total_bytes, obstacle: report.obstacle });
-    }
+    let mut moving = api.life.jobs();
+    moving.retain(|job| MOVING.contains(&job.task));
+    let view = |JobView { account, done_bytes, total_bytes, obstacle, .. }| MoveView {
+        account,
+        done_bytes,
+        total_bytes,
+        obstacle,
+    };
+    let moves = jobs::views(api.host.name(), &moving).into_iter().map(view).collect();
     Ok(Reply::json(&OfHost { outages: api.site.backends().outages(), moves }))
 }
 

@@ -120,6 +120,9 @@ checks! {
     UpkeepFailed "upkeep-failed"
         "An account could not be backed up, tested or encrypted."
         "Fix what the reason names. The host tries again within an hour."
+    JobOverdue "job-overdue"
+        "A host is [late](hosts.md#jobs) with a survey, an expiry or a step towards an erasure."
+        "Check that it reaches its archive and its backends."
     AccountThrottled "account-throttled"
         "The requests of an account have been delayed for five minutes, or it writes too much."
         "Raise its [`throughput` or `quota`](../service/hosts.md#fairness), add a host, or slow \

@@ -1,5 +1,6 @@
 //! Turns the catalogue and the hosts' observations into a diagnosis. No I/O.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -88,8 +89,13 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     rate(&mut rows, &found.all);
     let hosts = facts.contents.hosts.values().map(|host| host_row(facts, host, &rows)).collect();
 
+    let observations = facts.answers.values().flatten();
+    let mut jobs = Vec::from_iter(observations.flat_map(|it| it.jobs.iter().cloned()));
+    jobs.sort_by_key(|job| (job.step.is_none(), Reverse(job.seconds)));
+
     let mut findings = found.all;
     if let Some(name) = only {
+        jobs.retain(|job| job.account.as_deref() == Some(name));
         rows.retain(|row| row.name == name);
         let hosts = rows.first().map_or(&[][..], |row| &row.hosts);
         findings.retain(|finding| concerns(finding, name, hosts));
@@ -110,6 +116,7 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
         encryption: catalogue.map(|member| member.encryption.clone()).unwrap_or_default(),
         hosts,
         accounts: rows,
+        jobs,
     }
 }
 

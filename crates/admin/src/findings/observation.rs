@@ -8,18 +8,17 @@ use std::time::Duration;
 
 use account::AccountId;
 use diagnosis::{Asker, Subject};
-use host::life::agenda::{Interruption, Task};
-use host::life::jobs::MoveReport;
 use host::life::missing::{self, Missing};
+use host::life::schedule::{Interruption, JobStatus, Task};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
-use server::hosted::StoreName;
 use storage::values::Pressure;
 use tokio::time::Instant;
 use wire::doctor::{self, Diagnosis};
 
 use crate::api::Api;
 use crate::error::ApiError;
+use crate::jobs::{self, JobView, MOVING};
 use crate::model::{MemoryUse, ResidentState};
 use crate::report::{Backend, Detail, Finding, Use};
 use crate::residents::lag_seconds;
@@ -70,6 +69,9 @@ pub(crate) struct Observation {
     /// What holds up each move that it has failed at, by the name of the store.
     #[serde(default)]
     pub(crate) moves: BTreeMap<String, String>,
+    /// Its jobs that run or are overdue.
+    #[serde(default)]
+    pub(crate) jobs: Vec<JobView>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -167,47 +169,32 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     missing.retain(|it| accounts.iter().all(|member| member.id != it.id));
     accounts.extend(missing.into_iter().map(failed));
 
-    let contents = api.host.catalogue().contents();
-    let name = |id| Some(contents.account_by_id(id)?.name());
-    let due = |task, least| {
-        api.life
-            .agenda
-            .due(task, least)
-            .into_iter()
-            .filter_map(name)
-            .map(ToString::to_string)
-            .collect()
-    };
+    let all = api.life.jobs();
+    let name = |job: &JobStatus| job.account.as_ref().map(ToString::to_string);
+    let of_task = |task| all.iter().filter(move |job| job.task == task);
+    let due = |task| of_task(task).filter_map(name).collect();
     let test_interval = api.config.archive.as_ref().and_then(|archive| archive.proof_interval);
-
-    // The archive's note of a rollback reads the same while that is under way.
-    let mut interruptions = api.life.agenda.interruptions();
-    interruptions
-        .retain(|id, _| name(*id).is_some_and(|it| !api.life.jobs.lock().contains_key(it)));
-    let obstacle = |(store, report): (&StoreName, &MoveReport)| {
-        let store = match *store {
-            StoreName::Account(id) => name(AccountId(id))?.to_string(),
-            StoreName::Catalogue => "the catalogue".to_owned(),
-        };
-        Some((store, report.obstacle.clone()?))
-    };
-    let moves = api.life.moves.lock().iter().filter_map(obstacle).collect();
+    let untested = of_task(Task::RestoreTest).filter(|job| Some(job.age) >= test_interval);
+    let moves = MOVING.into_iter().flat_map(of_task).filter_map(|job| {
+        Some((name(job).unwrap_or_else(|| "the catalogue".to_owned()), job.obstacle.clone()?))
+    });
     Ok(Observation {
-        moves,
+        moves: moves.collect(),
+        jobs: jobs::views(api.host.name(), &all),
         outages: api.site.backends().outages(),
         is_ready,
         journal_is_full,
         catalogue,
         accounts,
-        erasures: api.life.obstacles.all(),
+        erasures: jobs::obstacles(&all, &[Task::Erasure]),
         refusals: api.host.counters().refusals.recent(Instant::now()),
         bypassed: api.host.bypassed(),
-        stranded: due(Task::Checkpoint, Duration::ZERO),
-        without_backup: due(Task::Backup, Duration::ZERO),
-        unencrypted: due(Task::Encryption, Duration::ZERO),
-        untested: due(Task::RestoreTest, test_interval.unwrap_or_default()),
-        upkeep_failures: api.life.agenda.failures(),
-        interruptions,
+        stranded: due(Task::Checkpoint),
+        without_backup: due(Task::Backup),
+        unencrypted: due(Task::Encryption),
+        untested: untested.filter_map(name).collect(),
+        upkeep_failures: jobs::obstacles(&all, &Task::OF_MEMBER),
+        interruptions: api.life.interruptions(),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
 }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
 use diagnosis::{Subject, Verdict};
-use host::life::agenda::Interruption;
+use host::life::schedule::Interruption;
 use wire::doctor::Finding;
 use wire::doctor::Severity::{self, Critical, Warning};
 
 use super::conclusion::{Facts, conclude};
 use super::observation::{CatalogueMember, Loaded, Observation, Reported};
+use crate::jobs::JobView;
 use crate::model::{MemoryUse, ResidentState};
 use crate::report::Use;
 
@@ -128,6 +129,30 @@ fn what_an_account_waits_for_is_the_operators_to_know() {
     });
     let checks = ["archive-proof", "backup", "encryption", "shared-checkpoint", "upkeep-failed"];
     assert_eq!(found, checks.map(|check| format!("Warning {check} account shop")));
+}
+
+#[test]
+fn a_job_that_is_overdue_has_one_finding() {
+    let with_job = |task: &str, is_overdue| {
+        found(|facts| {
+            observation(facts, "h2").jobs.push(JobView {
+                account: Some("shop".to_owned()),
+                host: "h2".to_owned(),
+                task: task.to_owned(),
+                seconds: 90_000,
+                is_overdue,
+                step: None,
+                done_bytes: 0,
+                total_bytes: 0,
+                obstacle: None,
+            });
+        })
+    };
+    for task in ["survey", "countdown", "expiry", "erasure"] {
+        assert_eq!(with_job(task, true), ["Warning job-overdue account shop"], "{task}");
+        assert!(with_job(task, false).is_empty(), "{task}");
+    }
+    assert!(with_job("backup", true).is_empty(), "the finding `backup` has said so from the start");
 }
 
 #[test]

@@ -1,13 +1,14 @@
-//! Rules for the agenda of a host: what its accounts wait for, and what was left unfinished.
+//! Rules for the schedule of a host: what its accounts wait for, and what was left unfinished.
 
 use account::{Account, Contents, Phase};
 use diagnosis::Check as MemberCheck;
-use host::life::agenda::Interruption;
+use host::life::schedule::{Interruption, Subject, Task};
 use wire::doctor::Severity::{Critical, Warning};
 
 use super::check::Check;
 use super::merge::{Found, Owner};
 use super::observation::Observation;
+use crate::jobs::JobView;
 
 const IN_TURN: &str = "Its host loads such accounts one at a time, and does that by itself. If \
                        this lasts, fix what the other findings name.";
@@ -16,6 +17,7 @@ const DELETED: &str = "A deleted account is not loaded: undelete it until this f
 
 pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, out: &mut Found) {
     check_due(contents, observation, out);
+    observation.jobs.iter().for_each(|job| check_overdue(job, out));
 
     for (id, why) in &observation.upkeep_failures {
         // An account that has failed has a finding with the same cause.
@@ -70,6 +72,30 @@ fn check_due(contents: &Contents, observation: &Observation, out: &mut Found) {
         MemberCheck::ArchiveProof,
         "The restore test of its backup is overdue by a whole --archive-proof-interval.",
         " If the host cannot test all of its accounts in that time, raise the interval.",
+    );
+}
+
+/// The other tasks have a finding as soon as they are due, and every failure has one too.
+fn check_overdue(job: &JobView, out: &mut Found) {
+    let is_of = |tasks: &[Task]| tasks.iter().any(|task| task.as_str() == job.task);
+    let is_unreported = is_of(&[Task::Survey(Subject::Backup), Task::Countdown, Task::Pruning])
+        || (is_of(&[Task::Expiry, Task::Erasure]) && job.obstacle.is_none());
+    if !job.is_overdue || !is_unreported {
+        return;
+    }
+
+    let JobView { host, task, .. } = job;
+    let cause = job.obstacle.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let mut out = match &job.account {
+        Some(name) => out.about(Owner::Account(name), ""),
+        None => out.about(Owner::Service, "catalogue"),
+    };
+    out.add(
+        Warning,
+        Check::JobOverdue,
+        format!("Its {task} is overdue on host {host}{cause}."),
+        "Check that the host reaches its archive and its backends. `meridian status` shows the \
+         jobs that it is doing instead.",
     );
 }
 

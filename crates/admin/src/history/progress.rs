@@ -10,7 +10,7 @@ use crate::error::ApiError;
 /// `GET /v1/accounts/{name}/progress`. The account need not exist, as at the start of a branch.
 pub(crate) async fn progress(call: Call) -> Result<Reply, ApiError> {
     let account = call.name().parse::<Name>().map_err(|why| ApiError::invalid(why.to_string()))?;
-    let mut job = call.api.life.jobs.lock().get(&account).cloned();
+    let mut job = call.api.life.job_of(&account);
     if job.is_none() && !matches!(call.caller, Caller::Host) {
         job = jobs_of_all_hosts(&*call.api, &account).await.pop();
     }

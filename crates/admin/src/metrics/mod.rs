@@ -14,7 +14,7 @@ use std::time::Duration;
 use account::{Contents, Phase};
 use config::grants::Access;
 use diagnosis::Asker;
-use host::life::agenda::Task;
+use host::life::schedule::Task;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 use observe::exposition::Exposition;
@@ -121,12 +121,10 @@ fn host(api: &Api, own: &Observation, out: &mut Exposition) {
     }
 
     out.begin(series::HOST_UPKEEP_ACCOUNTS);
-    for task in Task::ALL {
-        out.sample(
-            series::HOST_UPKEEP_ACCOUNTS,
-            [task.as_str()],
-            api.life.agenda.due(task, Duration::ZERO).len(),
-        );
+    let jobs = api.life.jobs();
+    for task in Task::OF_MEMBER {
+        let accounts = jobs.iter().filter(|job| job.task == task).count();
+        out.sample(series::HOST_UPKEEP_ACCOUNTS, [task.as_str()], accounts);
     }
 
     let counters = api.host.counters();

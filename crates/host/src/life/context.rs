@@ -1,29 +1,32 @@
 //! What all parts of an account's life share on one host.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use account::{Account, Contents, Name};
-use config::Config;
+use account::{Account, AccountId, Contents, Name};
+use config::{ArchiveUrl, Config, HostSettings};
 use diagnosis::Cached;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use server::hosted::Site;
-use tokio::time::timeout;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
-use super::agenda::Agenda;
 use super::error::LifeError;
-use super::jobs::{Jobs, Progress, Reports};
-use super::obstacles::Obstacles;
+use super::jobs::{Job, Progress};
+use super::schedule::{
+    Attempt, Interruption, JobProgress, JobStatus, Observed, Schedule, Settings,
+};
 use crate::host::Host;
 use crate::listeners::PeerPort;
-use crate::running::Running;
+use crate::locator::ByCatalogue;
 
 /// How long a request waits for a host that is starting, and for the catalogue's journal.
 pub const CATALOGUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The hosts of the service, as one of them asks the others. They answer through their admin API.
-pub trait Hosts: Sync {
+pub trait Hosts: Send + Sync {
     /// What each host that is not down does to `account`, this one included, by the host's name.
     /// `None` for one that has not answered.
     fn progress<'a>(
@@ -32,43 +35,107 @@ pub trait Hosts: Sync {
     ) -> BoxFuture<'a, BTreeMap<String, Option<Progress>>>;
 }
 
-/// A host, with the tables of what it does to its accounts. A process has one.
+/// A host, with the schedule of what it does to its accounts. A process has one.
 pub struct Life {
     pub(super) host: Host,
     pub(super) site: Arc<Site>,
     /// The template of the host's members.
     pub(super) config: Config,
-    /// The rollbacks, branches and restores that this host is doing.
-    pub jobs: Jobs,
-    /// What holds up its erasures.
-    pub obstacles: Obstacles,
+    pub(super) schedule: Mutex<Schedule>,
+    /// Wakes the runner when the schedule was changed beside it.
+    pub(super) has_news: Notify,
     /// The records of the accounts whose stores the last search has not found.
     pub(super) missing: Cached<Vec<Arc<Account>>>,
-    /// What its accounts need, and what was left unfinished in them.
-    pub agenda: Agenda,
-    /// The moves between backends that this host is making, or has failed at.
-    pub moves: Reports,
-    pub(super) peer_port: Arc<PeerPort>,
-    /// The host's `--unload-after`.
-    pub(super) unload_after: Duration,
+    pub(crate) peer_port: Arc<PeerPort>,
+    /// Weak, because the admin API that answers for them owns this.
+    hosts: OnceLock<Weak<dyn Hosts>>,
 }
 
 impl Life {
-    /// Begins with empty tables, and starts nothing.
+    /// Has `site` find accounts by the catalogue of `host`. It starts nothing, and binds no port.
     #[must_use]
-    pub fn new(running: &Running) -> Self {
+    pub fn new(host: Host, site: Arc<Site>, settings: &HostSettings) -> Self {
+        let peer_port = PeerPort::new(settings, host.context().parts.incoming_links);
+        Self::with_port(host, site, settings, Arc::new(peer_port))
+    }
+
+    pub(crate) fn with_port(
+        host: Host,
+        site: Arc<Site>,
+        settings: &HostSettings,
+        peer_port: Arc<PeerPort>,
+    ) -> Self {
+        site.backends().locate_by(Box::new(ByCatalogue(Arc::clone(&host.context().catalogue))));
+        let archive = settings.member.archive.as_ref();
+        let times = Settings {
+            host: host.name().to_owned(),
+            has_bucket_archive: archive.is_some_and(|it| matches!(it.url, ArchiveUrl::Bucket(_))),
+            test_interval: archive.and_then(|archive| archive.proof_interval),
+            keeps_former_journal: settings.unload_after,
+        };
         Self {
-            host: running.host().clone(),
-            site: Arc::clone(running.site()),
-            config: running.settings().member.clone(),
-            jobs: Jobs::default(),
-            obstacles: Obstacles::default(),
+            host,
+            site,
+            config: settings.member.clone(),
+            schedule: Mutex::new(Schedule::new(times, Instant::now())),
+            has_news: Notify::new(),
             missing: Cached::default(),
-            agenda: Agenda::default(),
-            moves: Reports::default(),
-            peer_port: Arc::clone(&running.peer_port),
-            unload_after: running.settings().unload_after,
+            peer_port,
+            hosts: OnceLock::new(),
         }
+    }
+
+    /// Says how the hosts are asked whether one of them still fills an account.
+    pub fn ask_through(&self, hosts: Weak<dyn Hosts>) {
+        self.hosts.get_or_init(|| hosts);
+    }
+
+    pub(super) fn hosts(&self) -> Option<Arc<dyn Hosts>> {
+        self.hosts.get()?.upgrade()
+    }
+
+    /// Every task of this host that is due or under way.
+    #[must_use]
+    pub fn jobs(&self) -> Vec<JobStatus> {
+        self.schedule.lock().statuses(Instant::now())
+    }
+
+    /// The rollback, branch or restore of this host that writes to an account.
+    #[must_use]
+    pub fn job_of(&self, account: &Name) -> Option<Job> {
+        self.schedule.lock().claimed(account).cloned()
+    }
+
+    /// What was left unfinished, for each account of this host that has such an operation.
+    #[must_use]
+    pub fn interruptions(&self) -> BTreeMap<AccountId, Interruption> {
+        self.schedule.lock().interruptions()
+    }
+
+    /// Changes the schedule, and has the runner look at it.
+    pub(super) fn reschedule<T>(&self, change: impl FnOnce(&mut Schedule, Instant) -> T) -> T {
+        let result = change(&mut self.schedule.lock(), Instant::now());
+        self.has_news.notify_one();
+        result
+    }
+
+    /// Changes the evidence about an account.
+    pub(super) fn observe(&self, id: AccountId, note: impl FnOnce(&mut Observed)) {
+        self.reschedule(|schedule, now| schedule.observe(id, now, note));
+    }
+
+    /// Reads the evidence about an account. `None` if that is gone.
+    pub(super) fn observed<T>(
+        &self,
+        id: AccountId,
+        read: impl FnOnce(&Observed) -> T,
+    ) -> Option<T> {
+        self.schedule.lock().observed(id).map(read)
+    }
+
+    /// Notes that an attempt begins a step that has no measure.
+    pub(super) fn report(&self, attempt: &Attempt, step: &'static str) {
+        self.schedule.lock().report(attempt, JobProgress::new(step, Instant::now()));
     }
 
     /// The catalogue with every change that was made before this call, through any host.

@@ -1,29 +1,7 @@
-//! The tables of the rollbacks, branches, restores and moves that a host is doing.
+//! What hosts tell each other of the rollbacks, branches and restores that they are doing.
 
-use std::collections::BTreeMap;
-
-use account::Name;
-use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use server::hosted::StoreName;
-
-/// The jobs of one host, by the account that each writes to.
-pub type Jobs = Mutex<BTreeMap<Name, Job>>;
-
-/// The moves between backends of one host, by the store that moves.
-pub type Reports = Mutex<BTreeMap<StoreName, MoveReport>>;
-
-/// How far the move of one store is.
-#[derive(Clone, Debug, Default)]
-pub struct MoveReport {
-    /// The bytes that are copied.
-    pub done_bytes: u64,
-    /// Their total; 0 if it is not known yet.
-    pub total_bytes: u64,
-    /// Why the last attempt has failed.
-    pub obstacle: Option<String>,
-}
 
 /// The answer to a question for progress.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -63,4 +41,16 @@ pub enum Step {
     Writing,
     /// It loads the account.
     Loading,
+}
+
+impl Step {
+    /// The word that JSON has for it.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Reading => "reading",
+            Self::Writing => "writing",
+            Self::Loading => "loading",
+        }
+    }
 }

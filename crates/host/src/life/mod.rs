@@ -7,25 +7,23 @@
 //! `moves` takes it to another backend. They all leave the journal, the archive and the folders to
 //! `store`.
 //!
-//! [`Life`] is what they share on one host. Its tables `agenda`, `jobs` and `obstacles` tell the
-//! admin API what is under way.
+//! [`Life`] is what they share on one host. Its `schedule` says what is due and tells the admin API
+//! what is under way, and `runner` does it.
 
-pub mod agenda;
 mod context;
-mod countdown;
 pub mod deletion;
-pub mod erasure;
+mod erasure;
 mod error;
 pub mod guests;
 pub mod history;
 pub mod jobs;
 pub mod missing;
 pub mod moves;
-mod obstacles;
 pub mod records;
+pub mod runner;
+pub mod schedule;
 mod store;
-pub mod upkeep;
+mod upkeep;
 
 pub use self::context::{CATALOGUE_TIMEOUT, Hosts, Life};
 pub use self::error::LifeError;
-pub use self::obstacles::Obstacles;

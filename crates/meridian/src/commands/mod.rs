@@ -21,6 +21,7 @@ mod findings;
 pub(crate) mod first_start;
 pub(crate) mod hosts;
 pub(crate) mod import;
+mod jobs;
 mod layout;
 pub(crate) mod man;
 pub(crate) mod memory;

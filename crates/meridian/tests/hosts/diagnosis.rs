@@ -281,12 +281,16 @@ async fn an_erasure_says_that_it_waits_for_the_archive() {
     assert!(lines.any(|line| line.unwrap().contains("mount the backup volume")));
     assert_eq!(finds(&host, "erasure-stuck").await["accounts"], json!(["shop"]));
     says(&host, "account show shop", 0, "the erasure is held up");
+    for command in ["account show shop", "status"] {
+        says(&host, command, 0, "erasure on default, overdue after");
+    }
+    let jobs = &host.call("GET", "/v1/diagnosis", Value::Null).await["jobs"];
+    assert_eq!((&jobs[0]["account"], &jobs[0]["overdue"]), (&json!("shop"), &json!(true)));
 
-    // A change of the catalogue ends the pause before the next attempt.
     fs::rename(&aside, &archive).unwrap();
-    host.create("other").await;
     assert!(erase.wait().unwrap().success());
     clears(&host, "erasure-stuck").await;
+    assert_eq!(host.call("GET", "/v1/diagnosis", Value::Null).await["jobs"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

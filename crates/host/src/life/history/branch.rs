@@ -21,6 +21,7 @@ use crate::life::error::LifeError;
 use crate::life::guests;
 use crate::life::jobs::Step;
 use crate::life::records::{check_vacancy, new_account, rooms};
+use crate::life::schedule::Task;
 use crate::life::store::stopped::{HistoryError, StoppedStore};
 
 /// How long a branch waits until the archive has the source's present state, and how often it
@@ -68,7 +69,7 @@ pub async fn run(
     selection: Selection,
     is_dry_run: bool,
 ) -> Result<Branched, LifeError> {
-    let claim = Claim::take(life, hosts, &name).await?;
+    let claim = Claim::take(life, hosts, &name, Task::Branch).await?;
     let job = async move |claim: &Claim| {
         let (room, plan, mut answer) = plan(claim, &source, selection).await?;
         if is_dry_run {

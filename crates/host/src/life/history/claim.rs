@@ -12,9 +12,7 @@ use tokio::sync::oneshot;
 use crate::life::context::{Hosts, Life};
 use crate::life::error::LifeError;
 use crate::life::jobs::{Job, Step};
-
-/// Each job has a thread, and buffers beside the keys for which it reserves memory.
-const MAX_JOBS: usize = 4;
+use crate::life::schedule::{Refusal, Task};
 
 /// The right to write to one account, until this is dropped.
 pub(super) struct Claim {
@@ -30,8 +28,9 @@ impl Claim {
         life: &Arc<Life>,
         hosts: &dyn Hosts,
         account: &Name,
+        task: Task,
     ) -> Result<Self, LifeError> {
-        let claim = Self::take_here(life, account)?;
+        let claim = Self::take_here(life, account, task)?;
 
         // The own entry comes first, so of two hosts that ask at once at least one sees the other.
         // They differ on whose account it is only while the set of hosts changes.
@@ -42,21 +41,17 @@ impl Claim {
         }
     }
 
-    fn take_here(life: &Arc<Life>, account: &Name) -> Result<Self, LifeError> {
-        let host = life.host.name().to_owned();
-        let mut jobs = life.jobs.lock();
-        if let Some(other) = jobs.get(account) {
-            return Err(under_way(account, other));
-        }
-        if jobs.len() >= MAX_JOBS {
-            return Err(LifeError::unavailable(format!(
-                "the host {host} is doing {MAX_JOBS} rollbacks, branches or restores, which is its \
-                 limit: try again when one has ended"
-            )));
-        }
+    fn take_here(life: &Arc<Life>, account: &Name, task: Task) -> Result<Self, LifeError> {
+        let claimed = life.reschedule(|schedule, now| schedule.claim(account, task, now));
+        claimed.map_err(|refusal| match refusal {
+            Refusal::UnderWay(other) => under_way(account, &other),
+            Refusal::Limit(jobs) => LifeError::unavailable(format!(
+                "the host {} is doing {jobs} rollbacks, branches or restores, which is its limit: \
+                 try again when one has ended",
+                life.host.name()
+            )),
+        })?;
 
-        let job = Job { host, step: Step::Waiting, done_bytes: 0, total_bytes: 0 };
-        jobs.insert(account.clone(), job);
         let filler = Some(AccountId::random().0);
         Ok(Self { life: Arc::clone(life), account: account.clone(), filler })
     }
@@ -115,7 +110,7 @@ impl Claim {
     }
 
     fn report(&self, step: Step, done_bytes: u64, total_bytes: u64) {
-        if let Some(job) = self.life.jobs.lock().get_mut(&self.account) {
+        if let Some(job) = self.life.schedule.lock().claimed(&self.account) {
             job.step = step;
             job.done_bytes = done_bytes;
             job.total_bytes = total_bytes;
@@ -147,14 +142,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.life.jobs.lock().remove(&self.account);
-
-        // The job may have ended an operation that was interrupted, or have left one.
-        if let Some(account) = self.life.host.catalogue().contents().account(self.account.as_str())
-        {
-            self.life.agenda.set_interruption(account.id, None);
-            self.life.agenda.look_again(account.id);
-        }
+        self.life.reschedule(|schedule, now| schedule.release(&self.account, now));
     }
 }
 

@@ -20,6 +20,7 @@ use super::common;
 use crate::life::context::{Hosts, Life};
 use crate::life::error::LifeError;
 use crate::life::jobs::Step;
+use crate::life::schedule::Task;
 pub use crate::life::store::restore::{Origin, UseOfJournal};
 use crate::life::store::restore::{Recovered, RestoreOptions};
 use crate::life::store::stopped::HistoryError;
@@ -57,7 +58,7 @@ pub async fn run(
     let is_known_to_fail = has_failed || account.phase == Phase::Filling;
     let options = RestoreOptions { selection, journal, is_known_to_fail };
 
-    let claim = Claim::take(life, hosts, account.name()).await?;
+    let claim = Claim::take(life, hosts, account.name(), Task::Restore).await?;
     let job = async move |claim: &Claim| bring_back(claim, &account, options, is_dry_run).await;
     claim.run(job).await
 }

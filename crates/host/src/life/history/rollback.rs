@@ -16,6 +16,7 @@ use super::common;
 use crate::life::context::{Hosts, Life};
 use crate::life::error::LifeError;
 use crate::life::jobs::Step;
+use crate::life::schedule::Task;
 
 /// What the account's member has answered.
 pub struct Report {
@@ -42,7 +43,7 @@ pub async fn run(
     request: pb::RollbackKeysRequest,
     scope: Option<Scope>,
 ) -> Result<Report, LifeError> {
-    let claim = Claim::take(life, hosts, account.name()).await?;
+    let claim = Claim::take(life, hosts, account.name(), Task::Rollback).await?;
     let job = async move |claim: &Claim| roll_back(claim, &account, request, scope).await;
     claim.run(job).await
 }

@@ -29,6 +29,7 @@ use super::{branch, common};
 use crate::life::context::{Hosts, Life};
 use crate::life::error::LifeError;
 use crate::life::jobs::Step;
+use crate::life::schedule::Task;
 use crate::life::store::stopped::HistoryError;
 
 /// A client that sends or takes nothing for this long is given up.
@@ -73,7 +74,7 @@ pub async fn import(
     upload: Upload,
 ) -> Result<Imported, LifeError> {
     check_import(&account, upload.bytes)?;
-    let claim = Claim::take(life, hosts, account.name()).await?;
+    let claim = Claim::take(life, hosts, account.name(), Task::Import).await?;
     let job = async move |claim: &Claim| {
         let room = claim.reserve_snapshot(upload.bytes)?;
         let Loaded { state, notes: mut warnings } = receive(claim, upload).await?;
@@ -155,7 +156,7 @@ pub async fn export(
     if account.phase == Phase::Erasing || branch::is_unfinished(&account) {
         common::require_active(&account)?;
     }
-    let claim = Claim::take(life, hosts, account.name()).await?;
+    let claim = Claim::take(life, hosts, account.name(), Task::Export).await?;
 
     let (sender, begun) = oneshot::channel();
     let job = async move |claim: &Claim| {

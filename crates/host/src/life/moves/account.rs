@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::place::{NEXT, Place};
+use account::place::Place;
 use account::{Account, AccountId, Change, Contents, allotment};
 use server::hosted::StoreName;
 use tokio::time::timeout;
@@ -12,18 +12,21 @@ use super::store::{leads, move_store};
 use crate::life::context::Life;
 use crate::life::error::LifeError;
 use crate::life::records::now;
-use crate::tables::residents::Unavailable;
+use crate::life::schedule::{Attempt, Role};
+use crate::tables::residents::{ResidentState, Unavailable};
 
 /// How long an attempt waits for the account to be loaded. It goes on loading for the next one.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// True if a backend that stays with the service may have a former journal of the account.
-pub(super) fn has_leftovers(account: &Account) -> bool {
-    !account.place.others.is_empty() && account.place.backend != NEXT
-}
-
 /// Moves the account if it is not where it belongs, and if this host leads it.
-pub(super) async fn go(life: &Life, id: AccountId) -> Result<(), LifeError> {
+pub(in crate::life) async fn go(
+    life: &Life,
+    attempt: &Attempt,
+    id: AccountId,
+) -> Result<(), LifeError> {
+    if !is_responsible(life, id) {
+        return Ok(());
+    }
     with_member(life, id, async {
         let store = StoreName::Account(id.0);
         let Some(account) = record_arrival(life, id).await? else { return Ok(()) };
@@ -40,7 +43,7 @@ pub(super) async fn go(life: &Life, id: AccountId) -> Result<(), LifeError> {
         if !life.site.runs_in(store, &target) {
             update(life, id, |place| place.others.extend([to.to_owned()])).await?;
             life.site.remove_former_journal(store, &target).await?;
-            let pause_ms = move_store(life, store, &target).await?;
+            let pause_ms = move_store(life, attempt, &target).await?;
             let name = account.name();
             tracing::info!(account = %name, to = %target, pause_ms, "moved an account's journal");
         }
@@ -51,7 +54,10 @@ pub(super) async fn go(life: &Life, id: AccountId) -> Result<(), LifeError> {
 
 /// Removes the journals that the account has left. What an unfinished move has copied stays until
 /// the account moves there or is erased, because the seal that leads to it may still be on its way.
-pub(super) async fn tidy(life: &Life, account: &Account) -> Result<(), LifeError> {
+pub(in crate::life) async fn clean_up(life: &Life, id: AccountId) -> Result<(), LifeError> {
+    let account = life.observed(id, |observed| Arc::clone(&observed.record));
+    let Some(account) = account.filter(|_| is_responsible(life, id)) else { return Ok(()) };
+
     // Only the leader does this, and only between its moves. So the account is not coming back to a
     // backend while its journal there is being removed.
     with_member(life, account.id, async {
@@ -73,7 +79,20 @@ pub(super) async fn tidy(life: &Life, account: &Account) -> Result<(), LifeError
         }
         Ok(())
     })
-    .await
+    .await?;
+
+    life.observe(id, |observed| {
+        observed.place_since.take_if(|_| observed.record.place == account.place);
+    });
+    Ok(())
+}
+
+/// The host whose member leads, or the first one if it has to load the account.
+fn is_responsible(life: &Life, id: AccountId) -> bool {
+    match life.host.state_of(id) {
+        Some(ResidentState::Serving(door)) => leads(&door),
+        _ => life.observed(id, |observed| observed.role) == Some(Role::ThisHost),
+    }
 }
 
 /// Waiting for a backend that is away would hold up the moves between the others.

@@ -3,7 +3,7 @@
 //! From the beginning on, new accounts are made in the target, and the others go there one by one.
 //! The catalogue follows when none is left. Whoever has it then finds all of them beside it.
 
-use account::place::{DEFAULT, NEXT, Relocation};
+use account::place::{DEFAULT, Relocation};
 use account::{Account, Change, Contents, Service, allotment};
 use config::backends::JournalAddress;
 use server::hosted::StoreName;
@@ -12,6 +12,7 @@ use super::store::{leads, move_store};
 use crate::life::context::Life;
 use crate::life::error::LifeError;
 use crate::life::records::check_backend;
+use crate::life::schedule::{Attempt, has_trace_of_move};
 
 /// The records that one change of the catalogue has. One can have 16 KiB of certificates.
 const RECORDS_AT_ONCE: usize = 32;
@@ -88,20 +89,13 @@ fn plan(
     Ok(Some(Relocation { from, to: target.text().to_owned() }))
 }
 
-fn has_trace_of_move(account: &Account) -> bool {
-    account.place.all().any(|backend| backend == NEXT)
-}
-
 fn with_relocation(contents: &Contents, relocation: Option<Relocation>) -> Option<Change> {
     Some(Change::Service(Service { relocation, ..Service::clone(contents.service.as_ref()?) }))
 }
 
-pub(super) fn is_unfinished(contents: &Contents) -> bool {
-    contents.relocation().is_some() || contents.accounts().any(|it| has_trace_of_move(it))
-}
-
 /// Takes the next step, if one is due and this host leads the catalogue.
-pub(super) async fn advance(life: &Life, contents: &Contents) -> Result<(), LifeError> {
+pub(in crate::life) async fn advance(life: &Life, attempt: &Attempt) -> Result<(), LifeError> {
+    let contents = &*life.host.catalogue().contents();
     let backends = life.site.backends();
     let is_at_source = contents.relocation().is_some_and(|it| it.from == backends.home());
     if is_at_source {
@@ -119,7 +113,7 @@ pub(super) async fn advance(life: &Life, contents: &Contents) -> Result<(), Life
     if is_at_source {
         // An account that is created from now on is in the target, so this count only falls.
         if allotment::awaited(contents).next().is_none() {
-            let pause_ms = move_store(life, StoreName::Catalogue, &target).await?;
+            let pause_ms = move_store(life, attempt, &target).await?;
             tracing::info!(to = %target, pause_ms, "moved the catalogue");
         }
         return Ok(());

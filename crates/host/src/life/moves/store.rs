@@ -2,10 +2,12 @@
 
 use config::backends::JournalAddress;
 use engine::replication::Role;
-use server::hosted::{Door, StoreName};
+use server::hosted::Door;
+use tokio::time::Instant;
 
 use crate::life::context::Life;
 use crate::life::error::LifeError;
+use crate::life::schedule::{Attempt, JobProgress};
 
 pub(super) fn leads(door: &Door) -> bool {
     door.services().engine.cluster().role() == Role::Leader
@@ -15,15 +17,13 @@ pub(super) fn leads(door: &Door) -> bool {
 /// milliseconds.
 pub(super) async fn move_store(
     life: &Life,
-    store: StoreName,
+    attempt: &Attempt,
     backend: &JournalAddress,
 ) -> Result<u64, LifeError> {
     let progress = |done, total| {
-        let mut moves = life.moves.lock();
-        let report = moves.entry(store).or_default();
-        report.done_bytes = done;
-        report.total_bytes = total;
+        let progress = JobProgress::new("copying", Instant::now()).with_bytes(done, total);
+        life.schedule.lock().report(attempt, progress);
     };
     progress(0, 0);
-    Ok(life.site.move_store(store, backend, &progress).await?)
+    Ok(life.site.move_store(attempt.store, backend, &progress).await?)
 }

@@ -37,6 +37,9 @@ pub(crate) async fn erase(site: &Site, store: StoreName) -> Result<(), MemberErr
         move || [WORK, REPLACED].iter().try_for_each(|it| remove_tree(&folder.with_extension(it)));
     spawn_blocking(remove_others).await.map_err(|error| cannot_erase("its folders", error))??;
 
+    if basics::planted("erasure-skips-archive") {
+        return Ok(());
+    }
     Ok(erase_archive(site, store).await?)
 }
 

@@ -9,8 +9,8 @@ use server::hosted::StoreName;
 use state::Timestamp;
 
 use crate::accounts::tenant::keys_of;
-use crate::life::agenda::Interruption;
 use crate::life::context::Life;
+use crate::life::schedule::Interruption;
 use crate::life::store::stopped::StoppedStore;
 
 /// One listing of an account's archive.

@@ -1,17 +1,16 @@
-//! Loads or wakes the accounts on the agenda one at a time, and waits for their members' work.
+//! Loads or wakes an account, and waits until its member has done what is due.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Phase};
 use server::hosted::StoreName;
 use services::Services;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::backups::Backups;
 use crate::catalogue::CatalogueError;
-use crate::life::agenda::{Ending, Task, Turn};
 use crate::life::context::Life;
+use crate::life::schedule::{Attempt, Ending, Observed, Task};
 use crate::tables::residents::Unavailable;
 
 /// The shortest and the longest pause between two looks at a member's progress.
@@ -20,34 +19,10 @@ const LONGEST_POLL: Duration = Duration::from_secs(10);
 /// A member replaces a backup that has failed two tests, so the third can still succeed.
 const MAX_FAILED_TESTS: u64 = 3;
 
-pub(super) async fn run(life: &Life) -> Infallible {
-    let mut changes = life.host.catalogue().subscribe();
-    loop {
-        let contents = changes.borrow_and_update().clone();
-        let is_active = |id| contents.account_by_id(id).is_some_and(|it| it.phase == Phase::Active);
-        match life.agenda.begin(Instant::now(), is_active) {
-            Ok(turn) => {
-                let ending = take(life, &turn).await;
-                if let (Ending::Failed(error), Some(account)) =
-                    (&ending, contents.account_by_id(turn.account))
-                {
-                    let account = account.name().as_str();
-                    tracing::warn!(account, error, "cannot look after an account; will retry");
-                }
-                life.agenda.end(&turn, ending, Instant::now());
-            }
-            Err(next) => tokio::select! {
-                Ok(()) = changes.changed() => {}
-                () = life.agenda.wants_turn.notified() => {}
-                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-            },
-        }
-    }
-}
-
-async fn take(life: &Life, turn: &Turn) -> Ending {
-    let was_loaded = life.host.state_of(turn.account).is_some();
-    let visit = match timeout(turn.limit, life.host.open(turn.account)).await {
+pub(in crate::life) async fn take(life: &Life, turn: &Attempt, id: AccountId) -> Ending {
+    life.report(turn, "loading");
+    let was_loaded = life.host.state_of(id).is_some();
+    let visit = match timeout(turn.limit, life.host.open(id)).await {
         Ok(Ok(visit)) => visit,
         Err(_) | Ok(Err(Unavailable::Inactive | Unavailable::Stopping)) => {
             return Ending::OutOfTime;
@@ -57,7 +32,7 @@ async fn take(life: &Life, turn: &Turn) -> Ending {
 
     let services = visit.door().services();
     let ending =
-        timeout(turn.limit, await_tasks(life, turn, services)).await.unwrap_or_else(|_| {
+        timeout(turn.limit, await_tasks(life, turn, id, services)).await.unwrap_or_else(|_| {
             let error = services.archiver().and_then(|archiver| archiver.last_error());
             error.map_or(Ending::OutOfTime, Ending::Failed)
         });
@@ -69,14 +44,15 @@ async fn take(life: &Life, turn: &Turn) -> Ending {
     ending
 }
 
-async fn await_tasks(life: &Life, turn: &Turn, services: &Services) -> Ending {
+async fn await_tasks(life: &Life, turn: &Attempt, id: AccountId, services: &Services) -> Ending {
+    life.report(turn, "running");
     let engine = &services.engine;
     if turn.tasks.contains(&Task::Backup) || *engine.resting().borrow() {
         // This entry wakes the leader, wherever that is. It also shows that the account has gone on
         // beside an abandoned timeline.
         drop(engine.commit_nothing().await);
     }
-    let goal = Goal { life, id: turn.account, services, slot: engine.status().applied.0 };
+    let goal = Goal { life, id, services, slot: engine.status().applied.0 };
     let failed_tests = || services.archiver().map_or(0, |it| it.stats().proof_failures);
     let failed_before = failed_tests();
 
@@ -92,8 +68,11 @@ async fn await_tasks(life: &Life, turn: &Turn, services: &Services) -> Ending {
             }
             sleep((began.elapsed() / 4).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
         }
-        life.agenda.set(turn.account, *task, false);
+        life.observe(id, |observed| observed.note_done(*task));
     }
+
+    // The next survey tells when the account is due again.
+    life.observe(id, Observed::outdate);
     Ending::Done
 }
 
@@ -130,6 +109,7 @@ impl Goal<'_> {
                 let Some(interval) = interval else { return true };
                 self.backups().await.is_some_and(|it| !it.until_test(interval).is_zero())
             }
+            _ => unreachable!("no member does a {}", task.as_str()),
         }
     }
 

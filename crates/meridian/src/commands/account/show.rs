@@ -16,6 +16,7 @@ use super::list::region_state;
 use super::record;
 use crate::commands::admin_task::{Task, warn};
 use crate::commands::findings::write_findings;
+use crate::commands::jobs;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
 
@@ -164,6 +165,7 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
             .extend(uses.max_by_key(|it| it.client_bytes).map(|it| ("memory in use", memory(&it))));
     }
 
+    lines.extend(account.jobs.iter().map(|job| ("job", jobs::describe(job))));
     lines.extend(account.regions.iter().map(|region| ("region", describe_region(region))));
     for (host, member) in account.members.iter().chain(&account.followers) {
         lines.push(("host", format!("{host}: {}", describe_member(member))));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use admin::jobs::JobView;
 use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
 use admin::{AdminClient, Request};
 use basics::{counted, human_size};
@@ -10,6 +11,7 @@ use wire::doctor::{Finding, Severity};
 
 use super::text::{encryption_row, headline, notice_names, row, styled_row};
 use crate::commands::findings::write_findings;
+use crate::commands::jobs;
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
 
@@ -43,6 +45,7 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
     }
     if let Some(found_backend) = &found.backend {
         accounts(&found.accounts, &mut sheet);
+        jobs(&found.jobs, &mut sheet);
         backend(found_backend, &mut sheet);
         encryption(found_backend, &found.encryption, &mut sheet);
     }
@@ -151,6 +154,19 @@ fn unhealthy(accounts: &[AccountRow], sheet: &mut Sheet) {
             (shown, rest) => format!("{} and {} more", shown.join(", "), rest.len()),
         };
         row("", &format!("{}: {list}", verdict.name()), sheet);
+    }
+}
+
+fn jobs(all: &[JobView], sheet: &mut Sheet) {
+    let (shown, rest) = all.split_at(all.len().min(NAMES_SHOWN));
+    for (number, job) in shown.iter().enumerate() {
+        let store = job.account.as_deref().unwrap_or("the catalogue");
+        let label = if number == 0 { "jobs" } else { "" };
+        row(label, &format!("{store}: {}", jobs::describe(job)), sheet);
+    }
+    if !rest.is_empty() {
+        let overdue = rest.iter().filter(|job| job.is_overdue).count();
+        row("", &format!("and {} more, {overdue} of them overdue", rest.len()), sheet);
     }
 }
 
