@@ -23,7 +23,7 @@ fn main() -> ExitCode {
             print_line(&format!(
                 "{error}\nusage: sim SEEDS [--from N] [--jobs N] [--only SEED] [--seconds N] \
                  [--first] [--calm] [--trace] [--json] [--cluster] [--levels] [--disk] [--lies] \
-                 [--full-disk] [--memory-cap] [--timelines] [--hosts] [--regions] \
+                 [--full-disk] [--memory-cap] [--timelines] [--hosts] [--years] [--regions] \
                  [--no-regions] [--moves] [--no-moves] [--lasting] [--lasting-hosts] \
                  [--plant NAME]\n       \
                  sim [SEEDS] [--from N] [--jobs N] --planted [NAME...]\n       \
@@ -126,6 +126,7 @@ impl Args {
                 "--memory-cap" => args.kind = Some(Deployment::MemoryCap),
                 "--timelines" => args.kind = Some(Deployment::Timelines),
                 "--hosts" => args.kind = Some(Deployment::Hosts),
+                "--years" => args.kind = Some(Deployment::Years),
                 "--regions" => {
                     args.regions = Some(true);
                     args.kind.get_or_insert(Deployment::Cluster);
@@ -195,6 +196,7 @@ impl Args {
             Some(Deployment::MemoryCap) => " --memory-cap",
             Some(Deployment::Timelines) => " --timelines",
             Some(Deployment::Hosts) => " --hosts",
+            Some(Deployment::Years) => " --years",
         };
         let regions = match self.regions {
             None => "",

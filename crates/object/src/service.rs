@@ -14,7 +14,7 @@ use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::refusal::Refusal;
 use crate::store::{Blob, Condition, Store};
-use crate::{Address, BucketJournal, BucketObjects};
+use crate::{Address, BucketJournal, BucketObjects, Prefix};
 
 /// An error response as S3 sends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,9 @@ pub trait Service: Send + Sync + 'static {
     /// The objects directly below `prefix`, with their full keys.
     fn list(&self, prefix: String) -> Response<'_, Vec<Object>>;
 
+    /// The objects of all levels below `prefix`, with their full keys.
+    fn list_deep(&self, prefix: String) -> Response<'_, Vec<Object>>;
+
     /// Deletes an object if it exists.
     fn delete(&self, key: String) -> Response<'_, ()>;
 }
@@ -61,11 +64,21 @@ pub fn open_objects(service: Arc<dyn Service>) -> BucketObjects {
     BucketObjects::new(&bucket(service))
 }
 
+/// As [`Prefix::open`]. Requests run on `runtime`.
+#[must_use]
+pub fn open_prefix(service: Arc<dyn Service>, address: &Address, runtime: &Handle) -> Prefix {
+    Prefix(bucket_at(service, address.clone(), runtime))
+}
+
 fn bucket(service: Arc<dyn Service>) -> Bucket {
     let address = Address::parse("s3://simulated").expect("a valid address");
+    bucket_at(service, address, &Handle::current())
+}
+
+fn bucket_at(service: Arc<dyn Service>, address: Address, runtime: &Handle) -> Bucket {
     let store: Arc<dyn Store> = Arc::new(ServiceStore(service));
     let connect = Box::new(move || Ok(Arc::clone(&store)));
-    Bucket::new(address, &Handle::current(), connect).expect("connecting cannot fail")
+    Bucket::new(address, runtime, connect).expect("connecting cannot fail")
 }
 
 struct ServiceStore(Arc<dyn Service>);
@@ -90,6 +103,10 @@ impl Store for ServiceStore {
 
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
         Ok(self.0.list(prefix.to_owned()).await?)
+    }
+
+    async fn list_deep(&self, prefix: &str) -> Result<Vec<Object>, Error> {
+        Ok(self.0.list_deep(prefix.to_owned()).await?)
     }
 
     async fn delete(&self, key: &str) -> Result<(), Error> {

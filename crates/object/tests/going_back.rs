@@ -64,6 +64,10 @@ impl Service for Bucket {
         ready(Ok(listed)).boxed()
     }
 
+    fn list_deep(&self, _: String) -> Response<'_, Vec<Object>> {
+        unreachable!("only an erasure lists all levels")
+    }
+
     fn delete(&self, key: String) -> Response<'_, ()> {
         self.0.lock().objects.remove(&key);
         ready(Ok(())).boxed()

@@ -58,7 +58,7 @@ pub(crate) use self::rotation::AccountKey;
 pub use self::rotation::Encrypted;
 pub use self::stopped::{StoppedMember, repair, shared_store};
 pub use self::storage::Storage;
-pub use self::supplier::{Supplied, Supplier};
+pub use self::supplier::{Buckets, Supplied, Supplier};
 use crate::http::{Access, WaitsFor};
 use crate::keys;
 use crate::member::{CommitThread, Committer, Member, MemberError};

@@ -10,5 +10,6 @@ pub(crate) mod journal;
 pub(crate) mod journal_message;
 pub(crate) mod journal_thread;
 pub(crate) mod net;
+pub(crate) mod objects;
 pub(crate) mod stream;
 pub(crate) mod volume;

@@ -49,6 +49,9 @@ pub enum Deployment {
     Timelines,
     /// Three hosts that run the members of several accounts.
     Hosts,
+    /// A service with an archive, through years. No seed draws it, because it needs a process of its
+    /// own.
+    Years,
 }
 
 impl Deployment {
@@ -69,7 +72,7 @@ impl Deployment {
     }
 
     pub(crate) const fn is_single(self) -> bool {
-        !matches!(self, Self::Cluster | Self::Mixed | Self::Timelines | Self::Hosts)
+        !matches!(self, Self::Cluster | Self::Mixed | Self::Timelines | Self::Hosts | Self::Years)
     }
 
     /// True if a client uses up the disk or the memory.

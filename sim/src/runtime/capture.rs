@@ -3,8 +3,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Write};
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Registry;
@@ -15,7 +16,7 @@ use super::trace::Trace;
 
 thread_local! {
     static NODE: Cell<Node> = const { Cell::new(JOURNAL) };
-    static FAILURES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static FAILURES: RefCell<Arc<Mutex<Vec<String>>>> = RefCell::default();
     static IS_CAPTURING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -31,12 +32,32 @@ pub(crate) fn node() -> Node {
 
 /// Reports a violation that a task has seen.
 pub(crate) fn fail(finding: String) {
-    FAILURES.with_borrow_mut(|failures| failures.push(finding));
+    FAILURES.with_borrow(|failures| failures.lock().push(finding));
 }
 
 /// Takes the panics and violations captured since the last call.
 pub(crate) fn take_failures() -> Vec<String> {
-    FAILURES.take()
+    FAILURES.with_borrow(|failures| std::mem::take(&mut *failures.lock()))
+}
+
+/// What a thread takes over from the one that starts it, so that its panics are findings too.
+pub(crate) struct Inheritance {
+    node: Node,
+    failures: Arc<Mutex<Vec<String>>>,
+    is_capturing: bool,
+}
+
+impl Inheritance {
+    pub(crate) fn of_this_thread() -> Self {
+        let failures = FAILURES.with_borrow(Arc::clone);
+        Self { node: NODE.get(), failures, is_capturing: IS_CAPTURING.get() }
+    }
+
+    pub(crate) fn enter(self) {
+        NODE.set(self.node);
+        FAILURES.set(self.failures);
+        IS_CAPTURING.set(self.is_capturing);
+    }
 }
 
 /// Installs a panic hook that captures panics on simulation threads only.

@@ -126,6 +126,15 @@ counts! {
     accounts_moved: "account handed to another host",
     accounts_unloaded: "idle account unloaded",
     rests: "member of an account went to rest",
+    leaps: "clocks leapt by hours or months",
+    archives_damaged: "archive of an account lost or damaged",
+    accounts_branched: "account branched",
+    accounts_restored: "account restored after the loss of its journal",
+    backends_changed: "account moved to another backend",
+    accounts_undeleted: "deleted account brought back",
+    accounts_erased: "account erased, with no trace left",
+    values_expired: "overwritten value gone from the archive",
+    lags_reported: "lagging backup reported while the archive refused writes",
     jobs: "checkpoint or digest job run",
 }
 

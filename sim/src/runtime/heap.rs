@@ -34,6 +34,11 @@ impl Account {
         self.peak.load(Relaxed) as u64
     }
 
+    /// What it holds now.
+    pub(crate) fn held(&self) -> u64 {
+        self.held.load(Relaxed) as u64
+    }
+
     fn add(&self, bytes: usize) {
         let held = self.held.fetch_add(bytes, Relaxed) + bytes;
         self.peak.fetch_max(held, Relaxed);

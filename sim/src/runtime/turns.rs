@@ -1,9 +1,9 @@
 //! Makes the threads of one run take turns, so that code with real threads runs deterministically.
 //!
-//! The C library's `pthread_create`, `pthread_join` and futex wait are replaced. Of the threads
-//! that descend from a call of [`begin`], only one runs at a time. It keeps its turn until it would
-//! block or ends, and then passes it to the next one that can go on. All other threads of the
-//! process call the C library.
+//! The C library's `pthread_create`, `pthread_join`, `epoll_wait` and futex wait are replaced. Of
+//! the threads that descend from a call of [`begin`], only one runs at a time. It keeps its turn
+//! until it would block or ends, and then passes it to the next one that can go on. All other
+//! threads of the process call the C library.
 //!
 //! Wake-ups need no interception: every lock, channel and parker changes a futex's word before it
 //! wakes the waiter.
@@ -19,8 +19,9 @@ use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, timespec};
 use parking_lot::Mutex;
 
 use super::node::Node;
-use super::time::{Nanos, SECOND};
-use super::{capture, entropy};
+use super::time::{MILLISECOND, Nanos, SECOND};
+use super::trace::Trace;
+use super::{capture, entropy, heap};
 
 /// If no thread of a run can go on, a thread of another run may hold a lock of the process. The run
 /// looks again after this pause, and takes so many looks in a row for a deadlock.
@@ -34,9 +35,13 @@ struct Run {
     now: Nanos,
     /// The source of the threads' seeds.
     random: u64,
+    /// Present if time skips to the next deadline whenever all threads wait. It is told the time.
+    skipping: Option<Trace>,
 }
 
 struct Thread {
+    /// The machine whose process it belongs to.
+    node: Node,
     /// 1 if it is this thread's turn. The thread sleeps on this word otherwise.
     turn: AtomicU32,
     waits_for: Mutex<Wait>,
@@ -52,6 +57,11 @@ enum Wait {
     Futex {
         address: usize,
         value: u32,
+        deadline: Option<Nanos>,
+    },
+    /// An event of this epoll instance, or the deadline.
+    Events {
+        epoll: c_int,
         deadline: Option<Nanos>,
     },
     End(Arc<Thread>),
@@ -74,7 +84,7 @@ fn current() -> Option<Current> {
 /// From now on, this thread takes turns with those that it starts.
 pub(crate) fn begin(seed: u64) {
     let thread = Thread::new();
-    let run = Run { threads: vec![Arc::clone(&thread)], now: 0, random: seed };
+    let run = Run { threads: vec![Arc::clone(&thread)], now: 0, random: seed, skipping: None };
     CURRENT.set(Some(Current { run: Arc::new(Mutex::new(run)), thread }));
 }
 
@@ -84,11 +94,33 @@ pub(crate) fn end() {
     CURRENT.set(None);
 }
 
+/// From now on, time skips to the next deadline whenever all threads of the run wait. So any number
+/// of runtimes can have timers.
+pub(crate) fn skip_waits(trace: &Trace) {
+    if let Some(current) = current() {
+        current.run.lock().skipping = Some(trace.clone());
+    }
+}
+
+/// The simulated time of the run.
+pub(crate) fn now() -> Nanos {
+    current().map_or(0, |current| current.run.lock().now)
+}
+
 /// Sets the simulated time of all threads of the run.
 pub(crate) fn set_time(now: Nanos) {
     if let Some(current) = current() {
-        current.run.lock().now = now;
+        current.run.lock().set_time(now);
         entropy::set_time(now, 0);
+    }
+}
+
+/// Gives the threads of `node` no further turn, as if their process had been killed. What they hold
+/// is never released.
+pub(crate) fn kill(node: Node) {
+    if let Some(current) = current() {
+        assert_ne!(current.thread.node, node, "a thread cannot kill its own process");
+        current.run.lock().threads.retain(|thread| thread.node != node);
     }
 }
 
@@ -100,9 +132,29 @@ pub(crate) fn let_others_run() {
     }
 }
 
+impl Run {
+    fn set_time(&mut self, now: Nanos) {
+        self.now = now;
+        if let Some(trace) = &self.skipping {
+            trace.at(now);
+        }
+    }
+
+    /// Returns false if time does not skip, or nobody waits for it.
+    fn skip(&mut self) -> bool {
+        let deadline = |thread: &Arc<Thread>| match *thread.waits_for.lock() {
+            Wait::Futex { deadline, .. } | Wait::Events { deadline, .. } => deadline,
+            Wait::Nothing | Wait::End(_) => None,
+        };
+        let first = self.skipping.as_ref().and(self.threads.iter().filter_map(deadline).min());
+        first.inspect(|first| self.set_time(*first)).is_some()
+    }
+}
+
 impl Thread {
     fn new() -> Arc<Self> {
         Arc::new(Self {
+            node: capture::node(),
             turn: AtomicU32::new(0),
             waits_for: Mutex::new(Wait::Nothing),
             id: Mutex::default(),
@@ -118,6 +170,13 @@ impl Thread {
                 // SAFETY: the waiting thread borrows the word until its wait returns.
                 let word = unsafe { AtomicU32::from_ptr(*address as *mut u32) };
                 word.load(Ordering::SeqCst) != *value || deadline.is_some_and(|at| at <= now)
+            }
+            Wait::Events { epoll, deadline } => {
+                // An epoll instance is readable while it has events, and this takes none of them.
+                let mut asked = libc::pollfd { fd: *epoll, events: libc::POLLIN, revents: 0 };
+                // SAFETY: the pointer is to one valid element.
+                deadline.is_some_and(|at| at <= now)
+                    || unsafe { libc::poll(&raw mut asked, 1, 0) } > 0
             }
         }
     }
@@ -154,6 +213,7 @@ impl Current {
         for _ in 0..MAX_STALLS {
             match self.next() {
                 Some(next) => return next,
+                None if self.run.lock().skip() => {}
                 None => std::thread::sleep(STALL_PAUSE),
             }
         }
@@ -239,25 +299,48 @@ unsafe extern "C" fn syscall(
     0
 }
 
+/// Tokio's runtimes with I/O wait here for their timers and for each other.
+///
+/// # Safety
+/// As the C library's function.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn epoll_wait(
+    epoll: c_int,
+    events: *mut libc::epoll_event,
+    capacity: c_int,
+    mut milliseconds: c_int,
+) -> c_int {
+    if let Some(current) = current() {
+        let now = current.run.lock().now;
+        let deadline = Nanos::try_from(milliseconds).ok().map(|it| now + it * MILLISECOND);
+        current.wait(Wait::Events { epoll, deadline });
+        milliseconds = 0;
+    }
+    // SAFETY: the arguments are the caller's, and there is no signal mask.
+    unsafe { libc::epoll_pwait(epoll, events, capacity, milliseconds, std::ptr::null()) }
+}
+
 /// What a new thread takes over from the one that starts it.
 struct Start {
     current: Current,
     routine: Routine,
     argument: *mut c_void,
     seed: u64,
-    node: Node,
+    captures: capture::Inheritance,
+    payer: heap::Payer,
     logs: tracing::Dispatch,
 }
 
 extern "C" fn run_in_turn(start: *mut c_void) -> *mut c_void {
     // SAFETY: `pthread_create` has made the box for this thread.
-    let Start { current, routine, argument, seed, node, logs } =
+    let Start { current, routine, argument, seed, captures, payer, logs } =
         *unsafe { Box::from_raw(start.cast::<Start>()) };
     current.thread.await_turn();
     CURRENT.set(Some(current.clone()));
     entropy::enter(seed);
     entropy::set_time(current.run.lock().now, 0);
-    capture::set_node(node);
+    captures.enter();
+    let _charging = heap::charge(payer);
 
     let result = tracing::dispatcher::with_default(&logs, || routine(argument));
 
@@ -292,7 +375,8 @@ unsafe extern "C" fn pthread_create(
         routine,
         argument,
         seed: entropy::mix(&mut run.lock().random),
-        node: capture::node(),
+        captures: capture::Inheritance::of_this_thread(),
+        payer: heap::payer(),
         logs: tracing::dispatcher::get_default(Clone::clone),
     });
     // SAFETY: `run_in_turn` takes the box, and calls the caller's routine with the caller's

@@ -6,6 +6,7 @@ mod hosts;
 mod report;
 mod servers;
 mod timelines;
+mod years;
 
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ pub fn run(plan: Plan) -> Report {
     let ran = on_own_thread(plan.seed, plan.readable, |trace| match Deployment::of(&plan) {
         Deployment::Timelines => timelines::run(plan, trace),
         Deployment::Hosts => hosts::run(plan, trace),
+        Deployment::Years => years::run(plan, trace),
         _ => servers::run(plan, trace),
     });
     ran.unwrap_or_else(|finding| Report {

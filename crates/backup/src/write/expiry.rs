@@ -109,6 +109,7 @@ impl<'a> Ages<'a> {
         let oldest_counted = oldest_counted.map(|checkpoint| checkpoint.end);
 
         let horizon = match retention {
+            Retention::Age(_) if basics::planted("expiry-before-retention") => Some(self.running),
             Retention::Age(age) => self.running.checked_sub(age),
             _ => oldest_counted.and_then(|oldest| self.first_seen(oldest)).map(|seen| seen.running),
         };

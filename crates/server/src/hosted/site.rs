@@ -15,6 +15,7 @@ use engine::{JournalContents, Readers};
 use futures::FutureExt;
 use journal::file::{Disk, RealDisk, Reserve};
 use journal::{FailureSignal, StoreFailure};
+use object_journal::Prefix;
 use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use peers::Dialer;
@@ -35,7 +36,9 @@ use crate::member::{ArchiveThreads, CommitThread, Committer, Member, MemberError
 use crate::start::archive::{self, Look};
 use crate::start::journal::Opened;
 use crate::start::moves::{self, Moves};
-use crate::start::{self, Assembly, Clients, Directory, Hosting, StartError, after_moves, remedy};
+use crate::start::{
+    self, Assembly, Buckets, Clients, Directory, Hosting, StartError, after_moves, remedy,
+};
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
 const DIVERGED: &str = "DIVERGED";
@@ -80,11 +83,24 @@ impl Site {
     /// # Errors
     /// If a setting is wrong, or the directory belongs to a single server or another service. In
     /// these cases nothing is created.
-    #[boxed]
     pub async fn open(
         config: &Config,
         service: &str,
         declared: Declared,
+    ) -> Result<Self, MemberError> {
+        Self::open_on(config, service, declared, Arc::new(Prefix::open)).await
+    }
+
+    /// As [`Site::open`], with the buckets of the simulation.
+    ///
+    /// # Errors
+    /// As [`Site::open`].
+    #[boxed]
+    pub async fn open_on(
+        config: &Config,
+        service: &str,
+        declared: Declared,
+        buckets: Buckets,
     ) -> Result<Self, MemberError> {
         start::check_request_limit(config)?;
         check_tokens(config)?;
@@ -96,9 +112,9 @@ impl Site {
         let keys = loaded.map_err(StartError::part)?.map_err(StartError::part)?;
         let catalogue = after_moves(&catalogue_at_flag(config, service))?;
         let default = JournalAddress::of(&catalogue).of_service(&catalogue.initial_cluster_token);
-        let backends = Backends::open(config, service, declared, default).await;
+        let backends = Backends::open(config, service, declared, default, buckets).await;
         let backends = backends.map_err(|why| moves::explain(&catalogue, why))?;
-        let clients = Clients::of_host(config, Arc::clone(&backends.connections))?;
+        let clients = Clients::of_host(config, &backends.connections)?;
         let archive_threads = config.archive.as_ref().map(|_| ArchiveThreads::start()).transpose();
 
         Ok(Self(Arc::new(Shared {

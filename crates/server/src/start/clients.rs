@@ -32,12 +32,12 @@ impl Clients {
     /// away.
     pub(crate) fn of_host(
         config: &Config,
-        connections: Arc<Connections>,
+        connections: &Arc<Connections>,
     ) -> Result<Self, StartError> {
-        let mut clients = Self { connections: Some(connections), ..Self::default() };
+        let mut clients = Self { connections: Some(Arc::clone(connections)), ..Self::default() };
         if let Some(ArchiveUrl::Bucket(address)) = config.archive.as_ref().map(|it| &it.url) {
             let failed = |why| StartError::of_archive(address, why);
-            clients.archive = Some(Prefix::open(address).map_err(failed)?);
+            clients.archive = Some((connections.buckets)(address).map_err(failed)?);
         }
         Ok(clients)
     }

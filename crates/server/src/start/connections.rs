@@ -11,6 +11,7 @@ use postgres_journal::Pool;
 use tokio::sync::OnceCell;
 
 use super::StartError;
+use super::supplier::Buckets;
 
 /// The way to one backend.
 #[derive(Clone)]
@@ -24,12 +25,16 @@ pub(crate) enum Connected {
 
 /// Connects to each backend when a store first needs it, so that one which is away holds up only
 /// its own stores.
-#[derive(Default)]
 pub(crate) struct Connections {
     backends: Mutex<Vec<(JournalPlace, Arc<OnceCell<Connected>>)>>,
+    pub(crate) buckets: Buckets,
 }
 
 impl Connections {
+    pub(crate) fn new(buckets: Buckets) -> Self {
+        Self { backends: Mutex::default(), buckets }
+    }
+
     /// The way to the backend at `place`, which is tested the first time. That waits up to a minute
     /// for one that does not answer.
     pub(crate) async fn to(
@@ -37,7 +42,7 @@ impl Connections {
         place: &JournalPlace,
         config: &Config,
     ) -> Result<Connected, StartError> {
-        self.cell(place).get_or_try_init(|| connect(place, config)).await.cloned()
+        self.cell(place).get_or_try_init(|| connect(place, config, &self.buckets)).await.cloned()
     }
 
     /// The way to the journal of the store that `config` describes.
@@ -74,7 +79,11 @@ impl Connections {
     }
 }
 
-async fn connect(place: &JournalPlace, config: &Config) -> Result<Connected, StartError> {
+async fn connect(
+    place: &JournalPlace,
+    config: &Config,
+    buckets: &Buckets,
+) -> Result<Connected, StartError> {
     Ok(match place {
         JournalPlace::File => Connected::None,
         JournalPlace::Postgres(address) => {
@@ -89,7 +98,7 @@ async fn connect(place: &JournalPlace, config: &Config) -> Result<Connected, Sta
         }
         JournalPlace::Bucket(address) => {
             let failed = |why| StartError::of_journal(address, why);
-            let prefix = Prefix::open(address).map_err(failed)?;
+            let prefix = buckets(address).map_err(failed)?;
             prefix.probe(object_journal::START_TIMEOUT).await.map_err(failed)?;
             Connected::Bucket(prefix)
         }

@@ -6,6 +6,10 @@ use config::JournalPlace;
 use engine::Database;
 use futures::future::BoxFuture;
 use journal::{FailureSignal, Journal, JournalError, Objects};
+use object_journal::{Address, Prefix};
+
+/// Opens the buckets of a host, for its journals and its archive.
+pub type Buckets = Arc<dyn Fn(&Address) -> Result<Prefix, JournalError> + Send + Sync>;
 
 /// A new client of a shared journal.
 pub struct Supplied {

@@ -1,6 +1,5 @@
 //! A simulated object store. It serves as the archive, and as the database of the journal.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +16,8 @@ use tokio::time::{Instant, sleep};
 use super::context::Context;
 use super::network::Line;
 use crate::machine::geography::Region;
+use crate::machine::objects::{Objects, UNAVAILABLE};
 
-pub(super) const NO_SUCH_KEY: ErrorResponse = ErrorResponse { status: 404, code: "NoSuchKey" };
-pub(super) const UNAVAILABLE: ErrorResponse = ErrorResponse { status: 503, code: "SlowDown" };
-const CONDITION_FAILED: ErrorResponse = ErrorResponse { status: 412, code: "PreconditionFailed" };
 const TIMED_OUT: ErrorResponse = ErrorResponse { status: 504, code: "GatewayTimeout" };
 
 /// The time after which a request on a cut line fails.
@@ -34,7 +31,7 @@ pub(super) struct Bucket(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    objects: BTreeMap<String, Blob>,
+    objects: Objects,
     /// As a database, the bucket tells this like PostgreSQL.
     incarnation: Incarnation,
     down_until: Option<Instant>,
@@ -167,15 +164,8 @@ impl Service for Client {
                 return Err(UNAVAILABLE);
             }
 
-            match (condition, state.objects.get(&key)) {
-                (Condition::Absent, Some(_)) => return Err(CONDITION_FAILED),
-                (Condition::Version(_), None) => return Err(NO_SUCH_KEY),
-                (Condition::Version(version), Some(found)) if found.version != version => {
-                    return Err(CONDITION_FAILED);
-                }
-                _ => {}
-            }
-            state.objects.insert(key, Blob { bytes, version: self.context.unique().to_string() });
+            state.objects.check(&key, condition)?;
+            state.objects.0.insert(key, Blob { bytes, version: self.context.unique().to_string() });
             Ok(())
         });
 
@@ -190,26 +180,20 @@ impl Service for Client {
     }
 
     fn get(&self, key: String) -> Response<'_, Blob> {
-        self.send(move |state| state.objects.get(&key).cloned().ok_or(NO_SUCH_KEY)).boxed()
+        self.send(move |state| state.objects.get(&key)).boxed()
     }
 
     fn list(&self, prefix: String) -> Response<'_, Vec<Object>> {
-        self.send(move |state| {
-            let from_prefix = state.objects.range(prefix.clone()..);
-            let below = from_prefix.take_while(|(key, _)| key.starts_with(&prefix));
-            let children = below.filter(|(key, _)| !key[prefix.len()..].contains('/'));
-            let object = |(key, blob): (&String, &Blob)| Object {
-                name: key.clone(),
-                size: blob.bytes.len() as u64,
-            };
-            Ok(children.map(object).collect())
-        })
-        .boxed()
+        self.send(move |state| Ok(state.objects.list(&prefix))).boxed()
+    }
+
+    fn list_deep(&self, prefix: String) -> Response<'_, Vec<Object>> {
+        self.send(move |state| Ok(state.objects.list_deep(&prefix))).boxed()
     }
 
     fn delete(&self, key: String) -> Response<'_, ()> {
         self.send(move |state| {
-            state.objects.remove(&key);
+            state.objects.0.remove(&key);
             Ok(())
         })
         .boxed()

@@ -7,11 +7,12 @@ use std::time::Duration;
 use server::member::MemberError;
 use tokio::time::{sleep, timeout};
 
-use super::bucket::{Bucket, NO_SUCH_KEY, UNAVAILABLE};
+use super::bucket::Bucket;
 use super::context::Context;
 use super::machine::{Machine, Site};
 use super::member::Spec;
 use super::routines::{Patience, check_archive, give_up};
+use crate::machine::objects::{NO_SUCH_KEY, UNAVAILABLE};
 use crate::runtime::capture;
 
 /// A member that is cut off ends the streams that require a leader after about four election

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::tenant::{self, StoreName};
 use crate::start::journal::{Context, Opened};
 use crate::start::moves::Moves;
-use crate::start::{self, Clients, Connections, StartError};
+use crate::start::{self, Buckets, Clients, Connections, StartError};
 
 /// The target of a move of the whole service, while that is under way.
 pub const NEXT_BACKEND: &str = "(next)";
@@ -118,13 +118,14 @@ impl Backends {
         service: &str,
         declared: Declared,
         address: JournalAddress,
+        buckets: Buckets,
     ) -> Result<Self, StartError> {
         let former = vec![home_at(&JournalAddress::of(template), template)];
         let backends = Self {
             template: template.clone(),
             service: service.to_owned(),
             declared,
-            connections: Arc::default(),
+            connections: Arc::new(Connections::new(buckets)),
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),
             locator: OnceLock::new(),
             confirmed: Mutex::default(),
