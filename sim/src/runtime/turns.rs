@@ -102,6 +102,18 @@ pub(crate) fn skip_waits(trace: &Trace) {
     }
 }
 
+/// Keeps this thread, and all that it starts, on the core where it runs now. They take turns
+/// anyway, and would otherwise wait for another core at each. Code that starts a thread for each
+/// core then also does the same on every machine.
+pub(crate) fn stay_on_one_core() {
+    // SAFETY: an empty set is all zeros, and the pointer is to a set of the given size.
+    unsafe {
+        let mut cores: libc::cpu_set_t = std::mem::zeroed();
+        libc::CPU_SET(usize::try_from(libc::sched_getcpu()).unwrap_or_default(), &mut cores);
+        libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &raw const cores);
+    }
+}
+
 /// The simulated time of the run.
 pub(crate) fn now() -> Nanos {
     current().map_or(0, |current| current.run.lock().now)

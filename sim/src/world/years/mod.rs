@@ -38,6 +38,7 @@ const SECONDS_PER_ROUND: u64 = 3;
 pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
     let folder = temporary_folder();
     trace.ignore_folder(folder.path().file_name().unwrap_or_default().as_encoded_bytes());
+    turns::stay_on_one_core();
     turns::begin(plan.seed);
     turns::skip_waits(trace);
 
