@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::iter;
 use std::time::Duration;
 
 use engine::StoreId;
@@ -57,6 +58,10 @@ impl Segment {
     pub(crate) fn name(&self) -> Name {
         Name { end: self.end, content: Content::Segment { after: self.after }, key: self.key }
     }
+
+    fn listed(&self) -> Listed {
+        Listed { name: self.name(), bytes: self.bytes }
+    }
 }
 
 /// A segment in a chain, and the last entry to take from it.
@@ -104,6 +109,17 @@ impl Timeline {
         self.head().max(self.newest_checkpoint().end)
     }
 
+    /// The part from its newest checkpoint that is not after `slot`; `None` if it has none.
+    pub(crate) fn since_checkpoint_before(&self, slot: Slot) -> Option<Self> {
+        let first = self.checkpoints.iter().rposition(|it| it.end.link.slot <= slot)?;
+        let start = self.checkpoints[first].end.link.slot;
+        let earlier = self.segments.partition_point(|segment| segment.end.link.slot <= start);
+        Some(Self {
+            checkpoints: self.checkpoints[first..].to_vec(),
+            segments: self.segments[earlier..].to_vec(),
+        })
+    }
+
     /// The point from which copying continues. A checkpoint can be ahead of it.
     pub(crate) fn head(&self) -> Point {
         self.segments.last().map_or(self.start(), |last| last.end.max(self.start()))
@@ -119,10 +135,21 @@ impl Timeline {
     /// So it skips segments that a copy of the cluster wrote before it moved to a timeline of its
     /// own: they have the same slots, but other entries.
     pub(crate) fn chain(&self, from: Slot, to: Link) -> Result<Vec<Step>, Error> {
+        self.steps(from, to).map_err(|lacking| self.gap(from, lacking))
+    }
+
+    /// True if there is such a chain. Unlike a description of the gap, this looks at no segment
+    /// before `from`.
+    pub(crate) fn has_chain(&self, from: Slot, to: Link) -> bool {
+        self.steps(from, to).is_ok()
+    }
+
+    /// The chain, or the last slot that it lacks.
+    fn steps(&self, from: Slot, to: Link) -> Result<Vec<Step>, Slot> {
         let mut steps = Vec::new();
         let mut until = to;
         while until.slot > from {
-            let segment = self.segment_with(until).ok_or_else(|| self.gap(from, until.slot))?;
+            let segment = self.segment_with(until).ok_or(until.slot)?;
             steps.push(Step { segment, until });
             until = segment.after;
         }
@@ -211,42 +238,91 @@ pub struct Jump {
     pub to: Point,
 }
 
+/// An object of a timeline, as it is listed.
+#[derive(Clone, Copy, Debug)]
+struct Listed {
+    name: Name,
+    bytes: u64,
+}
+
+/// Gathers a [`Catalog`] from a listing in any order.
+#[derive(Default)]
+pub(crate) struct CatalogBuilder {
+    segments: BTreeMap<TimelineId, Vec<Segment>>,
+    others: Vec<Listed>,
+    sightings: Vec<Sighting>,
+    notes: BTreeSet<Note>,
+}
+
+impl CatalogBuilder {
+    /// Passes over an object that is neither part of a timeline nor a note.
+    pub(crate) fn add(&mut self, object: &Object) {
+        let bytes = object.size;
+        match Name::parse(&object.name) {
+            Some(Name { end, content: Content::Segment { after }, key }) => {
+                let segment = Segment { after, end, bytes, key };
+                self.segments.entry(end.timeline).or_default().push(segment);
+            }
+            Some(name) => self.others.push(Listed { name, bytes }),
+            None => match Note::parse(&object.name) {
+                Some(Note::Sighting(sighting)) => self.sightings.push(sighting),
+                note => self.notes.extend(note),
+            },
+        }
+    }
+
+    pub(crate) fn finish(self) -> Catalog {
+        let Self { segments, mut others, mut sightings, notes } = self;
+        sort(&mut others, |listed| listed.name);
+        sort(&mut sightings, |sighting| *sighting);
+
+        // Only a complete checkpoint makes a timeline, because segments alone restore nothing.
+        // Names sort by timeline and slot, so the lists come out in order.
+        let mut timelines = BTreeMap::new();
+        for checkpoint in others.iter().filter_map(|it| complete_checkpoint(&it.name, &others)) {
+            let empty = Timeline { checkpoints: Vec::new(), segments: Vec::new() };
+            timelines.entry(checkpoint.end.timeline).or_insert(empty).checkpoints.push(checkpoint);
+        }
+
+        for (id, mut segments) in segments {
+            sort(&mut segments, Segment::name);
+            match timelines.get_mut(&id) {
+                Some(timeline) => timeline.segments = segments,
+                None => others.extend(segments.iter().map(Segment::listed)),
+            }
+        }
+        sort(&mut others, |listed| listed.name);
+
+        let spans = timelines.values().map(|timeline| timeline.start()..=timeline.end());
+        let succession = Succession::new(spans, &notes);
+        Catalog { timelines, others, sightings, notes, succession }
+    }
+}
+
+/// Sorts in place. A folder that changes while it is listed can show a name twice.
+fn sort<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K) {
+    items.sort_unstable_by_key(&key);
+    items.dedup_by_key(|item| key(item));
+    items.shrink_to_fit();
+}
+
 /// All objects of an archive at the time of a listing.
+///
+/// A year of backups has some hundred thousand, and a member lists them every few minutes. So each
+/// is held once, parsed, in a sorted list. Whoever has to wait keeps only what it needs of this.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    sizes: BTreeMap<Name, u64>,
     timelines: BTreeMap<TimelineId, Timeline>,
+    /// The objects of checkpoints, and the segments that none of `timelines` has, in order.
+    others: Vec<Listed>,
+    /// In order. There can be one for each checkpoint.
+    sightings: Vec<Sighting>,
+    /// The other notes, which are few.
     notes: BTreeSet<Note>,
     succession: Succession,
 }
 
 impl Catalog {
-    pub(crate) fn new(objects: &[Object]) -> Self {
-        let parse = |object: &Object| Some((Name::parse(&object.name)?, object.size));
-        let sizes: BTreeMap<Name, u64> = objects.iter().filter_map(parse).collect();
-
-        // Only a complete checkpoint makes a timeline, because segments alone restore nothing.
-        // Names sort by timeline and slot, so the lists come out in order.
-        let mut timelines = BTreeMap::new();
-        for checkpoint in sizes.keys().filter_map(|name| complete_checkpoint(name, &sizes)) {
-            let empty = Timeline { checkpoints: Vec::new(), segments: Vec::new() };
-            timelines.entry(checkpoint.end.timeline).or_insert(empty).checkpoints.push(checkpoint);
-        }
-
-        for (&Name { end, content, key }, &bytes) in &sizes {
-            if let (Content::Segment { after }, Some(timeline)) =
-                (content, timelines.get_mut(&end.timeline))
-            {
-                timeline.segments.push(Segment { after, end, bytes, key });
-            }
-        }
-
-        let notes = objects.iter().filter_map(|object| Note::parse(&object.name)).collect();
-        let spans = timelines.values().map(|timeline| timeline.start()..=timeline.end());
-        let succession = Succession::new(spans, &notes);
-        Self { sizes, timelines, notes, succession }
-    }
-
     /// Which timeline has taken the place of which.
     #[must_use]
     pub const fn succession(&self) -> &Succession {
@@ -327,7 +403,7 @@ impl Catalog {
     /// The stored size of all objects.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.sizes.values().sum()
+        self.objects().map(|object| object.bytes).sum()
     }
 
     /// The highest revision in any timeline; `None` if the archive is empty.
@@ -362,16 +438,13 @@ impl Catalog {
     }
 
     /// All sightings, oldest first.
-    pub(crate) fn sightings(&self) -> impl Iterator<Item = Sighting> + '_ {
-        self.notes.iter().filter_map(|note| match note {
-            Note::Sighting(sighting) => Some(*sighting),
-            _ => None,
-        })
+    pub(crate) fn sightings(&self) -> impl DoubleEndedIterator<Item = Sighting> + '_ {
+        self.sightings.iter().copied()
     }
 
     /// The running time in the newest sighting.
     pub(crate) fn noted_running_time(&self) -> Duration {
-        self.sightings().last().map(|newest| newest.running).unwrap_or_default()
+        self.sightings.last().map(|newest| newest.running).unwrap_or_default()
     }
 
     /// The timeline that a store has begun after the end of `timeline`, if its first checkpoint has
@@ -400,24 +473,42 @@ impl Catalog {
 
     /// The stored size of an object.
     pub(crate) fn size(&self, name: &Name) -> u64 {
-        self.sizes.get(name).copied().unwrap_or_default()
+        self.find(name).unwrap_or_default()
     }
 
     pub(crate) fn has(&self, name: &Name) -> bool {
-        self.sizes.contains_key(name)
+        self.find(name).is_some()
+    }
+
+    fn find(&self, name: &Name) -> Option<u64> {
+        size_among(&self.others, name).or_else(|| {
+            let segments = &self.timeline(name.end.timeline)?.segments;
+            Some(segments[segments.binary_search_by_key(name, Segment::name).ok()?].bytes)
+        })
     }
 
     /// All names, ordered by timeline and slot.
-    pub(crate) fn names(&self) -> impl DoubleEndedIterator<Item = Name> + '_ {
-        self.sizes.keys().copied()
+    pub(crate) fn names(&self) -> impl Iterator<Item = Name> + '_ {
+        self.objects().map(|object| object.name)
+    }
+
+    /// Merges the two sorted lists.
+    fn objects(&self) -> impl Iterator<Item = Listed> + '_ {
+        let segments = self.timelines.values().flat_map(Timeline::segments);
+        let mut segments = segments.map(Segment::listed).peekable();
+        let mut others = self.others.iter().copied().peekable();
+        iter::from_fn(move || {
+            let is_next = |it: &Listed| others.peek().is_none_or(|other| it.name < other.name);
+            segments.next_if(is_next).or_else(|| others.next())
+        })
     }
 
     /// The highest timeline number in use, even if that timeline has lost its checkpoints; 0 if
     /// there is none. Parts and packs alone do not count: they are from a first checkpoint that was
     /// never finished.
     pub(crate) fn last_id(&self) -> TimelineId {
-        let last =
-            self.names().rfind(|name| !matches!(name.content, Content::Part(_) | Content::Pack(_)));
+        let mut names = self.others.iter().map(|object| object.name);
+        let last = names.rfind(|name| !matches!(name.content, Content::Part(_) | Content::Pack(_)));
         last.map(|name| name.end.timeline).unwrap_or_default()
     }
 
@@ -425,27 +516,26 @@ impl Catalog {
     /// for its own, so they count too. Only the writer's own unfinished attempt is repeated.
     pub(crate) fn next_id(&self, writer: Option<StoreId>) -> TimelineId {
         let noted = self.notes.iter().filter_map(|note| match *note {
-            Note::Sighting(sighting) => Some(sighting.timeline),
             Note::Writer(timeline, store) if Some(store) != writer => Some(timeline),
             Note::Ending(ending) => Some(ending.by),
             Note::Abandoned(timeline, _) => Some(timeline),
             _ => None,
         });
+        let noted = noted.chain(self.sightings().map(|sighting| sighting.timeline));
         TimelineId(noted.fold(self.last_id(), TimelineId::max).0.saturating_add(1))
     }
 
     /// The objects of checkpoints whose upload is in progress or was interrupted. Packs from before
     /// the newest checkpoint of a timeline are left out, because it may name them.
     pub(crate) fn loose_parts(&self) -> Vec<Name> {
-        let finished =
-            self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
-        let finished: BTreeSet<Point> = finished.map(|name| name.end).collect();
+        let finished = Vec::from_iter(self.finished_checkpoints().map(|name| name.end));
+        let is_finished = |end: Point| finished.binary_search(&end).is_ok();
         let is_outlived = |end: Point| {
             self.timeline(end.timeline).is_some_and(|it| end < it.newest_checkpoint().end)
         };
         let is_loose = |name: &Name| match name.content {
-            Content::Part(_) => !finished.contains(&name.end),
-            Content::Pack(_) => !finished.contains(&name.end) && !is_outlived(name.end),
+            Content::Part(_) => !is_finished(name.end),
+            Content::Pack(_) => !is_finished(name.end) && !is_outlived(name.end),
             Content::Checkpoint { .. } | Content::Segment { .. } => false,
         };
         self.names().filter(is_loose).collect()
@@ -469,17 +559,26 @@ impl Catalog {
 
     /// The finished checkpoints that have lost a part.
     pub(crate) fn incomplete_checkpoints(&self) -> impl Iterator<Item = Name> + '_ {
-        let checkpoints =
-            self.names().filter(|name| matches!(name.content, Content::Checkpoint { .. }));
-        checkpoints.filter(|name| complete_checkpoint(name, &self.sizes).is_none())
+        self.finished_checkpoints().filter(|name| complete_checkpoint(name, &self.others).is_none())
+    }
+
+    /// The objects that complete a checkpoint, in order.
+    fn finished_checkpoints(&self) -> impl Iterator<Item = Name> + '_ {
+        let names = self.others.iter().map(|object| object.name);
+        names.filter(|name| matches!(name.content, Content::Checkpoint { .. }))
     }
 }
 
+fn size_among(sorted: &[Listed], name: &Name) -> Option<u64> {
+    Some(sorted[sorted.binary_search_by(|object| object.name.cmp(name)).ok()?].bytes)
+}
+
 /// The checkpoint that `name` completes; `None` if it is another object, or a part is missing.
-fn complete_checkpoint(name: &Name, sizes: &BTreeMap<Name, u64>) -> Option<Checkpoint> {
+fn complete_checkpoint(name: &Name, sorted: &[Listed]) -> Option<Checkpoint> {
     let Content::Checkpoint { parts } = name.content else { return None };
     let checkpoint = Checkpoint { end: name.end, bytes: 0, parts, key: name.key };
-    let bytes = checkpoint.part_names().map(|part| sizes.get(&part)).sum::<Option<u64>>()?;
-    let pack = |number| sizes.get(&Name { content: Content::Pack(number), ..*name });
+    let parts = checkpoint.part_names().map(|part| size_among(sorted, &part));
+    let bytes = parts.sum::<Option<u64>>()?;
+    let pack = |number| size_among(sorted, &Name { content: Content::Pack(number), ..*name });
     Some(Checkpoint { bytes: bytes + (0..).map_while(pack).sum::<u64>(), ..checkpoint })
 }

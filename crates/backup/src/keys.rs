@@ -48,7 +48,9 @@ impl ArchiveKeys for KeyInventory {
 async fn list(store: &Store, retention: Retention) -> Result<KeyExpiries, Error> {
     let catalog = store.catalog().await?;
     // Names come in order, so the last object of each key is the one that stays in the map.
-    let last_objects: BTreeMap<_, _> = catalog.names().map(|name| (name.key, name)).collect();
+    // Collecting would first copy all of them.
+    let mut last_objects = BTreeMap::new();
+    last_objects.extend(catalog.names().map(|name| (name.key, name)));
     let mut keys = KeyExpiries::new();
     for (key, last) in last_objects {
         keys.insert(store.key_name(key).await?, expiry(&catalog, last, retention));

@@ -9,6 +9,8 @@
 //! The owner keeps unrelated stores out. Copies and restores of a store share it, and
 //! `write::applicant` decides among those.
 
+use std::collections::BTreeSet;
+
 use boxed::boxed;
 use bytes::Bytes;
 use journal::{Object, Objects};
@@ -59,12 +61,12 @@ impl Owner {
 
     /// The owner that a listing shows, for when [`OWNER`] is unreadable or lost.
     async fn listed(store: &Store) -> Option<Self> {
-        let objects = store.list().await.ok()?;
-        let mut ids = objects.iter().filter_map(|object| object.name.strip_prefix(LISTED));
-        match (ids.next(), ids.next()) {
-            (Some(only), None) => Some(Self::from_word(only)),
-            _ => None,
-        }
+        let mut ids = BTreeSet::new();
+        let mut note = |object: Object| {
+            ids.extend(object.name.strip_prefix(LISTED).map(str::to_owned));
+        };
+        store.scan(&mut note).await.ok()?;
+        ids.first().filter(|_| ids.len() == 1).map(|only| Self::from_word(only))
     }
 
     /// Gives the id to a journal that was restored, or whose database has lost it. Changes nothing
@@ -135,13 +137,16 @@ impl Owner {
         if self.is_in(store).await? { Ok(()) } else { Err(Error::Missing(OWNER.to_owned())) }
     }
 
-    /// Makes the id visible in listings of an archive that has this owner, unless it is already.
-    pub(crate) async fn list_in(&self, store: &Store, objects: &[Object]) -> Result<(), Error> {
+    /// Lists an archive that has this owner, and makes the id visible in its listings unless it is
+    /// already.
+    pub(crate) async fn list_in(&self, store: &Store) -> Result<Catalog, Error> {
         let name = format!("{LISTED}{}", self.to_word());
-        if objects.iter().any(|object| object.name == name) {
-            return Ok(());
+        let mut is_listed = false;
+        let catalog = store.catalog_showing(&mut |object| is_listed |= object.name == name).await?;
+        if !is_listed {
+            put(store.objects(), &name, self.0.clone()).await?;
         }
-        put(store.objects(), &name, self.0.clone()).await
+        Ok(catalog)
     }
 
     /// The id among a cluster's `local` objects; `None` if it has never had an archive.

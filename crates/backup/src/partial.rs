@@ -52,9 +52,8 @@ impl PartialRollback {
         put(store.objects(), &name, stored).await?;
 
         // An archive may refuse deletes.
-        drop(
-            store.delete_all(earlier.into_iter().filter(|it| *it != self).map(Note::Partial)).await,
-        );
+        let replaced = earlier.into_iter().filter(|it| *it != self).map(Note::Partial);
+        drop(store.delete_all(replaced.collect()).await);
         Ok(())
     }
 

@@ -12,10 +12,10 @@ use encryption::{Encryption, WriteKey};
 use engine::StoreId;
 use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use journal::{JournalError, Object, Objects};
+use journal::{JournalError, Objects, Visitor};
 use tokio::time::Instant;
 
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, CatalogBuilder};
 use crate::envelope::{self, Opened, Version};
 use crate::error::Error;
 use crate::name::{Content, KeyId, Name};
@@ -106,18 +106,29 @@ impl Store {
     /// The archive does not respond or denies the request.
     #[boxed]
     pub async fn catalog(&self) -> Result<Catalog, Error> {
-        self.catalog_of(&self.list().await?).await
+        self.catalog_showing(&mut |_| {}).await
     }
 
-    pub(crate) async fn catalog_of(&self, objects: &[Object]) -> Result<Catalog, Error> {
-        let mut catalog = Catalog::new(objects);
+    /// As [`Store::catalog`], and hands each object to `visit` as well.
+    pub(crate) async fn catalog_showing(&self, visit: Visitor<'_>) -> Result<Catalog, Error> {
+        let mut catalog = self.own_catalog(visit).await?;
         if let Some(catalogue) = &self.catalogue
             && catalog.succession().has_several_writers()
         {
-            let of_service = Catalog::new(&catalogue.list().await?);
+            let of_service = catalogue.own_catalog(&mut |_| {}).await?;
             catalog.succession_mut().follow(of_service.succession(), self.writer());
         }
         Ok(catalog)
+    }
+
+    async fn own_catalog(&self, visit: Visitor<'_>) -> Result<Catalog, Error> {
+        let mut builder = CatalogBuilder::default();
+        let mut add = |object| {
+            builder.add(&object);
+            visit(object);
+        };
+        self.scan(&mut add).await?;
+        Ok(builder.finish())
     }
 
     /// Deletes the timelines of this handle's writer. Returns true if there are others.
@@ -139,16 +150,16 @@ impl Store {
 
     /// Deletes objects in an order in which an interruption leaves no checkpoint without its parts
     /// and segments.
-    pub(crate) async fn delete_history(&self, names: Vec<Name>) -> Result<(), Error> {
-        let is_checkpoint = |name: &Name| matches!(name.content, Content::Checkpoint { .. });
-        let (checkpoints, rest): (Vec<Name>, Vec<Name>) =
-            names.into_iter().partition(is_checkpoint);
+    pub(crate) async fn delete_history(&self, mut names: Vec<Name>) -> Result<(), Error> {
+        let is_checkpoint = |name: &mut Name| matches!(name.content, Content::Checkpoint { .. });
+        let checkpoints = Vec::from_iter(names.extract_if(.., is_checkpoint));
         self.delete_all(checkpoints).await?;
-        self.delete_all(rest).await
+        self.delete_all(names).await
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<Object>, Error> {
-        Ok(limited(TIMEOUT, self.objects.list()).await?)
+    /// Hands all objects to `visit`, in any order.
+    pub(crate) async fn scan(&self, visit: Visitor<'_>) -> Result<(), Error> {
+        Ok(limited(TIMEOUT, self.objects.scan(visit)).await?)
     }
 
     /// Tests that objects can be written, read and listed. An archive that refuses deletes is of
@@ -162,7 +173,7 @@ impl Store {
         put(&*self.objects, &name, Bytes::from_static(b"probe")).await?;
 
         let found = get(&*self.objects, &name).await;
-        if let Err(error) = self.delete_all([&name]).await {
+        if let Err(error) = self.delete_all(vec![&name]).await {
             tracing::warn!(
                 %error,
                 "the archive refuses to delete a new object; backups expire only if it deletes \
@@ -181,7 +192,11 @@ impl Store {
         match get(&*self.objects, &name).await {
             Ok(found) => Ok(found.is_some()),
             // An object that has moved to a cold storage class cannot be read, but is still listed.
-            Err(_) => Ok(self.list().await?.iter().any(|object| object.name == name)),
+            Err(_) => {
+                let mut is_listed = false;
+                self.scan(&mut |object| is_listed |= object.name == name).await?;
+                Ok(is_listed)
+            }
         }
     }
 
@@ -319,14 +334,23 @@ impl Store {
     }
 
     /// Deletes objects, and stops at the first that cannot be deleted.
-    pub(crate) async fn delete_all(
-        &self,
-        names: impl IntoIterator<Item: fmt::Display>,
-    ) -> Result<(), Error> {
-        let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
-        let delete =
-            |name: String| async move { limited(TIMEOUT, self.objects.delete(&name)).await };
-        Ok(stream::iter(names).map(delete).buffered(CONCURRENT_DELETES).try_collect().await?)
+    pub(crate) async fn delete_all(&self, names: Vec<impl fmt::Display>) -> Result<(), Error> {
+        // A name is spelled out only at its turn, because a shorter retention can make a year of
+        // them expire at once.
+        let mut names = names.into_iter();
+        let mut running = FuturesOrdered::new();
+        loop {
+            while running.len() < CONCURRENT_DELETES
+                && let Some(name) = names.next()
+            {
+                let name = name.to_string();
+                running
+                    .push_back(async move { limited(TIMEOUT, self.objects.delete(&name)).await });
+            }
+            if running.try_next().await?.is_none() {
+                return Ok(());
+            }
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! neither revisions nor clocks can tell which of them counts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
 
 use engine::StoreId;
@@ -59,17 +60,21 @@ impl Succession {
         // A timeline without such notes, as earlier releases write them, replaces those that had
         // ended by the clock when it began.
         let noted: BTreeSet<_> = endings.iter().chain(&this.void).map(|it| it.by).collect();
+        let mut unnoted = spans.clone();
+        unnoted.retain(|timeline, _| !noted.contains(timeline));
+        endings.retain(|ending| ending.by > ending.timeline);
         for (&timeline, span) in &spans {
-            let later = spans.range(timeline..).skip(1).filter(|(id, _)| !noted.contains(id));
+            let later = unnoted.range((Excluded(timeline), Unbounded));
             let follows = |start: &Point| !timestamp::goes_back(span.end().time, start.time);
             let by_clock = later.filter(|(_, later)| follows(later.start())).map(|(id, _)| *id);
             let mut by: BTreeSet<_> = by_clock.collect();
 
-            // Endings are in the order of their timelines, so one pass also leads through a
-            // successor that has expired. One that was never finished leads nowhere.
+            // The way also leads through a successor that has expired. One that was never finished
+            // leads nowhere. Endings are in the order of their timelines.
             let mut ended = BTreeSet::from([timeline]);
-            for ending in endings.iter().filter(|ending| ending.by > ending.timeline) {
-                if ended.contains(&ending.timeline) {
+            while let Some(earlier) = ended.pop_first() {
+                let first = endings.partition_point(|ending| ending.timeline < earlier);
+                for ending in endings[first..].iter().take_while(|it| it.timeline == earlier) {
                     let found = if spans.contains_key(&ending.by) { &mut by } else { &mut ended };
                     found.insert(ending.by);
                 }

@@ -18,7 +18,7 @@ use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
 use rand::Rng;
 
-use crate::{JournalError, Object, Objects, Pieces};
+use crate::{JournalError, Object, Objects, Pieces, Visitor};
 
 const MAGIC: [u8; 4] = *b"MRDO";
 /// Length, checksum, magic.
@@ -56,7 +56,7 @@ impl FolderObjects {
         };
         made.map_err(|error| failed(&folder, &error))?;
         let this = Self::at(folder);
-        this.entries()?;
+        this.check_listable()?;
         Ok(this)
     }
 
@@ -69,7 +69,7 @@ impl FolderObjects {
 
         let folder = Self::subfolder(mounted, name)?;
         if folder.try_exists().map_err(|error| failed(&folder, &error))? {
-            return Self::at(folder).entries().map(drop);
+            return Self::at(folder).check_listable();
         }
         access(mounted, Access::WRITE_OK | Access::EXEC_OK)
             .map_err(|error| failed(&folder, &error.into()))
@@ -99,9 +99,16 @@ impl FolderObjects {
         Ok(self.folder.join(file_name(name)?))
     }
 
-    fn entries(&self) -> Result<Vec<fs::DirEntry>, JournalError> {
-        let listed = fs::read_dir(&self.folder).and_then(Iterator::collect);
-        listed.map_err(|error| failed(&self.folder, &error))
+    fn entries(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<fs::DirEntry, JournalError>>, JournalError> {
+        let unreadable = |error| failed(&self.folder, &error);
+        let entries = fs::read_dir(&self.folder).map_err(unreadable)?;
+        Ok(entries.map(move |entry| entry.map_err(unreadable)))
+    }
+
+    fn check_listable(&self) -> Result<(), JournalError> {
+        self.entries()?.next().transpose().map(drop)
     }
 
     async fn write(&self, name: &str, mut pieces: Pieces) -> Result<(), JournalError> {
@@ -185,6 +192,7 @@ impl FolderObjects {
         }
         *self.last_sweep.lock() = Some(Instant::now());
         for entry in self.entries()? {
+            let entry = entry?;
             let old = || {
                 let modified = entry.metadata().and_then(|found| found.modified()).ok()?;
                 SystemTime::now().duration_since(modified).ok()
@@ -197,23 +205,18 @@ impl FolderObjects {
         Ok(())
     }
 
-    fn listed(&self) -> Result<Vec<Object>, JournalError> {
-        let mut objects = Vec::new();
-        let unreadable = |error| failed(&self.folder, &error);
-        for entry in fs::read_dir(&self.folder).map_err(unreadable)? {
-            let entry = entry.map_err(unreadable)?;
+    fn visit_all(&self, visit: Visitor<'_>) -> Result<(), JournalError> {
+        for entry in self.entries()? {
+            let entry = entry?;
             let Some(name) = object_name(&entry.file_name().to_string_lossy()) else { continue };
             match entry.metadata() {
-                Ok(found) => {
-                    objects.push(Object { name, size: found.len().saturating_sub(TRAILER) });
-                }
+                Ok(found) => visit(Object { name, size: found.len().saturating_sub(TRAILER) }),
                 // It was deleted meanwhile.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(failed(&entry.path(), &error)),
             }
         }
-        objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        Ok(objects)
+        Ok(())
     }
 
     fn remove(&self, name: &str) -> Result<(), JournalError> {
@@ -246,7 +249,17 @@ impl Objects for FolderObjects {
     }
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
-        async { self.listed() }.boxed()
+        async {
+            let mut objects = Vec::new();
+            self.visit_all(&mut |object| objects.push(object))?;
+            objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+            Ok(objects)
+        }
+        .boxed()
+    }
+
+    fn scan<'a>(&'a self, visit: Visitor<'a>) -> BoxFuture<'a, Result<(), JournalError>> {
+        async { self.visit_all(visit) }.boxed()
     }
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {

@@ -21,6 +21,6 @@ pub use faulty::Faulty;
 pub use file::{FileJournal, FileOptions, Flush, Opening};
 pub use folder::FolderObjects;
 pub use memory::MemoryJournal;
-pub use objects::{MemoryObjects, Object, Objects, Pieces, cut_to, if_shared};
+pub use objects::{MemoryObjects, Object, Objects, Pieces, Visitor, cut_to, if_shared};
 pub use on_demand::OnDemand;
 pub use pointers::FollowingPointers;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use futures::stream::{self, BoxStream, StreamExt};
-use futures::{FutureExt, TryStreamExt};
+use futures::{FutureExt, TryFutureExt, TryStreamExt};
 use parking_lot::Mutex;
 
 use crate::JournalError;
@@ -24,6 +24,9 @@ pub struct Object {
     /// Its size in bytes.
     pub size: u64,
 }
+
+/// Receives the objects of a [`scan`](Objects::scan).
+pub type Visitor<'a> = &'a mut (dyn FnMut(Object) + Send);
 
 /// A store of immutable named objects.
 ///
@@ -54,6 +57,12 @@ pub trait Objects: Send + Sync + 'static {
 
     /// All objects, by name. May lag a moment behind another member's `put` or `delete`.
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>>;
+
+    /// Hands the objects of [`list`](Objects::list) to `visit`, in any order. A store that can be
+    /// an archive, and so have a great many, holds only a few of them in memory at a time.
+    fn scan<'a>(&'a self, visit: Visitor<'a>) -> BoxFuture<'a, Result<(), JournalError>> {
+        self.list().map_ok(|listed| listed.into_iter().for_each(visit)).boxed()
+    }
 
     /// The names of [`list`](Objects::list), which may cost less than their sizes.
     fn names(&self) -> BoxFuture<'_, Result<Vec<String>, JournalError>> {
@@ -131,9 +140,20 @@ impl Objects for MemoryObjects {
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
         async move {
-            let size = |pieces: &Vec<Bytes>| pieces.iter().map(|piece| piece.len() as u64).sum();
-            let held = self.0.lock();
-            Ok(held.iter().map(|(n, p)| Object { name: n.clone(), size: size(p) }).collect())
+            let mut objects = Vec::new();
+            self.scan(&mut |object| objects.push(object)).await?;
+            Ok(objects)
+        }
+        .boxed()
+    }
+
+    fn scan<'a>(&'a self, visit: Visitor<'a>) -> BoxFuture<'a, Result<(), JournalError>> {
+        async move {
+            for (name, pieces) in &*self.0.lock() {
+                let size = pieces.iter().map(|piece| piece.len() as u64).sum();
+                visit(Object { name: name.clone(), size });
+            }
+            Ok(())
         }
         .boxed()
     }

@@ -9,7 +9,7 @@ use address::bucket::Address;
 use basics::Backoff;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use journal::Object;
+use journal::{Object, Visitor};
 use object_store::client::ReqwestConnector;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::{self, Environment};
 use crate::error::{Error, ErrorKind};
 use crate::stats::{Operation, Stats};
-use crate::store::{Blob, Condition, Store};
+use crate::store::{Blob, Condition, Page, Store};
 
 /// The least time between two reloads of the credentials.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -232,17 +232,41 @@ impl Bucket {
     /// The objects directly in `folder`, which is empty or ends with a slash, by their names within
     /// it.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
-        let request = |store: Arc<dyn Store>, prefix: String| async move {
-            let relative = |Object { name, size }| {
-                Some(Object { name: name.strip_prefix(&prefix)?.to_owned(), size })
-            };
-            let listed = store.list(&prefix).await.map_err(|error| match error.kind {
-                // A prefix without objects has an empty listing. Taking this for one would hide
-                // every backup.
-                ErrorKind::NoKey => misplaced(error),
-                _ => error,
-            })?;
-            Ok(listed.into_iter().filter_map(relative).collect::<Vec<_>>())
+        let mut objects = Vec::new();
+        self.scan(folder, &mut |object| objects.push(object)).await?;
+        Ok(objects)
+    }
+
+    /// As [`Self::list`], with one page in memory at a time.
+    pub(crate) async fn scan(&self, folder: &str, visit: Visitor<'_>) -> Result<(), Error> {
+        let mut token = None;
+        loop {
+            let page = self.list_page(folder, token).await?;
+            page.objects.into_iter().for_each(&mut *visit);
+            token = page.next;
+            if token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn list_page(&self, folder: &str, token: Option<String>) -> Result<Page, Error> {
+        let request = move |store: Arc<dyn Store>, prefix: String| {
+            let token = token.clone();
+            async move {
+                let relative = |Object { name, size }| {
+                    Some(Object { name: name.strip_prefix(&prefix)?.to_owned(), size })
+                };
+                let page = store.list_page(&prefix, token).await;
+                let page = page.map_err(|error| match error.kind {
+                    // A prefix without objects has an empty listing. Taking this for one would hide
+                    // every backup.
+                    ErrorKind::NoKey => misplaced(error),
+                    _ => error,
+                })?;
+                let objects = page.objects.into_iter().filter_map(relative).collect();
+                Ok(Page { objects, next: page.next })
+            }
         };
         Ok(self.send(Operation::List, folder, request).await?.unwrap_or_default())
     }

@@ -15,7 +15,7 @@ use address::bucket::{escape, unescape};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use journal::{JournalError, Object, Objects, Pieces, cut_to};
+use journal::{JournalError, Object, Objects, Pieces, Visitor, cut_to};
 use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
@@ -213,19 +213,34 @@ impl BucketObjects {
     }
 
     async fn list_objects(&self) -> Result<Vec<Object>, JournalError> {
-        let listed = self.bucket.list("").await?;
-        let large: BTreeSet<&str> = listed
-            .iter()
-            .filter_map(|part| Some(Manifest::parse_part_key(&part.name)?.key))
-            .collect();
         let mut objects = Vec::new();
-        for Object { name: key, size } in &listed {
-            let Some(name) = unescape(key) else { continue };
-            let manifest = if large.contains(&**key) { self.manifest(key).await? } else { None };
-            objects.push(Object { name, size: manifest.map_or(*size, |manifest| manifest.size) });
-        }
+        self.visit_all(&mut |object| objects.push(object)).await?;
         objects.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(objects)
+    }
+
+    async fn visit_all(&self, visit: Visitor<'_>) -> Result<(), JournalError> {
+        // A key that has the length of a manifest is one only if there are parts too, and those may
+        // come later in the listing.
+        let mut undecided = Vec::new();
+        let mut large = BTreeSet::new();
+        let mut sort = |Object { name: key, size }| {
+            if let Some(owner) = Manifest::parse_part_key(&key) {
+                large.insert(owner.key.to_owned());
+            } else if size == Manifest::LENGTH as u64 {
+                undecided.push(key);
+            } else if let Some(name) = unescape(&key) {
+                visit(Object { name, size });
+            }
+        };
+        self.bucket.scan("", &mut sort).await?;
+
+        for key in undecided {
+            let Some(name) = unescape(&key) else { continue };
+            let manifest = if large.contains(&key) { self.manifest(&key).await? } else { None };
+            visit(Object { name, size: manifest.map_or(Manifest::LENGTH as u64, |it| it.size) });
+        }
+        Ok(())
     }
 
     /// Deletes the manifest before its parts, so that no visible object ever lacks one.
@@ -287,6 +302,10 @@ impl Objects for BucketObjects {
 
     fn list(&self) -> BoxFuture<'_, Result<Vec<Object>, JournalError>> {
         self.list_objects().boxed()
+    }
+
+    fn scan<'a>(&'a self, visit: Visitor<'a>) -> BoxFuture<'a, Result<(), JournalError>> {
+        self.visit_all(visit).boxed()
     }
 
     fn delete(&self, name: &str) -> BoxFuture<'_, Result<(), JournalError>> {

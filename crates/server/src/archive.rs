@@ -13,7 +13,7 @@ use basics::shell_word;
 use config::ArchiveUrl;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::{FolderObjects, JournalError, Object, Objects, Pieces};
+use journal::{FolderObjects, JournalError, Object, Objects, Pieces, Visitor};
 use object_journal::{Address, BucketObjects};
 
 /// The name under which a store's backups are kept in its part of an archive.
@@ -119,6 +119,16 @@ impl Objects for OwnFolder {
                 return Ok(Vec::new());
             }
             self.objects.list().await.map_err(|error| self.explain(error))
+        }
+        .boxed()
+    }
+
+    fn scan<'a>(&'a self, visit: Visitor<'a>) -> BoxFuture<'a, Result<(), JournalError>> {
+        async move {
+            if self.is_unused() {
+                return Ok(());
+            }
+            self.objects.scan(visit).await.map_err(|error| self.explain(error))
         }
         .boxed()
     }

@@ -148,8 +148,8 @@ async fn rebuild(
     values: &ValueFolder,
     progress: Progress<'_>,
 ) -> Result<Restored, Error> {
-    let listed = store.catalog().await?;
-    let mut catalog = listed.clone();
+    let mut catalog = store.catalog().await?;
+    let listed = catalog.succession().clone();
     // A store that goes back to an earlier state means its own side of a fork.
     if let Some(writer) = store.writer() {
         catalog.succession_mut().prefer(writer);
@@ -174,7 +174,7 @@ async fn rebuild(
     let restored = match &routes[..] {
         [] => None,
         [route] => {
-            selection.check_not_abandoned(&listed, route.timeline.id())?;
+            selection.check_not_abandoned(&catalog, &listed, route.timeline.id())?;
             follow(store, &catalog, route, reach, values, progress).await?
         }
         several => return Err(selection.ambiguous(several.iter().map(|route| route.timeline))),
@@ -289,7 +289,7 @@ fn before_gap(timeline: &Timeline, start: Link, skipped: &mut Vec<Error>) -> Lin
     skipped.push(gap);
 
     let mut ends = timeline.segments().iter().map(|segment| segment.end.link);
-    ends.rfind(|end| timeline.chain(start.slot, *end).is_ok()).unwrap_or(start).max(start)
+    ends.rfind(|end| timeline.has_chain(start.slot, *end)).unwrap_or(start).max(start)
 }
 
 /// The stored size of the segments that `route` needs after `checkpoint`.

@@ -180,6 +180,7 @@ impl Selection {
     pub(super) fn check_not_abandoned(
         self,
         catalog: &Catalog,
+        succession: &Succession,
         id: TimelineId,
     ) -> Result<(), Error> {
         let matters = |timeline: &&Timeline| match self.target {
@@ -188,7 +189,7 @@ impl Selection {
             // A revision names its state itself, unless several timelines have it.
             Target::Revision(_) => false,
         };
-        let abandoned = catalog.succession().abandoned_from(id);
+        let abandoned = succession.abandoned_from(id);
         let mut abandoned = abandoned.into_iter().filter_map(|id| catalog.timeline(id));
         match abandoned.find(matters) {
             Some(abandoned) if self.timeline.is_none() => Err(Error::Refused(format!(

@@ -1,7 +1,7 @@
 //! Reads every object of an archive, and checks that the entries after each checkpoint lead to the
 //! next one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use boxed::boxed;
 use futures::{StreamExt, stream};
@@ -102,8 +102,7 @@ pub async fn verify(store: &Store, progress: Progress<'_>) -> Result<Report, Err
 
     // Objects that have expired or were merged meanwhile are not damage.
     let later = store.catalog().await?;
-    let remaining: BTreeSet<Name> = later.names().collect();
-    damage.0.retain(|object| remaining.contains(&object.name));
+    damage.0.retain(|object| later.has(&object.name));
 
     // A listing is not atomic, so only what both of them lack is really missing.
     let lacking = lacking(&catalog).and(lacking(&later));
@@ -157,7 +156,7 @@ async fn replay_timeline(
         let last = next.unwrap_or(head);
         // The listing shows a gap, which is reported from there. The segments around it are still
         // checked one by one.
-        if timeline.chain(checkpoint.end.link.slot, last).is_err() {
+        if !timeline.has_chain(checkpoint.end.link.slot, last) {
             continue;
         }
         let advanced = replay.advance(store, timeline, last, on_read).await;
@@ -180,24 +179,32 @@ fn lacking(catalog: &Catalog) -> Option<String> {
 /// Says so if `damage` is on every way from a checkpoint to the end of the newest timeline.
 fn cut_off(catalog: &Catalog, damage: &Damage) -> Option<String> {
     let timeline = catalog.timeline(catalog.last_id())?;
-    let is_usable = |name| damage.0.iter().all(|object| object.name != name);
+    let unusable: BTreeSet<Name> = damage.0.iter().map(|object| object.name).collect();
+    let is_usable = |name| !unusable.contains(&name);
     let leads_to_end = |checkpoint: &Checkpoint| {
         let steps = timeline.chain(checkpoint.end.link.slot, timeline.end().link);
-        is_usable(checkpoint.name())
-            && steps.is_ok_and(|steps| steps.iter().all(|step| is_usable(step.segment.name())))
+        steps.is_ok_and(|steps| steps.iter().all(|step| is_usable(step.segment.name())))
     };
-    let is_cut_off = !timeline.checkpoints().iter().rev().any(leads_to_end);
+
+    // An older checkpoint needs all the segments that a newer one needs.
+    let newest = timeline.checkpoints().iter().rfind(|checkpoint| is_usable(checkpoint.name()));
+    let is_cut_off = !newest.is_some_and(leads_to_end);
     is_cut_off
         .then(|| format!("no intact checkpoint leads to the end of timeline {}", timeline.id()))
 }
 
 /// Describes each timeline that has a checkpoint, finished or not, beyond its last entry.
 fn outstanding(catalog: &Catalog) -> BTreeSet<String> {
+    let mut highest = BTreeMap::new();
+    for Name { end, .. } in catalog.names() {
+        let revision = highest.entry(end.timeline).or_insert(end.revision);
+        *revision = end.revision.max(*revision);
+    }
+
     let describe = |timeline: &Timeline| {
         let id = timeline.id();
         let head = timeline.head().revision;
-        let ends = catalog.names().map(|name| name.end).filter(|end| end.timeline == id);
-        let reached = ends.map(|end| end.revision).max().filter(|reached| *reached > head)?;
+        let reached = highest.get(&id).copied().filter(|reached| *reached > head)?;
         let end = timeline.end().revision;
         Some(if reached > end {
             format!(

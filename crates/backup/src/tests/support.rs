@@ -193,6 +193,13 @@ impl Objects for FaultyObjects {
         }
     }
 
+    fn scan<'a>(&'a self, visit: journal::Visitor<'a>) -> Request<'a, ()> {
+        match *self.fault.lock() {
+            Fault::Outage => failure(),
+            _ => async move { self.volume().scan(visit).await }.boxed(),
+        }
+    }
+
     fn delete(&self, name: &str) -> Request<'_, ()> {
         let name = name.to_owned();
         match *self.fault.lock() {

@@ -13,7 +13,7 @@
 //! A clearance lasts for as long as the process, so a copy never stops a running original. If the
 //! original could not answer in time, each of the two gets a timeline, and the archive has forked.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use journal::Slot;
 use parking_lot::Mutex;
@@ -26,7 +26,7 @@ use super::lineage::{self, Lineage, Overlap};
 use crate::catalog::{Catalog, Timeline};
 use crate::challenge;
 use crate::error::Error;
-use crate::name::TimelineId;
+use crate::name::{Point, TimelineId};
 
 /// More revisions than a store can commit between being told to begin a timeline and doing so.
 const WRITES_UNTIL_TIMELINE: i64 = 1_000_000;
@@ -44,8 +44,8 @@ pub(super) struct Applicant {
 /// A challenge that has had no answer yet.
 #[derive(Clone)]
 struct Pending {
-    /// The last listing.
-    catalog: Arc<Catalog>,
+    /// The end of each timeline in the last listing.
+    ends: BTreeMap<TimelineId, Point>,
     /// The timeline that the journal continued when the challenge was issued.
     own: Option<TimelineId>,
     deadline: Instant,
@@ -135,7 +135,8 @@ impl Applicant {
 
         challenge::issue(&binding.store, &catalog).await?;
         let deadline = Instant::now() + challenge::patience(context.options.interval);
-        let pending = Pending { catalog: Arc::new(catalog), own: lineage.own, deadline };
+        let pending = Pending { ends: ends_of(&catalog), own: lineage.own, deadline };
+        drop(catalog);
         self.await_answer(context, pending).await
     }
 
@@ -160,7 +161,7 @@ impl Applicant {
             let mut is_busy = false;
             for timeline in catalog.timelines() {
                 let id = timeline.id();
-                if pending.catalog.timeline(id).map(Timeline::end) == Some(timeline.end()) {
+                if pending.ends.get(&id) == Some(&timeline.end()) {
                     continue;
                 }
                 let writer = catalog.succession().writer(id);
@@ -181,9 +182,13 @@ impl Applicant {
             } else if is_last_look {
                 return Ok(None);
             }
-            pending.catalog = Arc::new(catalog);
+            pending.ends = ends_of(&catalog);
         }
     }
+}
+
+fn ends_of(catalog: &Catalog) -> BTreeMap<TimelineId, Point> {
+    catalog.timelines().map(|timeline| (timeline.id(), timeline.end())).collect()
 }
 
 /// Has the store begin a timeline if the check of its start has found a history that it has lost.

@@ -236,24 +236,24 @@ impl Archiver {
 
         // Usually the last entries just continue the timeline. A checkpoint is needed if there is
         // none to continue, or if it has lost an object.
-        let mut timeline = None;
+        let mut continued = None;
         if self.continue_timeline(&catalog, &lineage).await?
             && Copier::new(context).catch_up().await? == Reached::Applied
         {
             if !context.is_broken() {
                 return Ok(());
             }
-            timeline = Some(context.head().timeline);
+            continued = Some(context.head().timeline);
         }
 
         let no_checkpoint =
             || Error::Unavailable("it has no checkpoint that the last entries follow".to_owned());
         let pinned = last_state.ok_or_else(no_checkpoint)?;
-        match timeline {
-            Some(timeline) => {
-                checkpoint::upload(context, &catalog, timeline, pinned, &[]).await?;
-            }
-            None => self.start_timeline(pinned).await?,
+        if let Some(timeline) = continued {
+            checkpoint::upload(context, &catalog, timeline, pinned, &[]).await?;
+        } else {
+            drop(catalog);
+            self.start_timeline(pinned).await?;
         }
 
         // The engine may have applied more entries after the state was pinned.
@@ -298,7 +298,9 @@ impl Archiver {
     async fn open_timeline(&self) -> Result<(), Error> {
         let context = &*self.context;
         let (catalog, lineage) = self.find_place().await?;
-        if !self.continue_timeline(&catalog, &lineage).await? {
+        let is_continued = self.continue_timeline(&catalog, &lineage).await?;
+        drop(catalog);
+        if !is_continued {
             return self.start_timeline(Pinned::now(context).await?).await;
         }
 
@@ -357,6 +359,7 @@ impl Archiver {
         let endings = lineage.follows.iter().map(|(&timeline, &at)| Ending { timeline, at, by });
         let endings = Vec::from_iter(endings);
         let start = checkpoint::upload(context, &catalog, by, pinned, &endings).await?;
+        drop(catalog);
 
         // A store that was taken for gone can now show otherwise, and learns of this timeline.
         let is_of_other = |timeline: &TimelineId| Some(*timeline) != lineage.own;

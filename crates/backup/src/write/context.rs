@@ -193,9 +193,7 @@ impl Context {
     pub(super) async fn list(&self) -> Result<Catalog, Error> {
         let Binding { owner, store, .. } = &self.binding;
         owner.claim(store).await?;
-        let objects = store.list().await?;
-        owner.list_in(store, &objects).await?;
-        store.catalog_of(&objects).await
+        owner.list_in(store).await
     }
 
     pub(super) fn set_floor(&self, lost: Revision) {
@@ -398,7 +396,7 @@ impl Context {
         if let Err(error) = self.confirm_timeline().await {
             if !self.is_open() {
                 // The object may have landed among another history, whose restores it would spoil.
-                drop(self.binding.store.delete_all([name]).await);
+                drop(self.binding.store.delete_all(vec![name]).await);
             }
             return Err(error);
         }

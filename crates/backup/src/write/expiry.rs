@@ -38,7 +38,10 @@ pub(super) struct Ages<'a> {
 
 impl<'a> Ages<'a> {
     pub(super) fn new(catalog: &'a Catalog, own: &'a Timeline, running: Duration) -> Self {
-        let ends = catalog.names().map(|name| (name.end.timeline, name.end)).collect();
+        // The last name of each timeline stays in the map. Collecting would first copy all of them.
+        let mut ends = BTreeMap::new();
+        ends.extend(catalog.names().map(|name| (name.end.timeline, name.end)));
+
         let mut sightings = BTreeMap::<_, Vec<Sighting>>::new();
         for sighting in catalog.sightings() {
             let earlier = sightings.entry(sighting.timeline).or_default();
@@ -59,10 +62,11 @@ impl<'a> Ages<'a> {
             }
         }
 
-        let mut expired = self.expired_by(retention);
+        let is_expired = self.expiry_by(retention);
+        let mut expired = Vec::from_iter(self.catalog.names().filter(is_expired));
         for (theirs, timelines) in protected {
-            let allowed = BTreeSet::from_iter(self.expired_by(theirs));
-            expired.retain(|it| !timelines.contains(&it.end.timeline) || allowed.contains(it));
+            let is_allowed = self.expiry_by(theirs);
+            expired.retain(|it| !timelines.contains(&it.end.timeline) || is_allowed(it));
         }
         expired
     }
@@ -97,7 +101,8 @@ impl<'a> Ages<'a> {
         }
     }
 
-    fn expired_by(&self, retention: Retention) -> Vec<Name> {
+    /// Tells of an object whether it has outlived `retention`.
+    fn expiry_by(&self, retention: Retention) -> impl Fn(&Name) -> bool {
         // Both kinds of retention come down to a horizon in running time. What was seen by then is
         // old.
         let oldest_counted = match retention {
@@ -130,10 +135,11 @@ impl<'a> Ages<'a> {
         oldest_needed.extend(oldest_counted.map(|end| (self.own.id(), end)));
 
         let others = self.ends.iter().filter(|(id, _)| **id != self.own.id());
-        let over: BTreeSet<_> = others.filter(|(_, end)| is_old(**end)).map(|(id, _)| id).collect();
+        let over: BTreeSet<_> =
+            others.filter(|(_, end)| is_old(**end)).map(|(id, _)| *id).collect();
 
         // A segment that goes on beyond the cut is needed, even if it begins before it.
-        let is_expired = |Name { end, content, .. }: &Name| {
+        move |Name { end, content, .. }: &Name| {
             over.contains(&end.timeline)
                 || oldest_needed.get(&end.timeline).is_some_and(|needed| match content {
                     Content::Segment { .. } => end.link.slot <= needed.link.slot,
@@ -141,8 +147,7 @@ impl<'a> Ages<'a> {
                         end < needed
                     }
                 })
-        };
-        self.catalog.names().filter(is_expired).collect()
+        }
     }
 
     /// The sightings to write now. The own timeline always gets one, which hands the running time
@@ -159,7 +164,7 @@ impl<'a> Ages<'a> {
         let checkpoints = self.catalog.timelines().flat_map(Timeline::checkpoints);
         let dated = checkpoints.map(|checkpoint| checkpoint.end).chain(self.ends.values().copied());
         let mut needed: BTreeSet<_> = dated.filter_map(|point| self.first_seen(point)).collect();
-        needed.extend(self.catalog.sightings().last());
+        needed.extend(self.catalog.sightings().next_back());
         self.catalog.sightings().filter(|sighting| !needed.contains(sighting)).collect()
     }
 

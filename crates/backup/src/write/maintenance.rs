@@ -354,7 +354,8 @@ impl<'a> Maintenance<'a> {
                 store.write_note(Note::Sighting(sighting)).await?;
                 options.running_time.note(sighting);
             }
-            store.delete_all(ages.useless_sightings().into_iter().map(Note::Sighting)).await
+            let useless = ages.useless_sightings().into_iter().map(Note::Sighting);
+            store.delete_all(useless.collect()).await
         };
         if let Err(error) = noting.await {
             tracing::debug!(%error, "cannot note the age of the archive's objects");
@@ -416,7 +417,7 @@ async fn tidy_challenges(context: &Context, catalog: &Catalog) {
     context.skip_challenges_before(catalog.next_challenge() - 1);
     let old = catalog.challenges().rev().skip(KEPT_CHALLENGES);
     // An archive that refuses this only keeps a few bytes more.
-    drop(context.binding.store.delete_all(old.map(Note::Challenge)).await);
+    drop(context.binding.store.delete_all(old.map(Note::Challenge).collect()).await);
 }
 
 /// The time between two listings. Ages are measured by them, so a short retention needs more.

@@ -222,8 +222,14 @@ impl Prover {
         }
 
         let catalog = self.store.catalog().await?;
-        let restored = self.restore(&catalog, &expected).await;
-        if restored.is_err() && has_expired(&catalog, &self.store.catalog().await?, &expected) {
+        let older_proofs = Vec::from_iter(catalog.proofs());
+        let timeline = catalog.timeline(expected.timeline);
+        let backup = timeline.and_then(|it| it.since_checkpoint_before(expected.link.slot));
+        let backup = backup.ok_or(Failure::Interrupted)?;
+        drop(catalog);
+
+        let restored = self.restore(&backup, &expected).await;
+        if restored.is_err() && has_expired(&backup, &self.store.catalog().await?) {
             return Err(Failure::Interrupted);
         }
 
@@ -249,8 +255,8 @@ impl Prover {
         drop(context);
         self.store.write_note(Note::Proof(proof)).await?;
         // An archive that refuses this only keeps a few bytes more.
-        let older = catalog.proofs().filter(|older| *older != proof);
-        drop(self.store.delete_all(older.map(Note::Proof)).await);
+        let older = older_proofs.into_iter().filter(|older| *older != proof);
+        drop(self.store.delete_all(older.map(Note::Proof).collect()).await);
         Ok(proof)
     }
 
@@ -267,12 +273,11 @@ impl Prover {
         Ok(Expected { timeline, link, revision: pinned.checkpoint.view().revision(), digest })
     }
 
-    /// Restores the entry of `expected` from the newest checkpoint before it, and returns the
+    /// Restores the entry of `expected` from the first checkpoint of `timeline`, and returns the
     /// digest. Unlike an operator's restore it does not fall back to an older checkpoint, which
     /// would hide damage.
-    async fn restore(&self, catalog: &Catalog, expected: &Expected) -> Result<Digest, Failure> {
-        let timeline = catalog.timeline(expected.timeline).ok_or(Failure::Interrupted)?;
-        let checkpoint = start(catalog, expected).ok_or(Failure::Interrupted)?;
+    async fn restore(&self, timeline: &Timeline, expected: &Expected) -> Result<Digest, Failure> {
+        let checkpoint = &timeline.checkpoints()[0];
 
         // The names have only the compressed sizes.
         let contents = Contents::read(&self.store, checkpoint).await?;
@@ -350,16 +355,9 @@ fn current_timeline(context: &Context) -> Option<TimelineId> {
     context.leading_epoch().and(is_ready.then_some(archived.timeline))
 }
 
-/// The newest checkpoint that is not after the expected state.
-fn start<'a>(catalog: &'a Catalog, expected: &Expected) -> Option<&'a Checkpoint> {
-    let checkpoints = catalog.timeline(expected.timeline)?.checkpoints();
-    checkpoints.iter().rfind(|checkpoint| checkpoint.end.link.slot <= expected.link.slot)
-}
-
-/// True if a short retention has deleted the backup while it was read, in favour of a newer one.
-fn has_expired(before: &Catalog, after: &Catalog, expected: &Expected) -> bool {
-    let oldest = after.timeline(expected.timeline).map(Timeline::start);
-    start(before, expected).is_some_and(|used| oldest > Some(used.end))
+/// True if a short retention has deleted `backup` while it was read, in favour of a newer one.
+fn has_expired(backup: &Timeline, later: &Catalog) -> bool {
+    later.timeline(backup.id()).is_some_and(|timeline| timeline.start() > backup.start())
 }
 
 /// The stored size of the segments that lead from `checkpoint` to the entry `last`.

@@ -18,7 +18,7 @@ pub(super) struct ReplacementCheck {
 }
 
 impl ReplacementCheck {
-    /// True if the `expired` objects may be deleted.
+    /// True if the `expired` objects, which are in order, may be deleted.
     pub(super) async fn allows(
         &mut self,
         context: &Context,
@@ -51,7 +51,7 @@ async fn is_replacement_whole(
 ) -> Result<bool, Error> {
     let store = &context.binding.store;
     let newest = own.newest_checkpoint();
-    let oldest = own.checkpoints().iter().find(|it| !expired.contains(&it.name()));
+    let oldest = own.checkpoints().iter().find(|it| expired.binary_search(&it.name()).is_err());
     let mut replacement = oldest.unwrap_or(newest);
     let mut checked = contents::check(store, replacement).await;
 

@@ -29,7 +29,7 @@ impl RunningTime {
     /// knows. It begins to count with the first call.
     #[must_use]
     pub fn unnoted(&self, catalog: &Catalog) -> Duration {
-        let newest = catalog.sightings().last();
+        let newest = catalog.sightings().next_back();
         let mut known = self.0.lock();
         known.take_if(|known| known.newest != newest);
 

@@ -15,7 +15,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use serde_json::{Value, json};
 
 use super::transport::Transport;
-use super::{Blob, Condition, Lifecycle, Store};
+use super::{Blob, Condition, Lifecycle, Page, Store};
 use crate::error::{Error, ErrorKind};
 
 /// A client of one bucket. Without `credentials` its requests are anonymous.
@@ -76,25 +76,43 @@ impl GoogleStore {
     /// The objects of all pages of the listing that begins at the URL `first`.
     async fn list_pages(&self, first: String) -> Result<Vec<Object>, Error> {
         let mut objects = Vec::new();
-        let mut url = first.clone();
+        let mut token = None;
         loop {
-            let page = self.send_for_json(Request::get(&url), Vec::new()).await?;
-            // An empty page has no `items`, so any other JSON would pass for one.
-            let is_listing = page["kind"].as_str().is_none_or(|kind| kind == "storage#objects");
-            if !page.is_object() || !page["error"].is_null() || !is_listing {
-                return Err(malformed());
-            }
-
-            for item in page["items"].as_array().into_iter().flatten() {
-                let name = item["name"].as_str().ok_or_else(malformed)?.to_owned();
-                let size = item["size"].as_str().unwrap_or("0").parse().map_err(|_| malformed())?;
-                objects.push(Object { name, size });
-            }
-            match page["nextPageToken"].as_str() {
-                None | Some("") => return Ok(objects),
-                Some(token) => url = format!("{first}&pageToken={}", encode(token)),
+            let page = self.page(&first, token).await?;
+            objects.extend(page.objects);
+            token = page.next;
+            if token.is_none() {
+                return Ok(objects);
             }
         }
+    }
+
+    /// One page of the listing that begins at the URL `first`.
+    async fn page(&self, first: &str, token: Option<String>) -> Result<Page, Error> {
+        let url = match token {
+            Some(token) => format!("{first}&pageToken={}", encode(&token)),
+            None => first.to_owned(),
+        };
+        let page = self.send_for_json(Request::get(&url), Vec::new()).await?;
+        // An empty page has no `items`, so any other JSON would pass for one.
+        let is_listing = page["kind"].as_str().is_none_or(|kind| kind == "storage#objects");
+        if !page.is_object() || !page["error"].is_null() || !is_listing {
+            return Err(malformed());
+        }
+
+        let mut objects = Vec::new();
+        for item in page["items"].as_array().into_iter().flatten() {
+            let name = item["name"].as_str().ok_or_else(malformed)?.to_owned();
+            let size = item["size"].as_str().unwrap_or("0").parse().map_err(|_| malformed())?;
+            objects.push(Object { name, size });
+        }
+        let next = page["nextPageToken"].as_str().filter(|token| !token.is_empty());
+        Ok(Page { objects, next: next.map(str::to_owned) })
+    }
+
+    /// The URL that lists the objects directly below `prefix`.
+    fn folder_url(&self, prefix: &str) -> String {
+        format!("{}?delimiter=%2F&prefix={}", self.objects_url(), encode(prefix))
     }
 }
 
@@ -137,8 +155,11 @@ impl Store for GoogleStore {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
-        let first = format!("{}?delimiter=%2F&prefix={}", self.objects_url(), encode(prefix));
-        self.list_pages(first).await
+        self.list_pages(self.folder_url(prefix)).await
+    }
+
+    async fn list_page(&self, prefix: &str, token: Option<String>) -> Result<Page, Error> {
+        self.page(&self.folder_url(prefix), token).await
     }
 
     async fn list_deep(&self, prefix: &str) -> Result<Vec<Object>, Error> {

@@ -13,7 +13,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 
 use super::transport::Transport;
-use super::{Blob, Condition, Lifecycle, Store, is_in_folder};
+use super::{Blob, Condition, Lifecycle, Page, Store, is_in_folder};
 use crate::error::{Error, ErrorKind};
 use crate::refusal::Refusal;
 
@@ -132,6 +132,25 @@ impl Store for LibraryStore {
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
         let listed = self.client().list_with_delimiter(Some(&path(prefix)?)).await?.objects;
         Ok(listed.into_iter().map(|o| Object { name: o.location.into(), size: o.size }).collect())
+    }
+
+    async fn list_page(&self, prefix: &str, token: Option<String>) -> Result<Page, Error> {
+        let client: &dyn PaginatedListStore = match &self.client {
+            Client::S3 { plain, .. } => plain,
+            Client::Azure(client) => client,
+        };
+        let options = PaginatedListOptions {
+            delimiter: Some("/".into()),
+            page_token: token,
+            ..PaginatedListOptions::default()
+        };
+        let page = client.list_paginated((!prefix.is_empty()).then_some(prefix), options).await?;
+
+        let listed = page.result.objects.into_iter();
+        Ok(Page {
+            objects: listed.map(|o| Object { name: o.location.into(), size: o.size }).collect(),
+            next: page.page_token.filter(|token| !token.is_empty()),
+        })
     }
 
     async fn list_deep(&self, prefix: &str) -> Result<Vec<Object>, Error> {

@@ -43,6 +43,14 @@ pub struct Blob {
     pub version: String,
 }
 
+/// A part of a listing.
+#[derive(Default)]
+pub(crate) struct Page {
+    pub(crate) objects: Vec<Object>,
+    /// The token that asks for the next one; `None` on the last.
+    pub(crate) next: Option<String>,
+}
+
 /// A client of one bucket, with fixed settings. Keys are relative to the bucket.
 #[async_trait]
 pub(crate) trait Store: Send + Sync + 'static {
@@ -55,6 +63,11 @@ pub(crate) trait Store: Send + Sync + 'static {
     /// The objects directly below `prefix`, which is empty or ends with a slash, with full keys and
     /// in any order.
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error>;
+
+    /// The page of [`list`](Store::list) that `token` asks for, or else the first.
+    async fn list_page(&self, prefix: &str, _token: Option<String>) -> Result<Page, Error> {
+        Ok(Page { objects: self.list(prefix).await?, next: None })
+    }
 
     /// As [`list`](Store::list), with the objects of all levels below `prefix`.
     async fn list_deep(&self, _prefix: &str) -> Result<Vec<Object>, Error> {

@@ -104,6 +104,45 @@ async fn no_other_response_passes_for_an_empty_or_complete_listing() {
     }
 }
 
+/// A page of the listing of `url` that has the object `name`, and the token `next` unless that is
+/// empty.
+fn page(url: &str, name: &str, next: &str) -> String {
+    match url {
+        S3 => format!(
+            "<ListBucketResult><Contents><Key>p/{name}</Key><Size>1</Size>\
+             <LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+             <NextContinuationToken>{next}</NextContinuationToken></ListBucketResult>"
+        ),
+        AZURE => format!(
+            "<EnumerationResults><Prefix>p/</Prefix><Blobs><Blob><Name>p/{name}</Name><Properties>\
+             <Last-Modified>Thu, 01 Jan 2026 00:00:00 GMT</Last-Modified>\
+             <Content-Length>1</Content-Length><Content-Type>text/plain</Content-Type>\
+             </Properties></Blob></Blobs><NextMarker>{next}</NextMarker></EnumerationResults>"
+        ),
+        _ => format!(r#"{{"items":[{{"name":"p/{name}","size":"1"}}],"nextPageToken":"{next}"}}"#),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_is_handed_over_page_by_page_and_fails_without_its_last() {
+    for (url, has_last) in [S3, AZURE, GOOGLE].into_iter().flat_map(|it| [(it, true), (it, false)])
+    {
+        let fake = Fake::default();
+        fake.intercept(move |request| {
+            Some(Answer::Whole(match request.uri().query().unwrap().contains("=second") {
+                false => response(200, &page(url, "a", "second")),
+                true if has_last => response(200, &page(url, "b", "")),
+                true => response(503, ""),
+            }))
+        });
+
+        let mut names = String::new();
+        let scanned = fake.archive(url).scan(&mut |object| names += &object.name).await;
+        assert_eq!(scanned.is_ok(), has_last, "{url}: {scanned:?}");
+        assert_eq!(names, if has_last { "ab" } else { "a" }, "{url}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn errors_name_the_cause_and_not_the_credentials() {
     let old_date = "<Error><Code>AuthenticationFailed</Code><Message>Server failed to authenticate\
