@@ -122,3 +122,20 @@ fn a_backup_that_has_gone_cold_is_replaced() {
         assert!(member.archiver.stats().proof > first);
     });
 }
+
+#[test]
+fn an_outage_of_the_journal_postpones_a_proof_and_is_no_failure_of_it() {
+    simulate(async |mut world| {
+        world.options.proof_interval = Some(HOUR);
+        let member = world.start().await;
+        member.write("a", 20).await;
+        let first = member.archiver.stats().proof;
+
+        world.without_journal(pass(3 * 3600)).await;
+        let stats = member.archiver.stats();
+        assert_eq!((stats.proof, stats.proof_failures), (first, 0));
+
+        pass(70).await;
+        assert!(member.archiver.stats().proof > first);
+    });
+}

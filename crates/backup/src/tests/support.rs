@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +14,8 @@ use engine::{Clock, Engine, Parts, StartCheck, StoreId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::{
-    Append, Journal, JournalError, MemoryJournal, MemoryObjects, Object, Objects, Pieces, Slot,
+    Append, Body, Journal, JournalError, MemoryJournal, MemoryObjects, Nonce, Object, Objects,
+    Pieces, Record, Slot, Successor,
 };
 use parking_lot::Mutex;
 use state::{Command, MemberId, Put, Revision, State, Timestamp, View};
@@ -209,6 +210,42 @@ impl Objects for FaultyObjects {
     }
 }
 
+/// A member's client of the journal, whose reads fail while `is_unreadable` is set.
+struct JournalClient {
+    inner: MemoryJournal,
+    is_unreadable: Arc<AtomicBool>,
+}
+
+impl Journal for JournalClient {
+    fn read(&self, from: Slot, limit: usize) -> Request<'_, Vec<Record>> {
+        if self.is_unreadable.load(Relaxed) { failure() } else { self.inner.read(from, limit) }
+    }
+
+    fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
+        self.inner.append(slot, nonce, body)
+    }
+
+    fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
+        self.inner.remember(slot, nonce);
+    }
+
+    fn tail(&self) -> Request<'_, Slot> {
+        self.inner.tail()
+    }
+
+    fn trim(&self, before: Slot) -> Request<'_, ()> {
+        self.inner.trim(before)
+    }
+
+    fn seal(&self, successor: Successor) -> Request<'_, Slot> {
+        self.inner.seal(successor)
+    }
+
+    fn successor(&self) -> Request<'_, Option<Successor>> {
+        self.inner.successor()
+    }
+}
+
 /// Everything that survives a member's restart.
 pub(super) struct World {
     pub(super) journal: MemoryJournal,
@@ -225,6 +262,7 @@ pub(super) struct World {
     /// The folder for the member's own checkpoints; most tests need none.
     pub(super) checkpoints: Option<PathBuf>,
     clock: Arc<SimulatedClock>,
+    is_journal_unreadable: Arc<AtomicBool>,
 }
 
 impl World {
@@ -249,6 +287,7 @@ impl World {
             encryption: Encryption::default(),
             checkpoints: None,
             clock,
+            is_journal_unreadable: Arc::default(),
         }
     }
 
@@ -335,7 +374,9 @@ impl World {
     /// Starts a process, and waits for its first upload.
     async fn try_start_with(&self, options: engine::Options) -> Result<Member, Refusal> {
         let binding = self.bind().await.unwrap();
-        let journal = Arc::new(HeldJournal::new(Arc::new(self.journal.clone())));
+        let is_unreadable = Arc::clone(&self.is_journal_unreadable);
+        let client = JournalClient { inner: self.journal.clone(), is_unreadable };
+        let journal = Arc::new(HeldJournal::new(Arc::new(client)));
         let journal_alone = self.journal.clone();
         let check =
             Arc::new(Check { binding: binding.clone(), journal_alone, found: Mutex::default() });
@@ -373,6 +414,13 @@ impl World {
     pub(super) fn fail(&self, fault: Fault) {
         *self.archive.fault.lock() = fault;
         self.archive.fresh.lock().clear();
+    }
+
+    /// Runs `during` while the members cannot read their journal.
+    pub(super) async fn without_journal(&self, during: impl Future<Output = ()>) {
+        self.is_journal_unreadable.store(true, Relaxed);
+        during.await;
+        self.is_journal_unreadable.store(false, Relaxed);
     }
 
     /// The true time, whatever the members' clock shows.

@@ -73,7 +73,10 @@ enum Failure {
     Interrupted,
     /// The member lacks the memory or the disk space for a second state.
     NoRoom(String),
-    /// The archive or the member's own state could not be read.
+    /// The member's own state or journal could not be read, as in an outage of its database. That
+    /// says nothing about the archive either.
+    NothingToCompare(Error),
+    /// The archive could not be read.
     Unreadable(Error),
     /// The archive answers, but the backup could not be loaded from it.
     Unloadable(Error),
@@ -99,7 +102,9 @@ impl fmt::Display for Failure {
                 "{text}, or set --archive-proof-interval=0 and run `meridian backup verify` on \
                  another machine"
             ),
-            Self::Unreadable(error) | Self::Unloadable(error) => error.fmt(f),
+            Self::NothingToCompare(error) | Self::Unreadable(error) | Self::Unloadable(error) => {
+                error.fmt(f)
+            }
             Self::Disproved(text) => f.write_str(text),
         }
     }
@@ -145,6 +150,12 @@ impl Prover {
                 }
                 Err(Failure::Interrupted) => continue,
                 Err(_) if context.leading_epoch().is_none() => continue,
+                Err(error @ Failure::NothingToCompare(_)) => {
+                    tracing::info!(%error, "postponing the restore test");
+                    drop(context);
+                    sleep(first_retry).await;
+                    continue;
+                }
                 Err(error @ Failure::Disproved(_)) => {
                     tracing::error!(
                         %error,
@@ -264,12 +275,13 @@ impl Prover {
     async fn expect(&self) -> Result<Expected, Failure> {
         let context = self.context.upgrade().ok_or(Failure::Interrupted)?;
         let timeline = current_timeline(&context).ok_or(Failure::Interrupted)?;
-        let pinned = Pinned::now(&context).await.map_err(Failure::Unreadable)?;
-        let link = pinned.link(&context).await.map_err(Failure::Unreadable)?;
+        let pinned = Pinned::now(&context).await.map_err(Failure::NothingToCompare)?;
+        let link = pinned.link(&context).await.map_err(Failure::NothingToCompare)?;
         drop(context);
 
         let digest = pinned.checkpoint.try_digest();
-        let digest = digest.map_err(|damaged| Error::Unavailable(damaged.to_string()))?;
+        let digest = digest.map_err(|damaged| Error::Unavailable(damaged.to_string()));
+        let digest = digest.map_err(Failure::NothingToCompare)?;
         Ok(Expected { timeline, link, revision: pinned.checkpoint.view().revision(), digest })
     }
 
