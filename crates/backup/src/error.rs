@@ -10,6 +10,9 @@ pub enum Error {
     /// The archive, the journal or the engine did not respond. The operation can be repeated.
     #[error("{0}")]
     Unavailable(String),
+    /// The archive has no room for another object. Reads and deletes still work.
+    #[error("{0}")]
+    Full(String),
     /// The object of this name does not exist. The leader may have deleted it since the listing.
     #[error("object {0} is missing")]
     Missing(String),
@@ -48,7 +51,8 @@ impl From<JournalError> for Error {
         match error {
             JournalError::Damaged(text) => Self::Damaged(text),
             JournalError::Occupied(text) => Self::Refused(text),
-            JournalError::Unavailable(text) | JournalError::Full(text) => Self::Unavailable(text),
+            JournalError::Unavailable(text) => Self::Unavailable(text),
+            JournalError::Full(text) => Self::Full(text),
             other => Self::Unavailable(other.to_string()),
         }
     }

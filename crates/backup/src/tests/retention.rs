@@ -173,3 +173,44 @@ fn a_host_learns_from_a_listing_when_a_member_has_to_run() {
         assert_eq!(world.problems().await, "");
     });
 }
+
+#[test]
+fn a_shorter_retention_frees_an_archive_that_takes_no_object() {
+    let shorter =
+        [Retention::Checkpoints(1.try_into().unwrap()), Retention::Age(Duration::from_secs(10))];
+    // An account issues no challenge, so its first write is another.
+    for (retention, is_account) in shorter.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        simulate(async |service| {
+            let catalogue = service.start().await;
+            let mut world = if is_account { World::account_of(&catalogue) } else { World::new() };
+            world.options.checkpoint_after = 500;
+            let member = world.start().await;
+            member.write("a", 30).await;
+            world.fail(Fault::AtQuota);
+            let expected = member.write("b", 1).await;
+            drop(member);
+
+            world.options.retention = retention;
+            let member = world.start().await;
+            pass(20).await;
+            assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+            assert_eq!(member.archiver.lag(), Duration::ZERO);
+        });
+    }
+}
+
+#[test]
+fn a_copy_that_cannot_write_for_another_reason_deletes_nothing() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 500;
+        world.start().await.write("a", 30).await;
+        let before = world.names("").await;
+
+        let mut copy = world.copy().await;
+        copy.options.retention = Retention::Checkpoints(1.try_into().unwrap());
+        world.fail(Fault::OutageAfterUploads(0));
+        let _copy = copy.start().await;
+        pass(60).await;
+        assert_eq!(world.names("").await, before);
+    });
+}

@@ -82,6 +82,8 @@ pub(super) enum Fault {
     /// The next download of this object fails.
     OneFailureOf(Name),
     RefusedDeletes,
+    /// No object is written until one has been deleted.
+    AtQuota,
     /// Downloads share a link of so many bytes a second.
     SlowLink(u64),
     /// The objects that were not written since the fault began cannot be read.
@@ -154,6 +156,7 @@ impl Objects for FaultyObjects {
                 *left -= 1;
                 put.boxed()
             }
+            Fault::AtQuota => async { Err(JournalError::Full("quota".to_owned())) }.boxed(),
             Fault::LostResponses => put.then(|_| failure()).boxed(),
             _ => put.boxed(),
         }
@@ -203,10 +206,12 @@ impl Objects for FaultyObjects {
 
     fn delete(&self, name: &str) -> Request<'_, ()> {
         let name = name.to_owned();
-        match *self.fault.lock() {
-            Fault::Outage | Fault::RefusedDeletes => failure(),
-            _ => async move { self.volume().delete(&name).await }.boxed(),
+        match &mut *self.fault.lock() {
+            Fault::Outage | Fault::RefusedDeletes => return failure(),
+            fault @ Fault::AtQuota => *fault = Fault::None,
+            _ => {}
         }
+        async move { self.volume().delete(&name).await }.boxed()
     }
 }
 
@@ -266,7 +271,7 @@ pub(super) struct World {
 }
 
 impl World {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let archive = Arc::new(FaultyObjects::default());
         let store = Store::new(archive.clone(), Encryption::default());
         let clock = Arc::new(SimulatedClock { began: Instant::now(), error: AtomicI64::new(0) });

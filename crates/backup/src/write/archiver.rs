@@ -16,6 +16,8 @@ use super::checkpoint::{self, Pinned};
 use super::clearance::Refusal;
 use super::context::{Context, Options};
 use super::copier::{Copier, Reached};
+use super::expirer::Expirer;
+use super::expiry::Ages;
 use super::hold::HeldJournal;
 use super::lineage::Lineage;
 use super::maintenance::{self, Maintenance};
@@ -134,14 +136,15 @@ impl Archiver {
         if let Err(error) = self.reach().await {
             context.report("open the archive", &error);
         }
-        self.await_clearance().await;
+        let mut expirer = Expirer::default();
+        self.await_clearance(&mut expirer).await;
 
         loop {
             match context.leading_epoch() {
                 // All that a leader knows of the archive is dropped with its epoch. Another may
                 // have written meanwhile, so the next one begins with a listing.
                 Some(epoch) => tokio::select! {
-                    () = self.lead() => {}
+                    () = self.lead(&mut expirer) => {}
                     () = self.end_of(epoch) => {}
                 },
                 // A follower has nothing to copy, and should not begin with a lag when it becomes
@@ -155,7 +158,7 @@ impl Archiver {
 
     /// Returns once this process may write, and never if it is refused. A follower applies too,
     /// because it flushes when it stops, and the accounts of its host depend on it.
-    async fn await_clearance(&self) {
+    async fn await_clearance(&self, expirer: &mut Expirer) {
         let context = &*self.context;
         while let Err(error) = self.applicant.obtain(context).await {
             self.applicant.yield_to_owner(context, &error).await;
@@ -167,6 +170,7 @@ impl Archiver {
                 let is_leader = context.leading_epoch().is_some();
                 if is_leader {
                     context.report("open the archive", &error);
+                    self.make_room(&error, expirer).await;
                 } else {
                     context.set_complete(context.options.clock.monotonic());
                 }
@@ -272,7 +276,7 @@ impl Archiver {
     }
 
     /// Extends timelines for as long as one leads to the next.
-    async fn lead(&self) {
+    async fn lead(&self, expirer: &mut Expirer) {
         let context = &*self.context;
         let mut opened = self.open_timeline().await;
 
@@ -291,7 +295,36 @@ impl Archiver {
         if let Err(error) = opened {
             context.report("open the archive", &error);
             self.applicant.yield_to_owner(context, &error).await;
+            self.make_room(&error, expirer).await;
         }
+    }
+
+    /// Deletes what has expired, if `error` says that the archive is too full to open a timeline.
+    /// Maintenance, which does that otherwise, runs only on an open one.
+    ///
+    /// This does not wait for a clearance. No original could answer a challenge in a full archive,
+    /// so a copy that has all of its entries would be cleared too.
+    async fn make_room(&self, error: &Error, expirer: &mut Expirer) {
+        let context = &*self.context;
+        if !matches!(error, Error::Full(_)) || self.refusal().is_some() {
+            return;
+        }
+
+        let deleting = async {
+            let (catalog, lineage) = self.find_place().await?;
+            let own = lineage.own.filter(|_| lineage.continues && lineage.missing.is_empty());
+            let Some(own) = own.and_then(|own| catalog.timeline(own)) else { return Ok(()) };
+            let Some(origin) = catalog.origin(own.id()) else { return Ok(()) };
+            context.recognise_by(origin);
+            context.confirm().await?;
+
+            let ages = Ages::new(&catalog, own, context.options.running_time.now(&catalog));
+            expirer.delete_expired(context, &catalog, own, &ages).await
+        };
+        if let Err(error) = deleting.await {
+            context.report("delete expired backups", &error);
+        }
+        context.close();
     }
 
     /// Opens the timeline that the journal continues, or starts a new one if there is none.

@@ -342,6 +342,12 @@ impl Context {
         Ok(())
     }
 
+    /// Has [`Context::confirm`] go by an origin that the archive has already, in order to delete
+    /// where [`Context::open`] cannot write.
+    pub(super) fn recognise_by(&self, origin: Origin) {
+        self.standing.lock().origin = Some(origin);
+    }
+
     /// Ends the writing to the open timeline.
     pub(super) fn close(&self) {
         self.standing.lock().origin = None;

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use basics::Retention;
 use journal::Slot;
-use storage::checkpoint::Collector;
 use tokio::time::{Instant, sleep};
 
 use super::checkpoint::{self, Pinned};
 use super::context::Context;
+use super::expirer::Expirer;
 use super::expiry::Ages;
-use super::replacement::ReplacementCheck;
-use super::{due, lineage, packs};
+use super::{due, lineage};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Manifest;
 use crate::envelope::Version;
@@ -110,8 +109,7 @@ pub(super) struct Maintenance<'a> {
     is_end_checked: bool,
     /// The archive has refused to delete segments that a merged one replaces.
     keeps_replaced: bool,
-    collector: Collector<Point, Name>,
-    replacement: ReplacementCheck,
+    expirer: Expirer,
     /// `None` until its manifest has been read.
     newest: Option<Newest>,
 }
@@ -119,15 +117,13 @@ pub(super) struct Maintenance<'a> {
 impl<'a> Maintenance<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
         let opened_at = Slot(context.engine.status().applied.0);
-        let collector = Collector::default();
         Self {
             context,
             opened_at,
             inherited: Some(context.head()),
             is_end_checked: false,
             keeps_replaced: false,
-            collector,
-            replacement: ReplacementCheck::default(),
+            expirer: Expirer::default(),
             newest: None,
         }
     }
@@ -339,12 +335,7 @@ impl<'a> Maintenance<'a> {
             return Ok(());
         }
 
-        let mut expired = ages.expired(options.retention);
-        if !self.replacement.allows(self.context, own, &expired).await {
-            expired.clear();
-        }
-        packs::spare(&mut self.collector, store, catalog, &mut expired).await;
-        let deleted = store.delete_history(expired).await;
+        let deleted = self.expirer.delete_expired(self.context, catalog, own, ages).await;
 
         // A note that is not written now delays the expiry by a round, and one that is not deleted
         // takes a few bytes.

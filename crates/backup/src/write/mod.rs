@@ -36,6 +36,7 @@ mod clearance;
 mod context;
 mod copier;
 mod due;
+mod expirer;
 mod expiry;
 mod hold;
 mod lineage;

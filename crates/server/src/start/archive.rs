@@ -149,7 +149,7 @@ impl BoundArchive {
                 archive::create(&settings.url, token)?;
             }
             match owner.bind(&store, &*local, &location).await {
-                Err(Error::Unavailable(_)) if service.is_some() => {}
+                Err(Error::Unavailable(_) | Error::Full(_)) if service.is_some() => {}
                 bound => bound?,
             }
         }
