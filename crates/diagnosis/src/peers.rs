@@ -59,7 +59,8 @@ pub struct ArchiveProgress {
     pub proven_ms: u64,
     /// The revision of that proof.
     pub proven_revision: Revision,
-    /// A proof is overdue, and attempts at one have failed.
+    /// The last proof has shown that the backup does not restore, or one is overdue and attempts at
+    /// it have failed.
     pub is_proof_failing: bool,
     /// The leader's timeline and another that is current too, if the archive has forked.
     pub fork: Option<[u32; 2]>,
@@ -104,7 +105,7 @@ fn archive_progress(archiver: &Archiver) -> ArchiveProgress {
         is_failing: archiver.last_error().is_some(),
         proven_ms,
         proven_revision: stats.proof.map(|proof| proof.revision).unwrap_or_default(),
-        is_proof_failing: is_overdue && stats.proof_failures > 0,
+        is_proof_failing: stats.is_refuted() || (is_overdue && stats.proof_failures > 0),
         fork: stats.rival.map(|rival| [stats.archived.timeline.0, rival.0]),
     }
 }

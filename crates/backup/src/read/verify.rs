@@ -193,7 +193,8 @@ fn cut_off(catalog: &Catalog, damage: &Damage) -> Option<String> {
         .then(|| format!("no intact checkpoint leads to the end of timeline {}", timeline.id()))
 }
 
-/// Describes each timeline that has a checkpoint, finished or not, beyond its last entry.
+/// Describes each timeline that has a checkpoint, finished or not, beyond its last entry, and one
+/// that has only been begun.
 fn outstanding(catalog: &Catalog) -> BTreeSet<String> {
     let mut highest = BTreeMap::new();
     for Name { end, .. } in catalog.names() {
@@ -218,7 +219,17 @@ fn outstanding(catalog: &Catalog) -> BTreeSet<String> {
             )
         })
     };
-    catalog.timelines().filter_map(describe).collect()
+    let mut found: BTreeSet<String> = catalog.timelines().filter_map(describe).collect();
+
+    if let Some(last) = catalog.timelines().next_back()
+        && let Some(begun) = catalog.unfinished_successor(last)
+    {
+        found.insert(format!(
+            "a restore would give the state before timeline {begun}, which the store had begun, as \
+             after a rollback, and whose first checkpoint is not in the archive"
+        ));
+    }
+    found
 }
 
 fn lacks_a_part(checkpoint: Name) -> String {

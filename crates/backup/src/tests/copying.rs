@@ -194,3 +194,23 @@ fn an_interrupted_restore_resumes() {
         assert_eq!(attempt().await, Ok(expected));
     });
 }
+
+#[test]
+fn a_new_leader_takes_over_the_lag_of_the_last() {
+    simulate(async |world| {
+        let member = world.start().await;
+        pass(1000).await;
+        world.fail(Fault::OutageAfterUploads(0));
+        member.write("a", 1).await;
+        pass(600).await;
+        drop(member);
+
+        let member = world.start().await;
+        let lag = member.archiver.lag().as_secs();
+        assert!((600..620).contains(&lag), "{lag} s");
+
+        world.fail(Fault::None);
+        pass(10).await;
+        assert!(member.archiver.lag().is_zero());
+    });
+}

@@ -1,6 +1,9 @@
 //! Damaged and missing objects are reported, and never yield a wrong state.
 
+use std::time::Duration;
+
 use journal::Objects;
+use state::Timestamp;
 
 use super::support::{Fault, World, contents, pass, simulate};
 use crate::name::Content;
@@ -212,5 +215,28 @@ fn a_restore_tells_of_a_timeline_whose_first_checkpoint_has_not_arrived() {
         world.store.write_note(Note::Origin(begun)).await.unwrap();
         let doubts = world.select(Selection::default()).await.unwrap().doubts;
         assert_eq!(doubts, [Doubt::UnfinishedTimeline { timeline }]);
+
+        let mut report = crate::verify(&world.store, &mut |_, _| {}).await.unwrap();
+        assert!(report.outstanding.pop_first().unwrap().contains("before timeline 2"));
+    });
+}
+
+#[test]
+fn the_lag_covers_the_entries_behind_a_gap_once_that_is_found() {
+    simulate(async |mut world| {
+        world.options.object_bytes = 1 << 20;
+        let member = world.start().await;
+        member.write("a", 50).await;
+        world.archive.delete(&world.names("segment").await[2]).await.unwrap();
+        let lacking_since = Timestamp(world.now().0 - 96_000);
+
+        world.fail(Fault::OutageAfterUploads(0));
+        pass(300).await;
+        let age = Duration::from_millis(world.now().0 - lacking_since.0);
+        assert!(member.archiver.lag() >= age, "{:?} for {age:?}", member.archiver.lag());
+
+        world.fail(Fault::None);
+        pass(30).await;
+        assert_eq!(member.archiver.lag(), Duration::ZERO);
     });
 }

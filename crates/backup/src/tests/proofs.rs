@@ -46,9 +46,11 @@ fn a_proof_finds_damage_and_has_it_mended() {
                 assert_eq!(member.archiver.stats().proof, first);
                 pass(1).await;
             }
+            assert!(member.archiver.stats().is_refuted());
             pass(100).await;
             assert_eq!(world.restore(Target::Latest).await, Ok(expected));
             assert!(member.archiver.stats().proof > first);
+            assert!(!member.archiver.stats().is_refuted());
         });
     }
 }

@@ -136,3 +136,28 @@ fn the_number_of_a_deleted_timeline_is_not_used_while_notes_date_it() {
         assert_eq!(world.catalog().await.last_id(), TimelineId(2));
     });
 }
+
+#[test]
+fn the_lag_covers_a_rollback_until_its_checkpoint_is_stored() {
+    simulate(async |mut world| {
+        let folder = tempfile::tempdir().unwrap();
+        world.checkpoints = Some(folder.path().join("checkpoints"));
+        let member = world.start().await;
+        let good = member.write("good", 1).await;
+        member.write("bad", 1).await;
+        roll_back(&world, &member, good.0).await;
+        world.fail(Fault::None);
+        member.stop().await.unwrap();
+
+        // Neither a restart nor the time in between hides that a restore gives the mistake.
+        world.fail(Fault::OutageAfterUploads(0));
+        pass(100).await;
+        let member = world.start().await;
+        assert!(member.archiver.lag().as_secs() >= 100);
+
+        world.fail(Fault::None);
+        pass(10).await;
+        assert!(member.archiver.lag().is_zero());
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+    });
+}

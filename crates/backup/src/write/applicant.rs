@@ -116,6 +116,7 @@ impl Applicant {
         let catalog = context.list().await?;
         let position = binding.position(self.revision, self.compacted);
         let lineage = Lineage::find(&catalog, &*context.journal, position).await?;
+        context.date_lag(&catalog, &lineage).await;
         if binding.clearance.is_unchecked() {
             // A store that has all of its own timeline, and has served since, goes on beside one
             // that was meant to replace it.

@@ -69,8 +69,8 @@ impl Archiver {
         *self.context.stats.lock()
     }
 
-    /// For how long entries have been waiting for this member to copy them; zero on a follower. It
-    /// is computed in the call, so it also grows while the archiver is blocked.
+    /// The age of the oldest write that a restore would lack; zero on a follower. It is computed in
+    /// the call, so it also grows while the archiver is blocked.
     #[must_use]
     pub fn lag(&self) -> Duration {
         self.context.lag()
@@ -359,6 +359,7 @@ impl Archiver {
         let position = context.binding.position(view.revision(), view.compact_revision());
         drop(view);
         let lineage = Lineage::find(&catalog, &*context.journal, position).await?;
+        context.date_lag(&catalog, &lineage).await;
         Ok((catalog, lineage))
     }
 

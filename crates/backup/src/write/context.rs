@@ -14,14 +14,15 @@ use encryption::WriteKey;
 use engine::{Clock, Engine, SystemClock};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::Slot;
+use journal::{JournalError, Slot};
 use parking_lot::Mutex;
-use state::{Epoch, Level, Revision, Timestamp};
+use state::{Entry, Epoch, Level, Revision, Timestamp};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::binding::Binding;
 use super::hold::HeldJournal;
+use super::lineage::{self, Lineage};
 use super::running_time::RunningTime;
 use super::stats::Stats;
 use super::turns::Turns;
@@ -100,6 +101,11 @@ struct Standing {
     /// The monotonic time before which this member has nothing left to copy.
     /// It is `None` while the copier rests, because that time then goes on.
     complete_at: Option<Duration>,
+    /// The age that the oldest write without a backup had at `complete_at`. This member may have
+    /// found it so, from an earlier leader or behind a damaged object.
+    earlier_lag: Duration,
+    /// The time of the timeline's oldest checkpoint when it was opened.
+    start_time: Timestamp,
     /// The first challenge that this member has not answered.
     next_challenge: u64,
     /// The store has lost a history that reached this revision.
@@ -107,6 +113,19 @@ struct Standing {
     /// The bytes of entries that this member has copied since its last checkpoint, before
     /// compression.
     copied: u64,
+}
+
+impl Standing {
+    fn set_complete(&mut self, at: Option<Duration>) {
+        self.complete_at = at;
+        self.earlier_lag = Duration::ZERO;
+    }
+
+    /// The age of the oldest write without a backup at the monotonic time `now`, if there is one.
+    fn lag(&mut self, now: Duration) -> Duration {
+        // A copier that is blocked cannot note the end of its rest, so the first caller does.
+        self.earlier_lag + now.saturating_sub(*self.complete_at.get_or_insert(now))
+    }
 }
 
 /// The archiver's handles. Owned by the archiver and borrowed by its tasks.
@@ -237,25 +256,49 @@ impl Context {
 
     /// Records that this member had nothing left to copy at the monotonic time `at`.
     pub(super) fn set_complete(&self, at: Duration) {
-        self.standing.lock().complete_at = Some(at);
+        self.standing.lock().set_complete(Some(at));
     }
 
     /// Records that this member has nothing to copy until its engine wakes.
     pub(super) fn set_complete_until_woken(&self) {
-        self.standing.lock().complete_at = None;
+        self.standing.lock().set_complete(None);
     }
 
-    /// For how long entries have been waiting for this member to copy them.
+    /// Makes the lag at least the time since `written`, because a restore lacks a write of then.
+    fn note_lacking(&self, standing: &mut Standing, written: Timestamp) {
+        let age = Duration::from_millis(self.now().0.saturating_sub(written.0));
+        let now = self.options.clock.monotonic();
+        standing.earlier_lag = standing.lag(now).max(age);
+        standing.complete_at = Some(now);
+    }
+
+    /// Dates the lag by the first entry that the store's timeline lacks, or else by the oldest that
+    /// the journal has. A restart or a change of the leader would otherwise make it begin anew.
+    pub(super) async fn date_lag(&self, catalog: &Catalog, lineage: &Lineage) {
+        let own = lineage.own.and_then(|own| catalog.timeline(own));
+        let lacking = own.map(|own| own.end().link.slot).unwrap_or_default().next();
+        if self.leading_epoch().is_none() || lacking.0 > self.engine.status().applied.0 {
+            return;
+        }
+
+        let record = match lineage::record_at(&*self.journal, lacking).await {
+            Err(JournalError::Trimmed { first }) => lineage::record_at(&*self.journal, first).await,
+            found => found,
+        };
+        // The copier reports an entry that cannot be read.
+        if let Some(entry) = record.ok().and_then(|record| Entry::decode(&record.body).ok()) {
+            self.note_lacking(&mut self.standing.lock(), entry.clock);
+        }
+    }
+
+    /// The age of the oldest write that a restore would lack, as far as this member knows.
     pub(super) fn lag(&self) -> Duration {
         let status = self.engine.status();
         let archived = self.stats.lock().archived.link.slot;
         if status.leader != status.member || status.applied.0 <= archived.0 {
             return Duration::ZERO;
         }
-
-        // A copier that is blocked cannot note the end of its rest, so the first caller does.
-        let now = self.options.clock.monotonic();
-        now.saturating_sub(*self.standing.lock().complete_at.get_or_insert(now))
+        self.standing.lock().lag(self.options.clock.monotonic())
     }
 
     /// True while a timeline is being extended.
@@ -272,6 +315,8 @@ impl Context {
     pub(super) fn set_broken(&self, restorable: Point) {
         let mut standing = self.standing.lock();
         standing.is_broken = true;
+        let since = restorable.time.max(standing.start_time);
+        self.note_lacking(&mut standing, since);
         self.stats.lock().archived = restorable;
         self.changed.send_replace(());
     }
@@ -337,6 +382,7 @@ impl Context {
 
         let mut standing = self.standing.lock();
         standing.origin = Some(noted.unwrap_or(own));
+        standing.start_time = catalog.timeline(timeline).map_or(self.now(), |it| it.start().time);
         standing.next_challenge = catalog.next_challenge();
         self.stats.lock().proof = catalog.proof(self.now());
         Ok(())

@@ -135,10 +135,13 @@ impl Prover {
             let Some(context) = self.context.upgrade() else { return };
             unloadable =
                 if matches!(outcome, Err(Failure::Unloadable(_))) { unloadable + 1 } else { 0 };
+            if matches!(outcome, Err(Failure::Unloadable(_) | Failure::Disproved(_))) {
+                context.stats.lock().refuted_at = Some(context.now());
+            }
 
             match outcome {
                 Ok(proof) => {
-                    context.stats.lock().proof = Some(proof);
+                    context.stats.lock().set_proof(proof);
                     let Proof { timeline, revision, .. } = proof;
                     tracing::info!(
                         %timeline,

@@ -1,5 +1,7 @@
 //! The archiver's numbers, for the metrics.
 
+use state::Timestamp;
+
 use crate::name::{Point, TimelineId};
 use crate::note::Proof;
 
@@ -22,4 +24,20 @@ pub struct Stats {
     pub proof: Option<Proof>,
     /// The proofs that have failed or could not be made since the start.
     pub proof_failures: u64,
+    /// When a proof of this member has last failed although the archive answered.
+    pub(super) refuted_at: Option<Timestamp>,
+}
+
+impl Stats {
+    /// True if a backup has turned out not to restore, and no later proof is known.
+    #[must_use]
+    pub fn is_refuted(&self) -> bool {
+        self.refuted_at > self.proof.map(|proof| proof.time)
+    }
+
+    /// Records a proof that this member has just made.
+    pub(super) const fn set_proof(&mut self, proof: Proof) {
+        self.proof = Some(proof);
+        self.refuted_at = None;
+    }
 }

@@ -22,12 +22,14 @@ pub(super) fn check_settings(settings: &Settings, out: &mut Findings) {
     }
 }
 
-pub(super) fn check(runtime: &Runtime, member: &Subject, out: &mut Findings) {
-    let Some(archive) = runtime.archive() else { return };
+pub(super) fn check(settings: &Settings, runtime: &Runtime, member: &Subject, out: &mut Findings) {
     let status = &runtime.status;
     match status.cluster.members().get(&status.leader) {
         Some(leader) => out.about(&Subject::Member(leader.name.clone())),
         None => out.about(member),
+    };
+    let Some(archive) = runtime.archive() else {
+        return check_leader_has_one(settings, runtime, out);
     };
 
     if let Some([own, other]) = archive.fork {
@@ -61,5 +63,17 @@ pub(super) fn check(runtime: &Runtime, member: &Subject, out: &mut Findings) {
                       copy. If the archive was unavailable, wait: the member tries again, at first \
                       after a minute. Otherwise run `meridian backup verify URL`.";
         out.add(Warning, Check::ArchiveProof, problem, remedy);
+    }
+}
+
+/// Only the leader writes the archive, so this member's own `--archive` backs nothing up.
+fn check_leader_has_one(settings: &Settings, runtime: &Runtime, out: &mut Findings) {
+    // A release that does not tell its version does not tell of its archive either.
+    let leader = runtime.survey.position(runtime.status.leader);
+    let lacks_it = leader.is_some_and(|it| it.role == "leader" && !it.version.is_empty());
+    if settings.archive.is_some() && lacks_it {
+        let problem = "It leads and has no --archive, so whatever is written has no backup.";
+        let remedy = "Restart it with the --archive of the other members.";
+        out.add(Warning, Check::ArchiveLag, problem, remedy);
     }
 }

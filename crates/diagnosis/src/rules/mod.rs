@@ -68,7 +68,7 @@ fn check_running(facts: &Facts, runtime: &Runtime, member: &Subject, out: &mut F
     if !runtime.status.journal_is_full {
         encryption::check(runtime, out.about(member));
     }
-    archive::check(runtime, member, out);
+    archive::check(&facts.settings, runtime, member, out);
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use state::{ClusterVersion, Command, Entry, Level, MemberId, State, Timestamp};
 
 use super::{findings, found};
 use crate::facts::{Backend, Facts, Runtime};
-use crate::peers::{Answer, Survey};
+use crate::peers::{Answer, ArchiveProgress, Position, Survey};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -150,4 +150,29 @@ fn far_members_at_one_distance_need_a_region_of_their_own() {
     assert_eq!(with(at("east", 70), at("south", 70)), "");
     assert_eq!(with(at("", 70), at("", 200)), "");
     assert_eq!(with(at("", 2), at("", 2)), "");
+}
+
+#[test]
+fn a_follower_tells_how_the_backup_of_the_leader_is() {
+    let seen_by_follower = |version: &str, archive| {
+        found(|facts| {
+            let runtime = lay_out(facts, 2, &[at("", 1), at("", 1)]);
+            let leader = Position {
+                member: MemberId(1),
+                role: "leader".to_owned(),
+                version: version.to_owned(),
+                archive,
+                ..Position::default()
+            };
+            let mut survey = Survey::default();
+            survey.answers.insert(MemberId(1), Answer::Position(leader));
+            runtime.survey = Arc::new(survey);
+        })
+    };
+    let lagging = |lag| Some(ArchiveProgress { lag, ..ArchiveProgress::default() });
+
+    assert_eq!(seen_by_follower("0.1.0", lagging(SECOND)), "");
+    assert_eq!(seen_by_follower("0.1.0", lagging(90 * SECOND)), "Warning archive-lag");
+    assert_eq!(seen_by_follower("0.1.0", None), "Warning archive-lag");
+    assert_eq!(seen_by_follower("", None), "");
 }
