@@ -2,7 +2,7 @@
 //! tested.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use address::bucket::Address;
@@ -28,6 +28,19 @@ pub enum ArchiveUrl {
 }
 
 impl ArchiveUrl {
+    /// True if it is a folder that exists in `directory`, or is that itself.
+    ///
+    /// An archive's mount may hang, so the file system is asked about it only if its path as it is
+    /// written begins with the directory. A link from elsewhere into the directory is not found.
+    #[must_use]
+    pub fn is_inside(&self, directory: &Path) -> bool {
+        let Self::Folder(folder) = self else { return false };
+        let Ok(real) = directory.canonicalize() else { return false };
+        let seems_so = folder.starts_with(&real)
+            || path::absolute(directory).is_ok_and(|written| folder.starts_with(written));
+        seems_so && folder.canonicalize().is_ok_and(|folder| folder.starts_with(real))
+    }
+
     /// An error shows only the scheme, because the rest may contain a password.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         match text.split_once("://") {

@@ -201,6 +201,12 @@ pub struct Config {
 }
 
 impl Config {
+    /// True if the archive would be lost with the data directory. It asks the file system.
+    #[must_use]
+    pub fn has_archive_in_data_dir(&self) -> bool {
+        self.archive.as_ref().is_some_and(|archive| archive.url.is_inside(&self.data_dir))
+    }
+
     /// The id with which a shared journal is marked as this cluster's. It follows from the token,
     /// also for a store that has kept the cluster id of its file.
     #[must_use]

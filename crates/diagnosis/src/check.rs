@@ -227,6 +227,9 @@ checks! {
         "Set [`--archive`](../operate/backup.md#turn-the-archive-on), or schedule snapshots. A \
          host also reports this of accounts whose backup is missing or outdated, and [backs them \
          up by itself](../service/hosts.md#change-the-archive-or-the-key)."
+    ArchivePlace "archive-place"
+        "The archive is inside the data directory, and would be lost with it."
+        "Move its folder to another volume, and change `--archive`."
     ArchiveLag "archive-lag"
         "The archive is behind, so new writes have no backup and the journal is not trimmed."
         "[Fix the archive](../operate/recover.md#the-archive-is-failing). The member catches up by \

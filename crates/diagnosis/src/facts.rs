@@ -85,6 +85,8 @@ impl Backend {
 pub(super) struct Files {
     /// The journal should be in the data directory, which is known to have none of its files.
     pub(super) lacks_journal: bool,
+    /// The archive is a folder in the data directory.
+    pub(super) contains_archive: bool,
     pub(super) disk: Result<Disk, String>,
     pub(super) certificates: Vec<Certificate>,
     /// The process's file descriptors; `None` if they cannot be counted or have no limit.

@@ -92,6 +92,7 @@ pub(super) fn settings(config: &Config) -> Settings {
 pub(super) async fn files(config: Arc<Config>) -> Files {
     let read = spawn_blocking(move || Files {
         lacks_journal: !config.journal.is_shared() && lacks_segments(&config.data_dir),
+        contains_archive: config.has_archive_in_data_dir(),
         disk: disk(&config.data_dir),
         certificates: certificates(&config),
         descriptors: descriptors(),
@@ -105,7 +106,13 @@ pub(super) fn unanswered_files(waited: Duration) -> Files {
 }
 
 const fn unreadable_files(why: String) -> Files {
-    Files { lacks_journal: false, disk: Err(why), certificates: Vec::new(), descriptors: None }
+    Files {
+        lacks_journal: false,
+        contains_archive: false,
+        disk: Err(why),
+        certificates: Vec::new(),
+        descriptors: None,
+    }
 }
 
 fn descriptors() -> Option<Share> {

@@ -6,7 +6,7 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::format::period;
 use crate::check::Check;
-use crate::facts::{Runtime, Settings};
+use crate::facts::{Facts, Runtime, Settings};
 use crate::findings::Findings;
 use crate::subject::Subject;
 
@@ -15,10 +15,15 @@ const MAX_LAG: Duration = Duration::from_secs(60);
 const MAX_LAG_WHEN_FAILING: Duration = Duration::from_secs(10);
 const CRITICAL_LAG: Duration = Duration::from_secs(3600);
 
-pub(super) fn check_settings(settings: &Settings, out: &mut Findings) {
-    if settings.archive.is_none() {
+pub(super) fn check_settings(facts: &Facts, out: &mut Findings) {
+    if facts.settings.archive.is_none() {
         let remedy = "Start with --archive=URL, or schedule `etcdctl snapshot save FILE`.";
         out.add(Notice, Check::Backup, "No continuous backup is configured.", remedy);
+    } else if facts.files.as_ref().is_some_and(|files| files.contains_archive) {
+        let problem = "The archive is inside the data directory, and would be lost with it.";
+        let remedy = "Stop the process, move the archive's folder to another volume, and start \
+                      with that as --archive.";
+        out.add(Warning, Check::ArchivePlace, problem, remedy);
     }
 }
 

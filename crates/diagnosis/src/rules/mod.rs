@@ -33,7 +33,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     let member = Subject::Member(facts.name.clone());
     journal::check_storage(facts, &member, &mut out);
     files::check(facts, &member, &mut out);
-    archive::check_settings(&facts.settings, out.about(&member));
+    archive::check_settings(facts, out.about(&member));
     if let Some(runtime) = &facts.runtime {
         check_running(facts, runtime, &member, &mut out);
     }

@@ -30,7 +30,13 @@ use crate::{Check, Findings, Verdict, redacted};
 
 fn healthy_files() -> Files {
     let disk = Ok(Disk { writable: true, ..Disk::default() });
-    Files { lacks_journal: false, disk, certificates: Vec::new(), descriptors: None }
+    Files {
+        lacks_journal: false,
+        contains_archive: false,
+        disk,
+        certificates: Vec::new(),
+        descriptors: None,
+    }
 }
 
 fn healthy_runtime() -> Runtime {

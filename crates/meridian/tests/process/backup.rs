@@ -397,3 +397,31 @@ async fn members_that_stop_together_leave_a_complete_archive_and_start_without_i
     carry_out(&warning);
     site.archives(revision).await;
 }
+
+#[tokio::test]
+async fn an_archive_in_the_data_directory_is_refused_for_a_new_store_and_found_in_an_old_one() {
+    let mut site = Site::new();
+    let outside = site.url.clone();
+    let inside = format!("file://{}", site.path("data/backups").display());
+    fs::create_dir_all(site.path("data/backups")).unwrap();
+    site.url.clone_from(&inside);
+    site.spawn("data", &[]).ended().said(1, &["inside the data directory", "another volume"]);
+
+    // A path that only leads through the directory is not inside it.
+    site.url = format!("{inside}/../../archive");
+    site.add_key("data", &[], 0).await;
+
+    let doctor_finds_it = |site: &Site| {
+        let server = site.spawn("data", &[]);
+        server.says(&["continuing the archive"]);
+        let said = site.run(&format!("doctor --endpoints={}", server.address));
+        said.unwrap_or_else(|said| said).contains("archive-place")
+    };
+    fs::rename(site.path("archive"), site.path("data/backups")).unwrap();
+    site.url = inside;
+    assert!(doctor_finds_it(&site));
+
+    fs::rename(site.path("data/backups"), site.path("archive")).unwrap();
+    site.url = outside;
+    assert!(!doctor_finds_it(&site));
+}

@@ -25,6 +25,8 @@ pub struct Facts {
     pub journal: Option<JournalContents>,
     /// What is known against using the archive.
     pub archive: Archive,
+    /// The archive is a folder in the directory.
+    pub contains_archive: bool,
 }
 
 /// Whose backups an archive has, if the store has no claim to it.
@@ -182,6 +184,8 @@ pub enum Refusal {
     ArchiveUsed,
     /// It is a copy from before the store had its archive.
     OlderThanArchive,
+    /// A new store would have its backups in the directory whose loss they are for.
+    ContainsArchive,
 }
 
 /// Decides.
@@ -251,7 +255,7 @@ fn on_file(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start, 
         (Etcd::None, _) => return Err(Refusal::JournalLost),
         (etcd, _) => return Err(Refusal::Etcd(etcd)),
     };
-    check_archive(facts)?;
+    check_archive(facts, start)?;
     Ok(start)
 }
 
@@ -266,7 +270,7 @@ fn on_shared(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start
         }
         start = Start::Create;
     }
-    check_archive(facts)?;
+    check_archive(facts, start)?;
     Ok(start)
 }
 
@@ -298,8 +302,12 @@ const fn check_cluster(found: u64, wanted: u64) -> Result<(), Refusal> {
     if found == wanted { Ok(()) } else { Err(Refusal::OtherCluster { found, wanted }) }
 }
 
-const fn check_archive(facts: &Facts) -> Result<(), Refusal> {
+fn check_archive(facts: &Facts, start: Start) -> Result<(), Refusal> {
     match facts.archive {
+        // A store that exists must not be kept from serving, and gets a finding instead.
+        Archive::Usable if facts.contains_archive && start == Start::Create => {
+            Err(Refusal::ContainsArchive)
+        }
         Archive::Usable => Ok(()),
         Archive::OfOther => Err(Refusal::ArchiveUsed),
         Archive::OfLaterSelf => Err(Refusal::OlderThanArchive),

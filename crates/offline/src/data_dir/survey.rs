@@ -22,6 +22,7 @@ impl DataDir {
             neighbour: self.neighbour(),
             journal: None,
             archive: Archive::Usable,
+            contains_archive: false,
         })
     }
 
