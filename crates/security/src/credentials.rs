@@ -20,8 +20,11 @@ use super::revoked::RevocationList;
 use super::self_signed;
 use super::sources::{self, PerFile, Sources};
 
+/// The pause after an attempt to renew a generated certificate.
+const RENEWAL_PAUSE: Seconds = 60;
+
 /// The TLS certificate, key, CAs and revocation list of the client or peer listeners. Changed files
-/// are reloaded when a connection begins.
+/// are reloaded when a connection begins, and a generated certificate that has ended is renewed.
 pub struct Credentials {
     tls: Tls,
     provider: Arc<CryptoProvider>,
@@ -41,6 +44,8 @@ struct Loaded {
     revoked: Arc<Result<RevocationList, String>>,
     /// The next time a CA becomes valid or expires.
     next_ca_change: Seconds,
+    /// The earliest time of another attempt to renew a generated certificate.
+    next_renewal: Seconds,
     config: Arc<ServerConfig>,
 }
 
@@ -60,6 +65,7 @@ impl Credentials {
     pub fn open(tls: &Tls) -> Result<Self, CredentialsError> {
         if let Some(wanted) = &tls.self_signed {
             self_signed::ensure_exists(tls, wanted)?;
+            self_signed::renew_if_ended(tls, wanted);
         }
         let provider = Arc::new(configuration::provider(&tls.cipher_suites));
         sources::client_identity(tls)?;
@@ -73,6 +79,13 @@ impl Credentials {
     #[must_use]
     pub fn current(&self) -> Arc<ServerConfig> {
         let mut loaded = self.loaded.lock();
+        if let Some(wanted) = &self.tls.self_signed
+            && material::now() >= loaded.identity.not_after.max(loaded.next_renewal)
+        {
+            loaded.next_renewal = material::now() + RENEWAL_PAUSE;
+            self_signed::renew_if_ended(&self.tls, wanted);
+        }
+
         let stamps = self.sources.stamps();
         if loaded.must_reload || stamps != loaded.stamps || material::now() >= loaded.next_ca_change
         {
@@ -226,6 +239,7 @@ impl Loaded {
             authorities,
             revoked,
             next_ca_change,
+            next_renewal: 0,
             config,
         })
     }

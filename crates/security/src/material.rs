@@ -18,7 +18,7 @@ pub(super) struct Identity {
     pub(super) key: Arc<CertifiedKey>,
     subject: String,
     not_before: Seconds,
-    not_after: Seconds,
+    pub(super) not_after: Seconds,
     /// See [`Certificate::weakness`].
     weakness: Option<String>,
 }

@@ -1,20 +1,24 @@
 //! `--auto-tls`: generates a self-signed certificate with etcd's key type and path, and reuses it
-//! on later starts. As in etcd, an expired one is not replaced, because clients may have pinned it.
+//! on later starts. Unlike etcd, it renews the certificate, but only at its end: a client that has
+//! pinned a copy refuses every other, so an earlier renewal would shut out clients that still work.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use config::{SelfSigned, Side, Tls};
 use journal::file::{Disk, RealDisk};
+use parking_lot::Mutex;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P521_SHA512, SanType, date_time_ymd, string::Ia5String,
 };
+use tls::{Certificate, Seconds};
 
 use super::error::CredentialsError;
+use super::material;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -23,12 +27,13 @@ pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), Crede
     if tls.cert_file.exists() && tls.key_file.exists() {
         return Ok(());
     }
-    let flag = match tls.side {
-        Side::Clients | Side::Admin => "--auto-tls",
-        Side::Peers { .. } => "--peer-auto-tls",
-    };
-    let (cert, key) =
-        generate(options).map_err(|source| CredentialsError::NotGenerated { flag, source })?;
+    let flag = flag(tls);
+    let not_generated = |source| CredentialsError::NotGenerated { flag, source };
+    let now = material::now();
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512).map_err(not_generated)?;
+    let cert = certify(&key, options, now, now).map_err(not_generated)?;
+    let key = key.serialize_pem();
+
     let failed =
         |path: &Path, source| CredentialsError::NotSaved { flag, path: path.to_owned(), source };
     if let Some(folder) = tls.cert_file.parent() {
@@ -45,6 +50,46 @@ pub(super) fn ensure_exists(tls: &Tls, options: &SelfSigned) -> Result<(), Crede
     Ok(())
 }
 
+/// Replaces the certificate if it has reached its end. A failure is logged, and leaves the old one.
+pub(super) fn renew_if_ended(tls: &Tls, options: &SelfSigned) {
+    // Several listeners of a process may have the same files.
+    static RENEWING: Mutex<()> = Mutex::new(());
+    let _alone = RENEWING.lock();
+
+    // A file that cannot be read is reported by whoever loads it.
+    let Some((not_before, not_after)) = validity(&tls.cert_file) else { return };
+    if material::now() < not_after {
+        return;
+    }
+
+    let flag = flag(tls);
+    let path = tls.cert_file.display();
+    match renew(tls, options, not_before) {
+        Ok(()) => tracing::info!(flag, %path, "renewed the generated certificate"),
+        Err(error) => tracing::warn!(flag, %path, %error, "cannot renew the generated certificate"),
+    }
+}
+
+/// The key stays, so one file changes and no crash can leave a pair that does not match. The first
+/// day stays too, so a clock that was ahead leaves no certificate that is not valid yet.
+fn renew(tls: &Tls, options: &SelfSigned, not_before: Seconds) -> io::Result<()> {
+    let key = KeyPair::from_pem(&fs::read_to_string(&tls.key_file)?).map_err(io::Error::other)?;
+    let cert = certify(&key, options, not_before, material::now()).map_err(io::Error::other)?;
+    write(&tls.cert_file, &cert, 0o644)
+}
+
+fn validity(path: &Path) -> Option<(Seconds, Seconds)> {
+    let chain = tls::certificates(&fs::read(path).ok()?).ok()?.all;
+    Some(Certificate::parse(chain.first()?).ok()?.validity())
+}
+
+const fn flag(tls: &Tls) -> &'static str {
+    match tls.side {
+        Side::Clients | Side::Admin => "--auto-tls",
+        Side::Peers { .. } => "--peer-auto-tls",
+    }
+}
+
 /// Writes a file atomically.
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let temporary = path.with_extension("unfinished");
@@ -57,9 +102,13 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| RealDisk.sync_dir(folder))
 }
 
-/// Returns the certificate and key in PEM.
-fn generate(options: &SelfSigned) -> Result<(String, String), rcgen::Error> {
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512)?;
+/// Returns a certificate in PEM, which lasts for `options.years` from `now`.
+fn certify(
+    key: &KeyPair,
+    options: &SelfSigned,
+    not_before: Seconds,
+    now: Seconds,
+) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::default();
     let mut name = DistinguishedName::new();
     name.push(DnType::OrganizationName, "etcd");
@@ -72,11 +121,15 @@ fn generate(options: &SelfSigned) -> Result<(String, String), rcgen::Error> {
             Err(_) => Ia5String::try_from(host.as_str()).map(SanType::DnsName),
         })
         .collect::<Result<_, _>>()?;
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let date = |time: Seconds| {
+        date_time_ymd(1970, 1, 1) + Duration::from_secs(time.try_into().unwrap_or(0))
+    };
     let years = u32::try_from(options.years).unwrap_or(u32::MAX);
-    params.not_before = date_time_ymd(1970, 1, 1) + since;
+    params.not_before = date(not_before);
     // The configuration limits `years`, so the date cannot overflow.
-    params.not_after = params.not_before + YEAR.saturating_mul(years);
+    params.not_after = date(now) + YEAR.saturating_mul(years);
+    // By default the number follows from the key, which a renewal keeps.
+    params.serial_number = Some(now.unsigned_abs().into());
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![
         KeyUsagePurpose::DigitalSignature,
@@ -84,6 +137,5 @@ fn generate(options: &SelfSigned) -> Result<(String, String), rcgen::Error> {
         KeyUsagePurpose::CrlSign,
     ];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let certificate = params.self_signed(&key)?;
-    Ok((certificate.pem(), key.serialize_pem()))
+    Ok(params.self_signed(key)?.pem())
 }

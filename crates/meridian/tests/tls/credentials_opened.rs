@@ -147,15 +147,62 @@ async fn auto_tls_matches_etcd_and_reuses_its_files() {
     assert_ne!(fs::read_to_string(&tls.cert_file).unwrap(), text, "it is regenerated");
 }
 
+/// The settings of `--auto-tls`, whose files hold `leaf`.
+fn generated_earlier(pki: &TestPki, leaf: &Leaf) -> Tls {
+    pki.write_pair("server", &leaf.self_signed());
+    let hosts = vec!["localhost".to_owned()];
+    Tls { self_signed: Some(SelfSigned { hosts, years: 1 }), ..pki.plain() }
+}
+
+fn days_left(tls: &Tls) -> i64 {
+    let text = fs::read(&tls.cert_file).unwrap();
+    let (_, pem) = x509_parser::pem::parse_x509_pem(&text).unwrap();
+    let (_, certificate) = X509Certificate::from_der(&pem.contents).unwrap();
+    certificate.validity().time_to_expiration().map_or(-1, time::Duration::whole_days)
+}
+
 #[test]
-fn auto_tls_keeps_a_certificate_that_has_expired() {
+fn auto_tls_keeps_a_certificate_until_its_end_and_then_renews_it_with_its_key() {
     let pki = TestPki::new();
-    pki.write_pair("server", &pki.ca.sign(&Leaf::server().expired()));
-    let before = fs::read(pki.path("server.crt")).unwrap();
-    let self_signed = Some(SelfSigned { hosts: Vec::new(), years: 1 });
-    let logged = warnings(|| {
-        drop(Credentials::open(&Tls { self_signed, ..pki.plain() }).unwrap());
-    });
-    assert!(logged[0].contains("the server's certificate has expired"), "{logged:?}");
-    assert_eq!(fs::read(pki.path("server.crt")).unwrap(), before);
+    let tls = generated_earlier(&pki, &Leaf::server().hours_left(12));
+    Credentials::open(&tls).unwrap();
+    assert_eq!(days_left(&tls), 0, "a client may trust a copy of it");
+
+    let tls = generated_earlier(&pki, &Leaf::server().expired());
+    let key = fs::read(&tls.key_file).unwrap();
+    let logged = warnings(|| drop(Credentials::open(&tls).unwrap()));
+    assert!(logged.is_empty(), "{logged:?}");
+    assert!(days_left(&tls) > 360);
+    assert_eq!(fs::read(&tls.key_file).unwrap(), key);
+}
+
+#[tokio::test]
+async fn auto_tls_renews_a_certificate_that_ends_while_it_is_in_use() {
+    let pki = TestPki::new();
+    let tls = generated_earlier(&pki, &Leaf::server());
+    let credentials = Credentials::open(&tls).unwrap();
+
+    generated_earlier(&pki, &Leaf::server().expired());
+    drop(credentials.current());
+    let served = credentials.current();
+    assert!(days_left(&tls) > 360);
+
+    let renewed = fs::read_to_string(&tls.cert_file).unwrap();
+    let mut pinning = tls::Roots::default();
+    pinning.add(tls::certificates(renewed.as_bytes()).unwrap().all.remove(0)).unwrap();
+    let verifier = tls::ServerVerifier::new(pinning.into(), tls::Names::Alternative);
+    let mut config = client(&pki.ca.pem(), None);
+    config.dangerous().set_certificate_verifier(std::sync::Arc::new(verifier));
+    assert!(handshake(served, &config.into()).await.is_ok());
+}
+
+#[test]
+fn auto_tls_starts_with_the_old_certificate_if_it_cannot_renew_it() {
+    let pki = TestPki::new();
+    let tls = generated_earlier(&pki, &Leaf::server().expired());
+    fs::create_dir(pki.path("server.unfinished")).unwrap();
+
+    let logged = warnings(|| drop(Credentials::open(&tls).unwrap()));
+    assert!(logged[0].contains("cannot renew the generated certificate"), "{logged:?}");
+    assert!(logged[1].contains("the server's certificate has expired"), "{logged:?}");
 }
