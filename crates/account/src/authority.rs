@@ -77,6 +77,12 @@ pub(crate) fn account_named_by(common_name: &str) -> Option<AccountId> {
     AccountId::parse(common_name.strip_prefix(ACCOUNT_PREFIX)?)
 }
 
+/// Tells one of our CAs from the others of the same name. `None` if it is damaged.
+#[must_use]
+pub fn key_id(authority: &KeyPair) -> Option<String> {
+    Some(Serial::of(&subject_of(authority)?.key_id).to_string())
+}
+
 /// Makes a client's key and certificate. Once the account has enabled authentication, the client is
 /// its user `user`. With an empty name it is nobody, and has to log in.
 ///

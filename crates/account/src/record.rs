@@ -43,6 +43,9 @@ pub struct Account {
     /// The single certificates that it no longer trusts.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub revoked_serials: BTreeSet<Serial>,
+    /// For each user, the issued certificate whose end is announced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub issued: Vec<IssuedCertificate>,
     /// It takes no clients. All else goes on as for any account of its phase.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_suspended: bool,
@@ -56,6 +59,21 @@ pub struct Account {
     /// to its store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filler: Option<u64>,
+}
+
+/// One certificate of `account credentials`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssuedCertificate {
+    /// Its common name.
+    pub user: String,
+    /// The number by which it is revoked.
+    pub serial: Serial,
+    /// The [`crate::authority::key_id`] of the CA that has signed it.
+    pub issuer: String,
+    /// When it became valid.
+    pub not_before: i64,
+    /// When it expires.
+    pub not_after: i64,
 }
 
 /// The stages of an account's life.
@@ -144,6 +162,7 @@ impl Account {
             authorities: Vec::new(),
             revoked: Vec::new(),
             revoked_serials: BTreeSet::new(),
+            issued: Vec::new(),
             is_suspended: false,
             key: None,
             is_rewritten: false,

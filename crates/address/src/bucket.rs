@@ -109,6 +109,13 @@ impl Address {
     pub fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.get(name).map(String::as_str)
     }
+
+    /// The file of the CAs that are trusted beside those of the system. `aws_bundle` is the value
+    /// of `AWS_CA_BUNDLE`.
+    #[must_use]
+    pub fn ca_file<'a>(&'a self, aws_bundle: Option<&'a str>) -> Option<&'a str> {
+        self.parameter("ca_file").or(aws_bundle.filter(|_| self.service == Service::S3))
+    }
 }
 
 impl fmt::Display for Address {

@@ -13,6 +13,7 @@ use tokio::io::DuplexStream;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
 
+use crate::certificates::HostCertificates;
 use crate::error::ApiError;
 
 /// How long a request waits for the catalogue if it can do with what the host knew before.
@@ -28,6 +29,8 @@ pub(crate) struct Api {
     pub(crate) life: Arc<Life>,
     /// Has the service records.
     pub(crate) recorder: Arc<Recorder>,
+    /// Examines the certificates of the API itself, and of the named backends.
+    pub(crate) certificates: Arc<HostCertificates>,
     /// A permit for each byte that the requests in progress may hold.
     pub(crate) room: Arc<Semaphore>,
     /// Takes the server's end of a connection by which this host asks itself.

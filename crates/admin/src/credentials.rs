@@ -1,18 +1,19 @@
 //! Issues client certificates from an account's own CA, and revokes them.
 //!
-//! The service keeps no list of what it has issued. So many certificates are revoked by replacing
-//! the CA, and a single one by noting its serial number. During a rotation the account has two CAs:
-//! the first signs, and both are trusted.
+//! The service keeps no full list of what it has issued. So many certificates are revoked by
+//! replacing the CA, and a single one by noting its serial number. During a rotation the account
+//! has two CAs: the first signs, and both are trusted.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use account::authority::{self, AuthorityError};
 use account::trust::Trust;
-use account::{Account, Change, Contents, KeyPair, Serial};
+use account::{Account, Change, Contents, IssuedCertificate, KeyPair, Serial};
 use host::life::records::{check_not_deleted, find, find_expected, new_authority, now};
 use security::ClientCertificate;
 
+use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::model::{Credentials, CredentialsRequest, Issued, Revocation};
@@ -63,6 +64,12 @@ pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
         "issued a client certificate"
     );
 
+    // The credentials work without the note, and may be needed to make room in a full database.
+    if let Err(error) = note_issued(api, &account, user, &facts).await {
+        let (account, error) = (account.name(), error.message);
+        tracing::warn!(%account, user, error, "cannot note when an issued certificate expires");
+    }
+
     Ok(Reply::json(&Credentials {
         user: user.to_owned(),
         serial: facts.serial.clone(),
@@ -72,6 +79,35 @@ pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
         certificate: issued.certificate,
         key: issued.key.0,
     }))
+}
+
+/// Puts a certificate that the first CA of `signer` has signed into the account's record, so that a
+/// finding announces its end.
+async fn note_issued(
+    api: &Api,
+    signer: &Account,
+    user: &str,
+    facts: &ClientCertificate,
+) -> Result<(), ApiError> {
+    let certificate = IssuedCertificate {
+        user: user.to_owned(),
+        serial: facts.serial.parse().map_err(ApiError::invalid)?,
+        issuer: signer.authorities.first().and_then(authority::key_id).unwrap_or_default(),
+        not_before: facts.not_before,
+        not_after: facts.not_after,
+    };
+    let plan = |contents: &Contents| {
+        let mut changes = Vec::new();
+        if let Some(before) = contents.account_by_id(signer.id) {
+            let mut account = Account::clone(before);
+            account.note_issued(certificate.clone(), i64::try_from(now()).unwrap_or(i64::MAX));
+            if account.issued != before.issued {
+                changes.push(Change::account(account));
+            }
+        }
+        Ok::<_, ApiError>((changes, ()))
+    };
+    api.host.catalogue().change(plan).await
 }
 
 /// `POST /v1/accounts/{name}/revoke`

@@ -12,6 +12,7 @@ mod apply;
 mod authority;
 pub mod backends;
 mod call;
+mod certificates;
 mod client;
 mod connection;
 mod credentials;

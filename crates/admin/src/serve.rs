@@ -21,6 +21,7 @@ use wire::grpc::ByteStream;
 
 use crate::api::{Api, Backing};
 use crate::call::Caller;
+use crate::certificates::HostCertificates;
 use crate::connection::{Connection, Offer, ROOM_BYTES};
 use crate::guard::Transport;
 use crate::rights::Rights;
@@ -34,6 +35,7 @@ pub struct Admin {
     api: watch::Sender<Option<Arc<Api>>>,
     started: Started,
     ports: Vec<Port>,
+    certificates: Arc<HostCertificates>,
 }
 
 /// One listener.
@@ -72,7 +74,9 @@ impl Admin {
             });
         }
         ports.extend(bind_for_metrics(&settings.member)?);
-        Ok(Self { api: watch::Sender::new(None), started: Started::now(), ports })
+
+        let certificates = Arc::new(HostCertificates::new(settings.admin_tls.clone()));
+        Ok(Self { api: watch::Sender::new(None), started: Started::now(), ports, certificates })
     }
 
     /// Serves the listeners. Call it before the host starts, which may wait long for its database,
@@ -93,6 +97,7 @@ impl Admin {
             config: running.settings().member.clone(),
             life: Arc::clone(running.life()),
             recorder: Arc::clone(running.recorder()),
+            certificates: Arc::clone(&self.certificates),
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
             own_connections: sender,
         });
@@ -153,9 +158,11 @@ impl Port {
             let backing = admin.backing();
             let credentials = self.credentials.clone();
             let grants = Arc::clone(&self.grants);
+            let certificates = Arc::clone(&admin.certificates);
             let offer = self.offer;
             connections.spawn(async move {
                 let Some(opened) = arrival.open_http(credentials.as_deref()).await else { return };
+                certificates.note(&opened.peer);
                 let subject = opened.peer.certificate.as_ref().map(|it| it.subject.clone());
                 let caller = Caller::Client { address: opened.peer.address, subject };
                 let rights = Rights::of(&grants, opened.peer.common_name().map_or("", |it| it));

@@ -14,6 +14,7 @@ use std::time::Duration;
 use boxed::boxed;
 use config::Config;
 use journal::remote::Outage;
+use observe::connections::Presented;
 use observe::journal::SharedJournal;
 use observe::usage::Report;
 use tokio::time::Instant;
@@ -27,11 +28,9 @@ use crate::facts::{Backend, Database, Facts, Files, Read, Runtime, Settings, Sha
 use crate::gather::{self, Inspect, Running};
 use crate::peers::{Peers, Position, Survey};
 use crate::recent::{Recent, Totals};
+use crate::visitors::{MAX_CLIENT_CERTIFICATES, Visitors};
 use crate::went_back::Rollbacks;
 use crate::{rules, summary};
-
-/// The clients whose certificates are examined: those that expire first.
-const MAX_CLIENT_CERTIFICATES: usize = 10;
 
 /// What a member has around it.
 pub struct Surroundings {
@@ -61,6 +60,7 @@ pub struct Examiner {
     usage: Cached<Arc<Report>>,
     recent: Recent,
     rollbacks: Rollbacks,
+    visitors: Visitors,
     /// The journal had an outage when it was last looked at.
     had_outage: AtomicBool,
 }
@@ -135,6 +135,23 @@ impl Examiner {
     /// ones from the rest. Call it every few seconds while the member is in use.
     pub fn sample(&self, member: &Running<'_>) {
         self.recent.update(|| totals(member));
+    }
+
+    /// Notes the certificate of a client that has connected. An account's member is unloaded soon
+    /// after its last client, so there the host remembers it.
+    pub fn note_client(&self, certificate: &Presented) {
+        if self.account.is_none() {
+            self.visitors.note(certificate, now_ms() / 1000);
+        }
+    }
+
+    /// The certificates of the connected clients, and of those that have come and gone.
+    fn client_certificates(&self, member: &Running<'_>) -> Vec<Presented> {
+        let mut all = member.metrics.connections.first_to_expire(MAX_CLIENT_CERTIFICATES);
+        all.extend(self.visitors.recent(now_ms() / 1000));
+        all.sort();
+        all.dedup();
+        all
     }
 
     fn settings(&self) -> Settings {
@@ -278,7 +295,7 @@ impl Examiner {
             limits: metrics.limits.recent(),
             write_wait: engine.longest_write_wait(),
             connections,
-            client_certificates: metrics.connections.first_to_expire(MAX_CLIENT_CERTIFICATES),
+            client_certificates: self.client_certificates(member),
             slow_watchers: engine.hub().counts().slow_watchers,
             audit_blocked: (member.audit_blocked)(),
             archive_error: archiver.and_then(|archiver| archiver.last_error()),

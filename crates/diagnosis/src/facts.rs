@@ -11,7 +11,7 @@ use observe::connections::Presented;
 use observe::encryption::Rotating;
 use observe::limits::Reached;
 use observe::usage::Report;
-use security::Validity;
+use security::FileDates;
 use state::{AlarmType, Level, MemberId};
 
 use crate::findings::Findings;
@@ -112,9 +112,20 @@ pub(super) struct Disk {
 /// A certificate file in use.
 pub struct Certificate {
     /// The setting that names the file.
-    pub(super) flag: &'static str,
+    pub flag: &'static str,
     pub(super) path: String,
-    pub(super) validity: Result<Validity, String>,
+    pub(super) origin: Origin,
+    pub(super) dates: Result<FileDates, String>,
+}
+
+/// Who has made a certificate file, and so who renews it.
+#[derive(Clone, Copy)]
+pub(super) enum Origin {
+    Operator,
+    /// `--auto-tls`. The member renews it at its end, but clients may trust a copy of it.
+    GeneratedForClients,
+    /// `--peer-auto-tls`. The member renews it at its end, and no other member checks it.
+    GeneratedForPeers,
 }
 
 /// What a new connection finds in the journal's database.

@@ -1,12 +1,12 @@
 //! Reads the facts about a member from its files and its database.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use backup::Archiver;
 use basics::settings::WhenFull;
-use config::{Config, JournalPlace, Side, Tls};
+use config::{ArchiveUrl, Config, JournalPlace, Side, Tls};
 use engine::Engine;
 use futures::future::BoxFuture;
 use journal::file::{Disk as _, RealDisk};
@@ -15,12 +15,12 @@ use observe::journal::SharedJournal;
 use observe::metrics::Metrics;
 use observe::process;
 use rustix::fs::{Access, access, statvfs};
-use security::Validity;
+use security::FileDates;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::clock::now_ms;
-use super::facts::{Backend, Certificate, Database, Disk, Facts, Files, Settings, Share};
+use super::facts::{Backend, Certificate, Database, Disk, Facts, Files, Origin, Settings, Share};
 
 /// The time limit of each source. The sources are read concurrently.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
@@ -143,7 +143,8 @@ pub fn certificate(flag: &'static str, path: &Path, key: Option<&Path>) -> Certi
     Certificate {
         flag,
         path: path.display().to_string(),
-        validity: Validity::read(flag, path, key).map_err(|error| error.to_string()),
+        origin: Origin::Operator,
+        dates: FileDates::read(flag, path, key).map_err(|error| error.to_string()),
     }
 }
 
@@ -152,15 +153,40 @@ fn certificates(config: &Config) -> Vec<Certificate> {
     if config.journal.is_shared() {
         all.extend(config.peer_tls.iter().flat_map(listener_certificates));
     }
-    if let JournalPlace::Postgres(address) = &config.journal {
-        all.extend(address.root_certificate().map(|path| certificate("sslrootcert", path, None)));
-        let own = address.client_certificate();
-        all.extend(own.map(|own| certificate("sslcert", own.certificate, Some(own.key))));
+    all.extend(journal_certificates(&config.journal));
+    if let Some(ArchiveUrl::Bucket(bucket)) = config.archive.as_ref().map(|archive| &archive.url) {
+        let file = bucket.ca_file(aws_bundle().as_deref()).map(PathBuf::from);
+        all.extend(file.map(|path| certificate("the CA file of the archive", &path, None)));
     }
     all
 }
 
-fn listener_certificates(tls: &Tls) -> Vec<Certificate> {
+/// Reads the certificate files that the address of a journal names.
+#[must_use]
+pub fn journal_certificates(journal: &JournalPlace) -> Vec<Certificate> {
+    match journal {
+        JournalPlace::Postgres(address) => {
+            let root = address.root_certificate();
+            let root = root.map(|path| certificate("sslrootcert", path, None));
+            let own = address.client_certificate();
+            let own = own.map(|own| certificate("sslcert", own.certificate, Some(own.key)));
+            root.into_iter().chain(own).collect()
+        }
+        JournalPlace::Bucket(bucket) => {
+            let file = bucket.ca_file(aws_bundle().as_deref()).map(PathBuf::from);
+            Vec::from_iter(file.map(|path| certificate("the CA file of the journal", &path, None)))
+        }
+        JournalPlace::File | JournalPlace::Cosmos(_) => Vec::new(),
+    }
+}
+
+fn aws_bundle() -> Option<String> {
+    std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty())
+}
+
+/// Reads the certificate files of a listener.
+#[must_use]
+pub fn listener_certificates(tls: &Tls) -> Vec<Certificate> {
     let [own, outgoing, trusted] = match tls.side {
         Side::Clients => ["--cert-file", "--client-cert-file", "--trusted-ca-file"],
         Side::Admin => ["--admin-cert-file", "", "--admin-trusted-ca-file"],
@@ -168,9 +194,15 @@ fn listener_certificates(tls: &Tls) -> Vec<Certificate> {
             ["--peer-cert-file", "--peer-client-cert-file", "--peer-trusted-ca-file"]
         }
     };
+    let origin = match (&tls.self_signed, tls.side) {
+        (None, _) => Origin::Operator,
+        (Some(_), Side::Clients | Side::Admin) => Origin::GeneratedForClients,
+        (Some(_), Side::Peers { .. }) => Origin::GeneratedForPeers,
+    };
+
     let mut all = Vec::new();
     if tls.self_signed.is_none() || tls.cert_file.exists() {
-        all.push(certificate(own, &tls.cert_file, Some(&tls.key_file)));
+        all.push(Certificate { origin, ..certificate(own, &tls.cert_file, Some(&tls.key_file)) });
     }
     all.extend(tls.calling.iter().map(|(path, key)| certificate(outgoing, path, Some(key))));
     all.extend(tls.trusted_ca_file.iter().map(|path| certificate(trusted, path, None)));

@@ -30,6 +30,7 @@ mod rules;
 mod subject;
 mod summary;
 mod verdict;
+mod visitors;
 mod went_back;
 
 pub use archive_metrics::expose_archive;
@@ -45,15 +46,19 @@ pub use examination::Examination;
 pub use examiner::{Examiner, Surroundings};
 pub use facts::Database;
 pub use findings::Findings;
-pub use gather::{Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate};
+pub use gather::{
+    Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate, journal_certificates,
+    listener_certificates,
+};
 pub use json::{DetailJson, FindingJson, finding_as_json};
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
 pub use report::{NOT_EXAMINED, Report};
-pub use rules::{Expiry, check_certificate, latency, period};
+pub use rules::{Expiry, check_certificate, check_client_certificate, latency, period};
 pub use subject::Subject;
 pub use verdict::{Verdict, severity_name};
+pub use visitors::{Visitors, presented};
 pub use went_back::last_way_back;
 use wire::doctor::Finding;
 

@@ -28,6 +28,7 @@ use crate::tables::loads::Loads;
 use crate::tables::measurement::Measurement;
 use crate::tables::refusals::Refusals;
 use crate::tables::residents::{Entry, Orders, Residents, send_if_new};
+use crate::tables::visitors::AccountVisitors;
 
 /// The accounts that leave a host at a time. Each makes another host load it, and that host has
 /// clients of its own to serve.
@@ -75,6 +76,8 @@ pub struct Counters {
     pub forwarded: AtomicU64,
     /// The clients of accounts that were refused lately.
     pub refusals: Refusals,
+    /// The clients of accounts whose certificates expire soon.
+    pub visitors: AccountVisitors,
 }
 
 /// The stages of a host's process, in their order.

@@ -40,3 +40,4 @@ pub use recorder::Recorder;
 pub use running::Running;
 pub use tables::refusals::{RefusalReason, Refusals, Refused};
 pub use tables::residents::{Resident, ResidentState, Unavailable, Visit};
+pub use tables::visitors::AccountVisitors;

@@ -38,5 +38,5 @@ pub use passwords::{Password, Passwords};
 pub use peer::Peer;
 pub use reason::HandshakeSources;
 pub use tokens::Tokens;
-pub use validity::Validity;
+pub use validity::{FileDates, Outgoing, Validity};
 pub use verifier::with_reason;

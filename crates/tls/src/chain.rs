@@ -19,6 +19,16 @@ const MAX_CANDIDATES: usize = 100;
 /// Maximum size of a peer's RSA key.
 const MAX_RSA_BITS: usize = 8192;
 
+/// The validity of that certificate of a presented chain which expires first. An issuer that has
+/// expired before `now` does not count, because a chain that was accepted does not need it.
+#[must_use]
+pub fn first_to_expire(chain: &[CertificateDer<'_>], now: Seconds) -> Option<(Seconds, Seconds)> {
+    let mut periods = chain.iter().filter_map(|der| Some(Certificate::parse(der).ok()?.validity()));
+    let leaf = periods.next()?;
+    let issuers = periods.filter(|(_, not_after)| *not_after >= now);
+    std::iter::once(leaf).chain(issuers).min_by_key(|(_, not_after)| *not_after)
+}
+
 /// The certificates that are trusted, in the order in which they were added.
 #[derive(Clone, Debug, Default)]
 pub struct Roots {

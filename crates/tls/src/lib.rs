@@ -31,7 +31,7 @@ mod signing;
 mod uri;
 
 pub use certificate::{Certificate, MalformedCertificate, Seconds};
-pub use chain::Roots;
+pub use chain::{Roots, first_to_expire};
 pub use error::{Cause, VerifyError, format_time, verify_error};
 pub use extensions::Purpose;
 pub use files::{Certificates, PemError, authorities, certificates, private_key};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use account::{Account, Contents, Document, Host, Phase, placement};
+use account::{Account, Contents, Document, Host, IssuedCertificate, Phase, placement};
 use diagnosis::{Check as OfMember, Expiry, Subject, period};
 use host::{RefusalReason, Refused};
 use security::Validity;
@@ -132,6 +132,30 @@ fn check_certificates(account: &Account, now: i64, out: &mut About<'_>) {
 
     let authorities = clients.ca.as_deref().map(parse).unwrap_or_default();
     check_trusted(&authorities, "clients.ca", now, out);
+
+    if !account.is_suspended {
+        check_issued(account, now, out);
+    }
+}
+
+/// Never critical, because the certificate may be out of use.
+fn check_issued(account: &Account, now: i64, out: &mut About<'_>) {
+    let name = account.name();
+    for issued in &account.issued {
+        let IssuedCertificate { user, serial, not_before, not_after, .. } = issued;
+        let validity = Validity { not_before: *not_before, not_after: *not_after };
+        let Some(Expiry { when, .. }) = Expiry::of(validity, now) else { continue };
+        if !account.admits(issued, now) {
+            continue;
+        }
+
+        let problem = format!("The last certificate that was issued for the user '{user}' {when}.");
+        let remedy = format!(
+            "Give its client a new one from `meridian account credentials {name}`, for the same \
+             user. If nobody needs it, run `meridian account revoke {name} --serial {serial}`."
+        );
+        out.add(Warning, OfMember::ClientCertificate, problem, remedy);
+    }
 }
 
 /// A certificate in an account's document.

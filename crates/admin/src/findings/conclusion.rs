@@ -158,6 +158,12 @@ fn check_observed_accounts(facts: &Facts, out: &mut Found) {
                 accounts::check_refusals(account, host, refused, out);
             }
         }
+        for (id, reported) in &observation.visitors {
+            if let Some(account) = facts.contents.account_by_id(*id).filter(|it| it.takes_clients())
+            {
+                out.include(Owner::Tenant(account.name().as_str()), &reported.finding);
+            }
+        }
     }
 }
 

@@ -25,6 +25,9 @@ pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
             check_catalogue(name, observation.catalogue.as_ref(), out);
             check_ways(name, &observation.bypassed, out);
             check_backends(name, observation, out);
+            for Reported { finding, .. } in &observation.certificates {
+                out.include(Owner::Host(name), finding);
+            }
         }
     }
     for host in contents.hosts.values() {

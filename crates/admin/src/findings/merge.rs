@@ -40,6 +40,12 @@ impl Found {
     pub(super) const fn about<'a>(&'a mut self, owner: Owner<'a>, part: &'a str) -> About<'a> {
         About { found: self, owner, part }
     }
+
+    /// Adds a finding as it is. Its subject becomes the part of `owner`.
+    pub(super) fn include(&mut self, owner: Owner<'_>, finding: &doctor::Finding) {
+        let doctor::Finding { check, subject, problem, remedy, .. } = finding;
+        self.about(owner, subject).add(finding.severity(), check, problem, remedy);
+    }
 }
 
 impl About<'_> {

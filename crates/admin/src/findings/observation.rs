@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use wire::doctor::{self, Diagnosis};
 
 use crate::api::Api;
+use crate::certificates;
 use crate::error::ApiError;
 use crate::jobs::{self, JobView, MOVING};
 use crate::model::{MemoryUse, ResidentState};
@@ -72,6 +73,12 @@ pub(crate) struct Observation {
     /// Its jobs that run or are overdue.
     #[serde(default)]
     pub(crate) jobs: Vec<JobView>,
+    /// The findings about its certificates that the catalogue's member does not know.
+    #[serde(default)]
+    pub(crate) certificates: Vec<Reported>,
+    /// The findings about the certificates that the clients of any account have lately shown it.
+    #[serde(default)]
+    pub(crate) visitors: Vec<(AccountId, Reported)>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -154,8 +161,11 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         let door = api.host.catalogue_door()?;
         Some(catalogue_member(api, door.services().diagnose(asker).await))
     };
-    let (catalogue, mut missing) =
-        tokio::join!(examine, missing::find(&api.life, asker, asker.patience()));
+    let (catalogue, mut missing, own_certificates) = tokio::join!(
+        examine,
+        missing::find(&api.life, asker, asker.patience()),
+        api.certificates.examine(&api.site, asker),
+    );
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
     let is_ready = is_current && api.host.is_serving() && !api.host.lacks_registration();
     let door = api.host.catalogue_door();
@@ -178,9 +188,12 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let moves = MOVING.into_iter().flat_map(of_task).filter_map(|job| {
         Some((name(job).unwrap_or_else(|| "the catalogue".to_owned()), job.obstacle.clone()?))
     });
+    let visitors = certificates::of_visitors(&api.host).into_iter();
     Ok(Observation {
         moves: moves.collect(),
         jobs: jobs::views(api.host.name(), &all),
+        certificates: own_certificates.into_iter().map(Reported::from).collect(),
+        visitors: visitors.map(|(account, finding)| (account, finding.into())).collect(),
         outages: api.site.backends().outages(),
         is_ready,
         journal_is_full,

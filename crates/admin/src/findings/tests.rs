@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account::{Account, AccountId, Change, Contents, Document, Host, Phase, Presence, authority};
+use account::{
+    Account, AccountId, Change, Contents, Document, Host, IssuedCertificate, Phase, Presence,
+    authority,
+};
 use diagnosis::{Subject, Verdict};
 use host::life::schedule::Interruption;
 use wire::doctor::Finding;
@@ -416,6 +419,45 @@ fn a_trusted_certificate_that_expires_is_only_a_notice_beside_its_successor() {
     assert_eq!(after(364, vec![issue(365)]), ["Critical trusted-certificate account shop"]);
     let rotating = after(364, vec![issue(365), issue(730)]);
     assert_eq!(rotating, ["Notice trusted-certificate account shop"]);
+}
+
+#[test]
+fn the_end_of_issued_credentials_is_announced_until_they_are_replaced_or_revoked() {
+    fn issue(account: &mut Account, user: &str, days: i64, now: i64) {
+        let certificate = IssuedCertificate {
+            user: user.to_owned(),
+            serial: days.to_string().parse().unwrap(),
+            issuer: authority::key_id(&account.authorities[0]).unwrap(),
+            not_before: now,
+            not_after: now + days * DAY,
+        };
+        account.note_issued(certificate, now);
+    }
+
+    let is_announced = |day: i64, change: fn(&mut Account, i64)| {
+        let mut facts = service();
+        let mut shop = Account::clone(facts.contents.account("shop").unwrap());
+        shop.authorities.push(authority::of_account(shop.id).unwrap());
+        issue(&mut shop, "root", 365, facts.now);
+        change(&mut shop, facts.now);
+        contents(&mut facts).apply(&Change::account(shop));
+
+        facts.now += day * DAY;
+        headings(&facts, Some("shop")) == ["Warning client-certificate account shop"]
+    };
+
+    let on = |day| is_announced(day, |_, _| {});
+    assert_eq!([on(300), on(340), on(364), on(366)], [false, true, true, false]);
+    assert!(is_announced(340, |shop, now| issue(shop, "root", 30, now)));
+    assert!(is_announced(340, |shop, now| issue(shop, "other", 730, now)));
+    assert!(!is_announced(5, |shop, now| issue(shop, "job", 6, now)));
+
+    assert!(!is_announced(340, |shop, now| issue(shop, "root", 730, now)));
+    assert!(!is_announced(340, |shop, _| shop.revoked_serials.extend("365".parse())));
+    assert!(!is_announced(340, |shop, _| {
+        shop.authorities.insert(0, authority::of_account(shop.id).unwrap());
+        shop.revoke_authorities(1);
+    }));
 }
 
 #[test]

@@ -20,13 +20,13 @@ pub(super) fn check(runtime: &Runtime, member: &Subject, now: i64, out: &mut Fin
         out.about(member).add(Notice, Check::SlowWatchers, problem, remedy);
     }
     for certificate in &runtime.client_certificates {
-        check_certificate(certificate, now, out);
+        check_client_certificate(certificate, now, out);
     }
 }
 
-/// Never critical: the client may have a renewed certificate already, which the member sees only on
-/// its next connection.
-fn check_certificate(certificate: &Presented, now: i64, out: &mut Findings) {
+/// Reports a client whose certificate expires soon. That is never critical: the client may have a
+/// renewed certificate already, which the member sees only on its next connection.
+pub fn check_client_certificate(certificate: &Presented, now: i64, out: &mut Findings) {
     let Presented { not_after, not_before, subject, address } = certificate;
     let validity = Validity { not_before: *not_before, not_after: *not_after };
     let Some(expiry) = Expiry::of(validity, now) else { return };

@@ -2,12 +2,12 @@
 
 use basics::human_size;
 use engine::WritesRefused;
-use security::Validity;
-use wire::doctor::Severity::{self, Critical, Warning};
+use security::{FileDates, Outgoing, Validity};
+use wire::doctor::Severity::{self, Critical, Notice, Warning};
 
 use super::format::{period, quoted};
 use crate::check::Check;
-use crate::facts::{Certificate, Facts, Files, Share};
+use crate::facts::{Certificate, Facts, Files, Origin, Share};
 use crate::findings::Findings;
 use crate::subject::Subject;
 
@@ -132,8 +132,8 @@ impl Expiry {
 /// Reports a certificate file that cannot be used, or not for much longer.
 pub fn check_certificate(file: &Certificate, now: i64, out: &mut Findings) {
     let path = quoted(&file.path);
-    let validity = match &file.validity {
-        Ok(validity) => *validity,
+    let FileDates { validity, outgoing } = match &file.dates {
+        Ok(dates) => dates,
         Err(why) => {
             let remedy = "Repair the file; a member cannot start without it.";
             let problem = format!("The certificate cannot be used: {why}.");
@@ -146,11 +146,36 @@ pub fn check_certificate(file: &Certificate, now: i64, out: &mut Findings) {
         let remedy = "Check the clock with `timedatectl`.";
         return out.add(Critical, Check::Certificate, problem, remedy);
     }
-    if let Some(Expiry { severity, when }) = Expiry::of(validity, now) {
-        let remedy = format!(
-            "Replace it, which needs no restart. `openssl x509 -noout -issuer -in {path}` names \
-             its CA."
-        );
-        out.add(severity, Check::Certificate, format!("{path} {when}."), remedy);
+
+    let Some(Expiry { severity, when }) = Expiry::of(*validity, now) else {
+        return check_outgoing(outgoing.as_ref(), &path, now, out);
+    };
+    let problem = format!("{path} {when}.");
+    match file.origin {
+        Origin::Operator => {
+            let remedy = format!(
+                "Replace it, which needs no restart. `openssl x509 -noout -issuer -in {path}` \
+                 names its CA."
+            );
+            out.add(severity, Check::Certificate, problem, remedy);
+        }
+        Origin::GeneratedForClients => {
+            let remedy = "The member renews it at the first connection after its end. Clients that \
+                          trust a copy of it then need the new file. To choose the moment, delete \
+                          its folder and restart the member.";
+            out.add(Warning, Check::Certificate, problem, remedy);
+        }
+        Origin::GeneratedForPeers => {}
     }
+}
+
+/// Only a notice, because nothing here tells whether anybody still depends on that CA.
+fn check_outgoing(outgoing: Option<&Outgoing>, path: &str, now: i64, out: &mut Findings) {
+    let Some(Outgoing { subject, validity }) = outgoing else { return };
+    let Some(Expiry { when, .. }) = Expiry::of(*validity, now) else { return };
+
+    let name = subject.replace(char::is_control, " ");
+    let problem = format!("One of the CAs in {path}, {name}, {when}.");
+    let remedy = "Replace the certificates that it has signed, and then remove it from the file.";
+    out.add(Notice, Check::Certificate, problem, remedy);
 }

@@ -18,6 +18,7 @@ mod store;
 
 use std::cmp::Reverse;
 
+pub use clients::check_client_certificate;
 pub use files::{Expiry, check_certificate};
 pub use format::{latency, period};
 use wire::doctor::Finding;

@@ -15,7 +15,7 @@ use observe::connections::Presented;
 use observe::encryption::Rotating;
 use observe::limits::Limits;
 use observe::usage::{Point, PrefixUsage, Report, Size};
-use security::Validity;
+use security::{FileDates, Outgoing, Validity};
 use state::{Alarm, AlarmType, Level, MemberId};
 use storage::values::Pressure;
 use wire::doctor::{Diagnosis, Finding, Severity};
@@ -23,7 +23,9 @@ use wire::grpc::{Code, Limit, Status};
 
 use super::format::quoted;
 use super::{evaluate, has_problem};
-use crate::facts::{Backend, Certificate, Database, Disk, Facts, Files, Runtime, Settings, Share};
+use crate::facts::{
+    Backend, Certificate, Database, Disk, Facts, Files, Origin, Runtime, Settings, Share,
+};
 use crate::peers::{ArchiveProgress, Position};
 use crate::recent::Totals;
 use crate::{Check, Findings, Verdict, redacted};
@@ -310,12 +312,25 @@ fn free_space_is_rated_by_amount_and_share() {
     assert_eq!(with_files(|it| it.disk = Ok(Disk::default())), "Critical disk");
 }
 
+const fn in_hours(from: i64, to: i64) -> Validity {
+    Validity { not_before: from * 3600, not_after: to * 3600 }
+}
+
+fn with_certificate(origin: Origin, validity: Validity, outgoing: Option<Outgoing>) -> String {
+    let dates = Ok(FileDates { validity, outgoing });
+    with_files(|it| it.certificates.push(Certificate { flag: "", path: "c".into(), origin, dates }))
+}
+
+#[test]
+fn a_generated_certificate_is_announced_only_where_clients_may_have_a_copy() {
+    let ending = |origin| with_certificate(origin, in_hours(-8000, 100), None);
+    assert_eq!(ending(Origin::GeneratedForClients), "Warning certificate");
+    assert_eq!(ending(Origin::GeneratedForPeers), "");
+}
+
 #[test]
 fn certificates_are_rated_by_their_lifetime() {
-    let hours = |from: i64, to: i64| {
-        let validity = Ok(Validity { not_before: from * 3600, not_after: to * 3600 });
-        with_files(|it| it.certificates.push(Certificate { flag: "", path: "c".into(), validity }))
-    };
+    let hours = |from, to| with_certificate(Origin::Operator, in_hours(from, to), None);
     assert_eq!([hours(-8000, 760), hours(-16, 8)], ["", ""]);
     assert_eq!([hours(-8000, 700), hours(-21, 3)], ["Warning certificate"; 2]);
     assert_eq!([hours(-8000, 100), hours(-9, -1), hours(1, 9000)], ["Critical certificate"; 3]);

@@ -94,6 +94,9 @@ impl ClientListener {
             return;
         };
         let Connection { stream, peer, permit } = connection;
+        if let Some(shown) = diagnosis::presented(&peer) {
+            self.host.counters().visitors.note(pass.account(), &shown, certificate::now());
+        }
 
         let serve = self.host.serve_client(pass.account(), stream, peer);
         tokio::select! {

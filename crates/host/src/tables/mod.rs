@@ -6,3 +6,4 @@ pub(crate) mod loads;
 pub(crate) mod measurement;
 pub(crate) mod refusals;
 pub(crate) mod residents;
+pub(crate) mod visitors;

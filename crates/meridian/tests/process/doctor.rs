@@ -9,7 +9,9 @@ use serde_json::Value;
 use wire::etcdserverpb as pb;
 
 use super::running::{Process, free_address, meridian};
+use crate::flags::bucket::Bucket;
 use crate::support::{Client, clears, finds};
+use crate::tls::support::{Leaf, TestPki};
 
 /// These checks depend on the machine that runs the test.
 const MACHINE: [&str; 3] = ["disk-space", "latency", "lag"];
@@ -176,6 +178,22 @@ fn an_expiring_certificate_is_found_with_and_without_a_server() {
     assert_eq!(findings(&remote), expected[1..]);
     assert_eq!(findings(&remote[..1]), [format!("critical unreachable: http://{address}")]);
     drop(member);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ca_file_of_a_bucket_is_examined() {
+    let bucket = Bucket::start().await;
+    let pki = TestPki::new();
+    let ending = Leaf::named("storage").ca().hours_left(20 * 24).self_signed();
+    let ca_file = pki.write("storage.crt", ending.cert);
+
+    for (flag, owner) in [(bucket.archive_flag(), "archive"), (bucket.journal_flag(), "journal")] {
+        let data_dir = format!("--data-dir={}", pki.path("data").display());
+        let flag = format!("{flag}&ca_file={}", ca_file.display());
+        let found = findings(&["--local", &data_dir, &flag]);
+        let expected = format!("warning certificate: the CA file of the {owner} of member default");
+        assert!(found.contains(&expected), "{found:?}");
+    }
 }
 
 #[test]

@@ -239,6 +239,8 @@ async fn expiring_certificates_are_found_everywhere_and_only_root_learns_their_f
     let subject = finds(plain, "warning client-certificate").await.subject;
     assert_eq!(subject, "client CN=apiserver at 127.0.0.1");
     drop(connected);
+    let renewed = pki.ca.sign(&Leaf::named("apiserver"));
+    grpc(secure, &pki.client(Some(&renewed))).await.unwrap().put("key", "value").await;
     clears(plain, "client-certificate").await;
 
     pki.write_pair("server", &pki.ca.sign(&Leaf::server().hours_left(38)));

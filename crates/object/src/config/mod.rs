@@ -40,8 +40,7 @@ pub(crate) fn build(
 }
 
 fn authorities(address: &Address, env: &Environment) -> Result<Vec<Certificate>, String> {
-    let bundle = if address.service == Service::S3 { env.get("AWS_CA_BUNDLE") } else { None };
-    let Some(file) = address.parameter("ca_file").or(bundle) else { return Ok(Vec::new()) };
+    let Some(file) = address.ca_file(env.get("AWS_CA_BUNDLE")) else { return Ok(Vec::new()) };
     let certificates = Certificate::from_pem_bundle(settings::read(Path::new(file))?.as_bytes());
     let certificates = certificates.ok().filter(|certificates| !certificates.is_empty());
     certificates.ok_or_else(|| format!("{file} contains no valid PEM certificate"))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dashboard::Dashboard;
 use futures::future::BoxFuture;
 use grpc::{ByteStream, ConnectionError, Peer, serve_connection};
-use observe::connections::Presented;
+use observe::connections::{Counted, Presented};
 use peers::PeerService;
 use services::{Audience, Services};
 
@@ -54,7 +54,7 @@ impl Handlers {
         peer: Peer,
         shutdown: BoxFuture<'_, ()>,
     ) -> Result<(), ConnectionError> {
-        let _counted = self.services.metrics.connections.add(presented(traffic, &peer));
+        let _counted = self.count(presented(traffic, &peer));
         if traffic == Traffic::Peers {
             // Boxed, like the dashboard's, to keep the future of a client's connection small.
             return Box::pin(self.serve_peer(stream, peer, shutdown)).await;
@@ -82,6 +82,13 @@ impl Handlers {
         serve_connection(stream, peer, services, pages, settings, shutdown).await
     }
 
+    fn count(&self, certificate: Option<Presented>) -> Counted<'_> {
+        if let Some(certificate) = &certificate {
+            self.services.examiner().note_client(certificate);
+        }
+        self.services.metrics.connections.add(certificate)
+    }
+
     async fn serve_peer(
         &self,
         stream: Box<dyn ByteStream>,
@@ -98,14 +105,5 @@ impl Handlers {
 
 /// The certificate of a client. Another member watches over its own.
 fn presented(traffic: Traffic, peer: &Peer) -> Option<Presented> {
-    if traffic == Traffic::Peers {
-        return None;
-    }
-    let certificate = peer.certificate.as_ref()?;
-    Some(Presented {
-        not_after: certificate.not_after,
-        not_before: certificate.not_before,
-        subject: certificate.subject.clone(),
-        address: peer.address.map_or("unix".into(), |it| it.ip().to_canonical().to_string()),
-    })
+    if traffic == Traffic::Peers { None } else { diagnosis::presented(peer) }
 }
