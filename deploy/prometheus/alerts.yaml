@@ -24,6 +24,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has the warning {{ $labels.check }}"
           description: "`meridian doctor` on that member, or with --admin on that host, gives the cause and the remedy."
+      # Nothing tells whether a client still depends on such a certificate, so this pages nobody.
+      - alert: MeridianTrustedCertificateExpires
+        expr: >-
+          meridian_findings{job="meridian", check="certificate", severity="notice"} > 0
+          or meridian_account_findings{job="meridian", check="trusted-certificate", severity="notice"} > 0
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "one of several certificates that {{ or $labels.account $labels.instance }} trusts expires soon"
+          description: "`meridian doctor` names it. Replace the certificates that depend on it, and then remove it."
       # Single series.
       - alert: MeridianNoLeader
         expr: etcd_server_has_leader{job="meridian"} == 0
@@ -171,7 +181,7 @@ groups:
           description: "`meridian doctor --admin URL --account {{ $labels.account }}` gives the reason."
       # The operator usually issues these certificates, and nothing renews them.
       - alert: MeridianAccountCertificateExpires
-        expr: meridian_account_findings{job="meridian", check=~"client-certificate|trusted-certificate", severity="warning"} > 0
+        expr: meridian_account_findings{job="meridian", check=~"client-certificate|trusted-certificate", severity=~"warning|critical"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -98,7 +98,7 @@ tests:
         exp_samples: [{labels: '{alertname="MeridianAccountFailed"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'meridian_account_findings{job="meridian",instance="host",account="good",check="trusted-certificate",severity="notice"}', values: 1x30}
+      - {series: 'meridian_account_findings{job="meridian",instance="host",account="rotating",check="trusted-certificate",severity="notice"}', values: 1x30}
       - {series: 'meridian_account_findings{job="meridian",instance="host",account="soon",check="client-certificate",severity="warning"}', values: 1x30}
       - {series: 'meridian_account_refused_connections_total{job="meridian",instance="host",account="good",reason="revoked"}', values: 0+1x30}
       - {series: 'meridian_account_refused_connections_total{job="meridian",instance="host",account="late",reason="expired"}', values: 0+1x30}
@@ -108,3 +108,4 @@ tests:
         exp_samples:
           - {labels: '{alertname="MeridianAccountCertificateExpires",account="soon"}', value: 1}
           - {labels: '{alertname="MeridianAccountCertificateExpired",account="late"}', value: 1}
+          - {labels: '{alertname="MeridianTrustedCertificateExpires",account="rotating"}', value: 1}
