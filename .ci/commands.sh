@@ -73,11 +73,7 @@ install_deploy_tools() {
   conformance/backends/objectstore/install.sh seaweedfs
   deploy/azure/check/models.sh
   deploy/azure/bicep.sh --version
-
-  # The package is only unpacked, because installing it would start a server.
-  [[ ! -x conformance/bin/promtool ]] || return 0
-  (cd "$TMPDIR" && apt-get update -qq && apt-get download prometheus)
-  dpkg-deb --fsys-tarfile "$TMPDIR"/prometheus_*.deb | tar -x -C conformance/bin --strip-components=3 ./usr/bin/promtool
+  conformance/alerts/install.sh
 }
 
 # --- linters

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"conformance/alerts"
 	"conformance/backends/cosmos"
 	"conformance/backends/doctor"
 	"conformance/backends/postgres/faults"
@@ -88,6 +89,8 @@ var areas = []runner.Area{
 	{"inputs", "2 min", "2 min", "unusual configuration files, flags, signals, requests and snapshots are taken as by etcd", with(tools), nil, inputs.Main},
 	{"certificates", "", "", "some hundred certificates and chains are taken and refused as by etcd", with(etcd), nil, certificates.Main},
 	{"metrics", "1 min", "1 min", "the series that dashboards read and the pages that probes ask are etcd's", with(etcd), nil, metrics.Main},
+	{"alerts", "9 min", "9 min", "promtool fires each shipped alert on scrapes of servers and hosts in trouble, and for each kind of certificate; -parts selects",
+		with(database, "alerts/install.sh"), nil, alerts.Main},
 	{"flags", "2 min", "2 min", "every flag, default and key of the configuration file is etcd's; so are refusals and exit codes", with(etcd), nil, flags.Main},
 	{"encryption", "8 min", "8 min", "no stored byte shows a key or value; keys rotate and a KMS fails while members serve", with(tools, database, "backends/objectstore/install.sh azurite"), nil, encryption.Main},
 	{"doctor", "1 min", "1 min", "`meridian doctor` finds each wrong set-up of PostgreSQL and Cosmos DB, and nothing in a right one", with(database), nil, doctor.Main},

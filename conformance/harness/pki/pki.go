@@ -68,22 +68,30 @@ func Ed25519() (crypto.Signer, error) {
 
 // New makes an authority that signs itself, and its directory.
 func New(dir, name string) (*Authority, error) {
-	a := &Authority{Dir: dir}
-	return a, a.establish(name, nil)
+	return NewAuthority(dir, forTwoDays(name), nil)
 }
 
 // Intermediate makes an authority that is signed by this one. Its ca.crt is the chain up to this one's.
 func (a *Authority) Intermediate(dir, name string) (*Authority, error) {
-	next := &Authority{Dir: dir}
-	return next, next.establish(name, a)
+	return NewAuthority(dir, forTwoDays(name), a)
 }
 
-func (a *Authority) establish(name string, parent *Authority) (err error) {
+func forTwoDays(name string) Certificate {
+	return Certificate{CommonName: name, NotBefore: time.Now().Add(-3 * time.Hour), NotAfter: time.Now().Add(48 * time.Hour)}
+}
+
+// NewAuthority makes an authority with the common name and the dates of c. Without a parent it signs itself.
+func NewAuthority(dir string, c Certificate, parent *Authority) (*Authority, error) {
+	a := &Authority{Dir: dir}
+	return a, a.establish(c, parent)
+}
+
+func (a *Authority) establish(c Certificate, parent *Authority) (err error) {
 	defer must.Return(&err)
 	must.Do(os.MkdirAll(a.Dir, 0o755))
 	key := must.Get(ECDSA(elliptic.P256())())
-	template := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-3 * time.Hour), NotAfter: time.Now().Add(48 * time.Hour),
+	template := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: c.CommonName},
+		NotBefore: c.NotBefore, NotAfter: c.NotAfter,
 		IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign | x509.KeyUsageDigitalSignature}
 	a.key, a.serial = key, 1
