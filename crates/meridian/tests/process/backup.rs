@@ -399,13 +399,11 @@ async fn members_that_stop_together_leave_a_complete_archive_and_start_without_i
 }
 
 #[tokio::test]
-async fn an_archive_in_the_data_directory_is_refused_for_a_new_store_and_found_in_an_old_one() {
+async fn an_archive_in_the_data_directory_has_a_finding() {
     let mut site = Site::new();
     let outside = site.url.clone();
     let inside = format!("file://{}", site.path("data/backups").display());
     fs::create_dir_all(site.path("data/backups")).unwrap();
-    site.url.clone_from(&inside);
-    site.spawn("data", &[]).ended().said(1, &["inside the data directory", "another volume"]);
 
     // A path that only leads through the directory is not inside it.
     site.url = format!("{inside}/../../archive");

@@ -25,8 +25,6 @@ pub struct Facts {
     pub journal: Option<JournalContents>,
     /// What is known against using the archive.
     pub archive: Archive,
-    /// The archive is a folder in the directory.
-    pub contains_archive: bool,
 }
 
 /// Whose backups an archive has, if the store has no claim to it.
@@ -184,8 +182,6 @@ pub enum Refusal {
     ArchiveUsed,
     /// It is a copy from before the store had its archive.
     OlderThanArchive,
-    /// A new store would have its backups in the directory whose loss they are for.
-    ContainsArchive,
 }
 
 /// Decides.
@@ -255,7 +251,7 @@ fn on_file(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start, 
         (Etcd::None, _) => return Err(Refusal::JournalLost),
         (etcd, _) => return Err(Refusal::Etcd(etcd)),
     };
-    check_archive(facts, start)?;
+    check_archive(facts)?;
     Ok(start)
 }
 
@@ -270,7 +266,7 @@ fn on_shared(facts: &Facts, role: Option<Role>, member: &Member) -> Result<Start
         }
         start = Start::Create;
     }
-    check_archive(facts, start)?;
+    check_archive(facts)?;
     Ok(start)
 }
 
@@ -302,12 +298,8 @@ const fn check_cluster(found: u64, wanted: u64) -> Result<(), Refusal> {
     if found == wanted { Ok(()) } else { Err(Refusal::OtherCluster { found, wanted }) }
 }
 
-fn check_archive(facts: &Facts, start: Start) -> Result<(), Refusal> {
+const fn check_archive(facts: &Facts) -> Result<(), Refusal> {
     match facts.archive {
-        // A store that exists must not be kept from serving, and gets a finding instead.
-        Archive::Usable if facts.contains_archive && start == Start::Create => {
-            Err(Refusal::ContainsArchive)
-        }
         Archive::Usable => Ok(()),
         Archive::OfOther => Err(Refusal::ArchiveUsed),
         Archive::OfLaterSelf => Err(Refusal::OlderThanArchive),

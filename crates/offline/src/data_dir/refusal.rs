@@ -87,10 +87,6 @@ impl DataDir {
             Refusal::ArchiveUsed => {
                 "the archive is in use by another cluster: name another folder or prefix".to_owned()
             }
-            Refusal::ContainsArchive => format!(
-                "the archive is inside the data directory {dir}, and would be lost with it: give \
-                 --archive a bucket, or a folder on another volume"
-            ),
             Refusal::OlderThanArchive => {
                 "the store is behind its archive: it is a copy from before that was turned on"
                     .to_owned()

@@ -22,7 +22,6 @@ impl DataDir {
             neighbour: self.neighbour(),
             journal: None,
             archive: Archive::Usable,
-            contains_archive: false,
         })
     }
 

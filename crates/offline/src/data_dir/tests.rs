@@ -52,7 +52,6 @@ fn facts(words: &str) -> Facts {
             "db-store" => facts.journal = Some(JournalContents::Store(STORE)),
             "db-other-store" => facts.journal = Some(JournalContents::Store(StoreId(2))),
             "archive-used" => facts.archive = Archive::OfOther,
-            "archive-inside" => facts.contains_archive = true,
             "archive-own" => facts.archive = Archive::OfLaterSelf,
             unknown => panic!("{unknown} is no fact"),
         }
@@ -97,9 +96,6 @@ fn a_member_with_a_file_journal() {
         -                          | serve existing        | refuse NothingToJoin
         neighbour                  | serve                 | refuse BesideStore
         archive-used               | serve                 | refuse ArchiveUsed
-        archive-inside             | serve                 | refuse ContainsArchive
-        segments archive-inside    | serve                 | Resume
-        etcd archive-inside        | serve                 | Convert
         file segments              | serve                 | Resume
         file segments              | serve existing        | Resume
         file segments neighbour    | serve                 | Resume
@@ -140,8 +136,6 @@ fn a_member_of_a_shared_journal() {
         db-empty                           | serve shared          | Create
         db-empty                           | serve shared existing | refuse NothingToJoin
         db-empty archive-used              | serve shared          | refuse ArchiveUsed
-        db-empty archive-inside            | serve shared          | refuse ContainsArchive
-        db-store archive-inside            | serve shared          | Join
         db-store archive-used              | serve shared          | refuse ArchiveUsed
         db-store archive-own               | serve shared          | refuse OlderThanArchive
         db-store                           | serve shared          | Join

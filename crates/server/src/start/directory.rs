@@ -35,9 +35,7 @@ impl<'a> Directory<'a> {
         if config.journal.is_shared() && hosting.is_some_and(|hosting| hosting.is_account) {
             data_dir = data_dir.as_cache();
         }
-        let facts =
-            Facts { contains_archive: config.has_archive_in_data_dir(), ..data_dir.survey()? };
-        Ok(Self { config, hosting, facts, data_dir, lock: None })
+        Ok(Self { config, hosting, facts: data_dir.survey()?, data_dir, lock: None })
     }
 
     /// Decides the start from the facts so far.
