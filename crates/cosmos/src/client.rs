@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use address::cosmos::Address;
 use boxed::boxed;
+use journal::remote::items::TrimsByLog;
 use journal::remote;
 
 use crate::container::Container;
@@ -18,6 +19,7 @@ use crate::stats::Stats;
 pub struct CosmosClient {
     pub(crate) container: Arc<dyn Container>,
     pub(crate) stats: Arc<Stats>,
+    pub(crate) trims: Arc<TrimsByLog>,
 }
 
 /// Whether a journal's [`Stats`] have the request units, which are counted for the whole client.
@@ -40,7 +42,7 @@ impl CosmosClient {
         let wire = Arc::new(connect(address, options.patience(), &stats).await?);
         let reload = wire.reload_periodically();
         tokio::spawn(options.failure.guard_task("the reload of the Cosmos DB account", reload));
-        Ok(Self { container: wire, stats })
+        Ok(Self { container: wire, stats, trims: Arc::default() })
     }
 
     /// Opens or creates a log. While it is idle, it sends no request of its own accord.
@@ -57,7 +59,8 @@ impl CosmosClient {
             Charges::OfAllLogs => Arc::clone(&self.stats),
             Charges::Hidden => Arc::default(),
         };
-        let options = Options { removes_on_demand: true, ..options };
+        let trims = self.trims.of(&options.log);
+        let options = Options { removes_on_demand: true, trims, ..options };
         CosmosJournal::over(Arc::clone(&self.container), stats, options).await
     }
 
@@ -67,6 +70,7 @@ impl CosmosClient {
     /// If the service does not answer.
     #[boxed]
     pub async fn erase(&self, log: &str) -> Result<(), Failure> {
+        self.trims.forget(log);
         Ok(remote::items::erase(&*self.container, log).await?)
     }
 }

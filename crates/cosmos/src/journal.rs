@@ -6,7 +6,7 @@ use std::time::Duration;
 use address::cosmos::Address;
 use boxed::boxed;
 use journal::FailureSignal;
-use journal::remote::items::{ItemBackend, ItemOptions, ItemSizes, Items};
+use journal::remote::items::{Trims, ItemBackend, ItemOptions, ItemSizes, Items};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
 
@@ -43,6 +43,8 @@ pub struct Options {
     pub failure: FailureSignal,
     /// See [`ItemOptions::removes_on_demand`].
     pub removes_on_demand: bool,
+    /// See [`ItemOptions::trims`].
+    pub trims: Trims,
     /// See [`ItemOptions::removed_after`].
     #[doc(hidden)]
     pub removed_after: Duration,
@@ -69,6 +71,7 @@ impl Default for Options {
             appends_from: None,
             failure: FailureSignal::default(),
             removes_on_demand: items.removes_on_demand,
+            trims: items.trims,
             removed_after: items.removed_after,
             remove_every: items.remove_every,
         }
@@ -135,6 +138,7 @@ impl CosmosJournal {
             removed_after: options.removed_after,
             remove_every: options.remove_every,
             removes_on_demand: options.removes_on_demand,
+            trims: options.trims,
         };
         let backend = Arc::new(ItemBackend::open(items, item_options).await?);
         let options = journal::remote::Options {

@@ -9,6 +9,7 @@ use address::bucket::Address;
 use basics::Backoff;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use journal::remote::items::TrimsByLog;
 use journal::{Object, Visitor};
 use object_store::client::ReqwestConnector;
 use parking_lot::Mutex;
@@ -66,6 +67,8 @@ struct Shared {
     /// Locked during a reload, so that all requests that were denied are repeated with its result.
     reload: tokio::sync::Mutex<Reload>,
     has_written: AtomicBool,
+    /// By the prefix of each journal.
+    trims: TrimsByLog,
 }
 
 /// The last attempt to build a client.
@@ -96,6 +99,7 @@ impl Bucket {
             store: Mutex::new(store),
             reload: tokio::sync::Mutex::new(Reload { at: Instant::now(), failure: None }),
             has_written: AtomicBool::new(false),
+            trims: TrimsByLog::default(),
         };
         let place = Arc::new(Place { address, stats: Stats::default() });
         Ok(Self { shared: Arc::new(shared), place, retry_for: Duration::ZERO })
@@ -115,6 +119,10 @@ impl Bucket {
 
     pub(crate) fn address(&self) -> &Address {
         &self.place.address
+    }
+
+    pub(crate) fn trims(&self) -> &TrimsByLog {
+        &self.shared.trims
     }
 
     pub(crate) fn stats(&self) -> &Stats {

@@ -57,7 +57,8 @@ impl Prefix {
         cluster: &str,
         failure: FailureSignal,
     ) -> Result<BucketJournal, JournalError> {
-        let options = ItemOptions { removes_on_demand: true, ..options(cluster) };
+        let trims = self.0.trims().of(&self.0.address().prefix);
+        let options = ItemOptions { removes_on_demand: true, trims, ..options(cluster) };
         BucketJournal::open_probed(self.0.clone(), options, failure).await
     }
 
@@ -67,6 +68,7 @@ impl Prefix {
     /// As [`Prefix::erase`].
     #[boxed]
     pub async fn erase_journal(&self) -> Result<(), JournalError> {
+        self.0.trims().forget(&self.0.address().prefix);
         self.join(LOG).erase().await
     }
 

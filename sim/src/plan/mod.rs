@@ -49,8 +49,8 @@ pub enum Deployment {
     Timelines,
     /// Three hosts that run the members of several accounts.
     Hosts,
-    /// A service with an archive, through years. No seed draws it, because it needs a process of its
-    /// own.
+    /// A service with an archive, through years. No seed draws it, because it needs a process of
+    /// its own.
     Years,
 }
 

@@ -14,7 +14,7 @@ use crate::{Charges, CosmosClient, CosmosJournal, Options};
 
 fn client(container: &Container) -> CosmosClient {
     let stats = Arc::default();
-    CosmosClient { container: container.client(&stats), stats }
+    CosmosClient { container: container.client(&stats), stats, trims: Arc::default() }
 }
 
 async fn open(client: &CosmosClient, log: &str) -> CosmosJournal {

@@ -55,6 +55,11 @@ pub trait Backend: Send + Sync + 'static {
         ready(()).boxed()
     }
 
+    /// True for one of many logs of a process, which may be open only for seconds at a time.
+    fn removes_on_demand(&self) -> bool {
+        false
+    }
+
     /// False if no trimmed data is waiting to be deleted, so that the periodic removal may pause
     /// until this client's next trim.
     fn may_have_trimmed_data(&self) -> bool {

@@ -172,8 +172,10 @@ async fn send_long(
 /// Periodically deletes trimmed data.
 async fn remove(background: Arc<Background>, reads: Reads, every: Duration) {
     // Jitter, so that one member starts first and the others leave the work to it.
-    let first = every.mul_f64(rand::rng().random_range(0.0..1.0));
-    sleep(first).await;
+    if !background.log.backend.removes_on_demand() {
+        let first = every.mul_f64(rand::rng().random_range(0.0..1.0));
+        sleep(first).await;
+    }
     loop {
         background.wait_for_trimmed_data().await;
 

@@ -161,7 +161,7 @@ async fn check_backup(service: &Service, tenant: &Tenant) -> Result<(), Pending>
 }
 
 fn content_of(view: &View) -> BTreeMap<String, String> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned();
     let records = (0..view.len()).filter_map(|nth| view.nth(nth)).map(|record| record.to_owned());
     records.map(|record| (text(&record.key), text(&record.value))).collect()
 }

@@ -24,12 +24,21 @@ struct Gauge {
     slack: u64,
 }
 
-const GAUGES: [Gauge; 4] = [
-    Gauge { name: "objects in the archive", read: |it| it.buckets.count(ARCHIVE), slack: 24 },
-    Gauge { name: "objects in the backends", read: journal_objects, slack: 40 },
+/// The journal of an idle account grows for longer than a period until its checkpoint comes, so the
+/// backends as a whole are judged coarsely.
+const GAUGES: [Gauge; 5] = [
+    Gauge { name: "objects in the archive", read: |it| it.buckets.count(ARCHIVE), slack: 12 },
+    Gauge { name: "objects in the backends", read: journal_objects, slack: 120 },
+    Gauge { name: "objects in the journal of a visited account", read: of_visited, slack: 16 },
     Gauge { name: "keys of the catalogue", read: catalogue_keys, slack: 2 },
     Gauge { name: "bytes of memory", read: |it| it.fleet.memory(), slack: 256 << 10 },
 ];
+
+fn of_visited(service: &Service) -> u64 {
+    let visited = service.tenants.iter().find(|tenant| tenant.habit == Habit::Visited);
+    let id = visited.expect("it stays for the whole run").id;
+    [JOURNALS, SECOND].map(|bucket| service.buckets.of_account(bucket, id).len() as u64).iter().sum()
+}
 
 fn journal_objects(service: &Service) -> u64 {
     service.buckets.count(JOURNALS) + service.buckets.count(SECOND)

@@ -32,6 +32,8 @@ pub(super) const BOUND: Duration = Duration::from_mins(15);
 /// The pause between two looks at the service.
 pub(super) const LOOK: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_mins(2);
+/// Values are padded to this length, so that a few writes call for a checkpoint.
+const VALUE_BYTES: usize = 1500;
 const KEYS: [&str; 3] = ["a", "b", "c"];
 
 /// A run.
@@ -130,7 +132,7 @@ impl Service {
         self.say(format_args!("{name} puts {key} = {value}"));
 
         let began = Instant::now();
-        let put = Put { key: key.into(), value: value.clone().into(), ..Put::default() };
+        let put = Put { key: key.into(), value: format!("{value:VALUE_BYTES$}").into(), ..Put::default() };
         let write = |running: Running| -> BoxFuture<'static, _> {
             let put = Command::Put(put.clone());
             Box::pin(async move {

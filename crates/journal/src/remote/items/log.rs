@@ -13,7 +13,6 @@ use tokio::time::{Instant, timeout};
 
 use super::extent::Extent;
 use super::layout::{Beginning, ItemKind, Layout, TaggedBeginning, damaged, segment_end};
-use super::trims::TrimHistory;
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
 use crate::remote::retry::allow_for;
 use crate::remote::{EntryId, Failure, KnownSlot, Retry, Role, SOON};
@@ -54,7 +53,6 @@ pub(super) struct ItemLog {
     pub(super) items: Arc<dyn Items>,
     pub(super) options: ItemOptions,
     pub(super) layout: Layout,
-    pub(super) trims: Mutex<TrimHistory>,
     /// The beginning, when it was last read, had trimmed slots that were not deleted yet.
     pub(super) has_trimmed_slots: AtomicBool,
     /// Reads in a row that found the next slot taken.
@@ -79,7 +77,6 @@ impl ItemLog {
             extent: Mutex::new(Extent::new(1)),
             distance: Mutex::default(),
             has_searched: AtomicBool::new(false),
-            trims: Mutex::default(),
             appended: Mutex::default(),
             has_warned_readers: AtomicBool::new(false),
             has_trimmed_slots: AtomicBool::new(false),

@@ -28,6 +28,7 @@ pub use erasure::erase;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 pub use layout::{Beginning, ItemKind, Layout};
+pub use trims::{Trims, TrimsByLog};
 use log::ItemLog;
 use session::ItemSession;
 use tokio::time::Instant;
@@ -256,6 +257,8 @@ pub struct ItemOptions {
     /// That task pauses while nothing is trimmed, and so does not notice the trims of other
     /// members. For a process with many logs, of which most are idle.
     pub removes_on_demand: bool,
+    /// The trims of this log that the process has seen.
+    pub trims: Trims,
 }
 
 /// The sizes of items that suit a service, in bytes.
@@ -280,6 +283,7 @@ impl ItemOptions {
             removed_after: Duration::from_secs(40 * 60),
             remove_every: Duration::from_secs(2 * 60),
             removes_on_demand: false,
+            trims: Trims::default(),
         }
     }
 }
@@ -359,6 +363,10 @@ impl Backend for ItemBackend {
 
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         self.0.items.background_turn()
+    }
+
+    fn removes_on_demand(&self) -> bool {
+        self.0.options.removes_on_demand
     }
 
     fn may_have_trimmed_data(&self) -> bool {

@@ -108,7 +108,7 @@ pub(super) async fn remove(log: &ItemLog) -> Result<bool, Failure> {
     // If `removed` has moved since the last look, another member is at work. Deleting the same
     // slots would do no harm, but each request is paid for.
     let due = {
-        let mut seen = log.trims.lock();
+        let mut seen = log.options.trims.lock();
         let others_are_deleting = std::mem::replace(&mut seen.removed, begun) != begun;
         let due = seen.due(&beginning, log.options.removed_after);
         if others_are_deleting { None } else { due }
@@ -125,7 +125,7 @@ pub(super) async fn remove(log: &ItemLog) -> Result<bool, Failure> {
             return Ok(false);
         }
     }
-    log.trims.lock().removed = end;
+    log.options.trims.lock().removed = end;
     Ok(end < due)
 }
 

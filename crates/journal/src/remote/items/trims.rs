@@ -1,14 +1,16 @@
 //! Tracks how long slots have been trimmed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::layout::Beginning;
 
 /// A first slot, and when this process first saw it. The trim itself was no later than that.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Trim {
     first: u64,
     since: Instant,
@@ -33,12 +35,44 @@ pub(super) enum Pace {
 
 /// The trims that this process has observed, which decide when slots may be deleted. They are not
 /// stored, so a new process waits the whole time again.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct TrimHistory {
     /// Those whose slots are not all deleted, in ascending order of slots and times.
     seen: VecDeque<Trim>,
     /// [`Beginning::removed`] at the last check.
     pub(super) removed: u64,
+}
+
+/// The [`TrimHistory`] of one log. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Trims(Arc<Mutex<TrimHistory>>);
+
+/// The trims of the logs that one process opens again and again. A log that is never open for the
+/// whole wait would otherwise keep its trimmed slots for ever.
+#[derive(Debug, Default)]
+pub struct TrimsByLog(Mutex<BTreeMap<String, Trims>>);
+
+impl Trims {
+    pub(super) fn lock(&self) -> MutexGuard<'_, TrimHistory> {
+        self.0.lock()
+    }
+}
+
+impl TrimsByLog {
+    /// What earlier clients of `log` have seen.
+    #[must_use]
+    pub fn of(&self, log: &str) -> Trims {
+        let mut all = self.0.lock();
+        if !all.contains_key(log) {
+            all.retain(|_, it| Arc::strong_count(&it.0) > 1 || !it.lock().seen.is_empty());
+        }
+        all.entry(log.to_owned()).or_default().clone()
+    }
+
+    /// Forgets a log that is erased, because another may get its name.
+    pub fn forget(&self, log: &str) {
+        self.0.lock().remove(log);
+    }
 }
 
 impl TrimHistory {
