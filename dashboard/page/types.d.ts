@@ -81,6 +81,7 @@ export type Service = {
   /** A host of an earlier release sends none. */
   jobs?: Duty[];
 };
+export type OwnDuty = Pick<Duty, "task" | "overdue" | "done_bytes" | "total_bytes"> & { seconds: number | null };
 export type Duty = Record<"seconds" | "done_bytes" | "total_bytes", number> & {
   account: string | null;
   host: string;
@@ -122,7 +123,13 @@ export type Summary = {
   leader_id: string | null;
   epoch: number;
   journal: { backend: string; place: string; append_seconds: number | null; append_limit_seconds: number };
-  backup: { place: string; lag_seconds: number | null; proven_ms: number; proven_revision: number } | null;
+  backup: {
+    place: string;
+    lag_seconds: number | null;
+    proven_ms: number;
+    proven_revision: number;
+    jobs?: OwnDuty[];
+  } | null;
   /** A member of an earlier release does not send it. */
   went_back?: {
     time_ms: number;

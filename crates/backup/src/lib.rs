@@ -54,6 +54,6 @@ pub use read::{
 pub use store::Store;
 pub use succession::Succession;
 pub use write::{
-    Archiver, Binding, Clearance, HeldJournal, Options, Prover, Refusal, RunningTime, Stats, Turns,
-    until_expiry,
+    Archiver, Binding, Clearance, HeldJournal, JobProgress, Options, Prover, Refusal, RunningTime,
+    Stats, Turns, until_expiry, until_test,
 };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use address::cosmos::Address;
 use boxed::boxed;
-use journal::remote::items::TrimsByLog;
 use journal::remote;
+use journal::remote::items::TrimsByLog;
 
 use crate::container::Container;
 use crate::failure::Failure;

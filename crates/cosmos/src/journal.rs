@@ -6,7 +6,7 @@ use std::time::Duration;
 use address::cosmos::Address;
 use boxed::boxed;
 use journal::FailureSignal;
-use journal::remote::items::{Trims, ItemBackend, ItemOptions, ItemSizes, Items};
+use journal::remote::items::{ItemBackend, ItemOptions, ItemSizes, Items, Trims};
 use journal::remote::{Client, Remote};
 use tokio::runtime::Handle;
 

@@ -4,7 +4,7 @@
 //! A field that has no comment here is that of the same name in `wire/proto/doctor.proto`. Ids are
 //! hexadecimal strings, because they do not fit into JavaScript's numbers.
 
-use diagnosis::{Asker, DetailJson, FindingJson, Verdict};
+use diagnosis::{Asker, DetailJson, FindingJson, JobJson, Verdict};
 use grpc::Status;
 use serde::Serialize;
 use serde_json::Value;
@@ -91,6 +91,7 @@ struct BackupJson<'a> {
     lag_seconds: Option<f64>,
     proven_ms: i64,
     proven_revision: i64,
+    jobs: Vec<JobJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -165,6 +166,7 @@ fn summary<'a>(summary: &'a Summary, found: &'a Diagnosis) -> SummaryJson<'a> {
         lag_seconds: backup.lag_seconds,
         proven_ms: backup.proven_ms,
         proven_revision: backup.proven_revision,
+        jobs: backup.jobs.iter().map(JobJson::from).collect(),
     });
     let went_back = summary.went_back.as_ref().map(|went_back| {
         // The page does not know the certificates of its reader.

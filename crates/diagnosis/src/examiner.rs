@@ -53,6 +53,8 @@ pub struct Examiner {
     surroundings: parking_lot::RwLock<Option<Arc<Surroundings>>>,
     /// Present for the member of an account, which has no surroundings.
     account: Option<Settings>,
+    /// The way from such a member to its leader, which knows the state of the backup.
+    to_leader: Option<Arc<dyn Peers>>,
     files: Cached<Files>,
     database: Cached<Option<Arc<Database>>>,
     survey: Cached<Survey>,
@@ -88,7 +90,7 @@ impl Examiner {
     /// Files and database are the host's, which examines them once for all of its accounts. An
     /// account's clients can ask for a diagnosis, so it does not name their places either.
     #[must_use]
-    pub fn of_account(config: &Config, name: &str) -> Self {
+    pub fn of_account(config: &Config, name: &str, peers: Arc<dyn Peers>) -> Self {
         let host = gather::settings(config);
         let settings = Settings {
             backend: host.backend,
@@ -97,7 +99,12 @@ impl Examiner {
             is_account: true,
             ..Settings::default()
         };
-        Self { account: Some(settings), rollbacks: Rollbacks::of_account(name), ..Self::default() }
+        Self {
+            account: Some(settings),
+            to_leader: Some(peers),
+            rollbacks: Rollbacks::of_account(name),
+            ..Self::default()
+        }
     }
 
     /// Returns the findings, the members and the summary. Takes 2.5 s at most, and 0.1 s for a
@@ -215,14 +222,22 @@ impl Examiner {
     }
 
     async fn survey(&self, member: &Running<'_>, settings: &Settings, asker: Asker) -> Arc<Survey> {
-        let (Some(surroundings), Some(_)) = (self.surroundings(), &member.journal) else {
+        let peers = self.surroundings().map(|it| Arc::clone(&it.peers));
+        let (Some(peers), Some(_)) = (peers.or_else(|| self.to_leader.clone()), &member.journal)
+        else {
             return Arc::default();
         };
         let fetch = || {
-            let peers = Arc::clone(&surroundings.peers);
+            let peers = Arc::clone(&peers);
             let status = member.engine.status();
             let own_urls = settings.peer_urls.clone();
-            async move { Survey::take(&*peers, &status, &own_urls).await }
+            let is_account = settings.is_account;
+            async move {
+                match is_account {
+                    true => Survey::of_leader(&*peers, &status).await,
+                    false => Survey::take(&*peers, &status, &own_urls).await,
+                }
+            }
         };
         let reading = self.survey.get(|_| asker.max_age(0, 2), asker.patience(), fetch).await;
         reading.value.unwrap_or_default()

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use wire::doctor::{Detail, Finding};
+use wire::doctor::{Detail, Finding, Job};
 
 use crate::verdict::severity_name;
 
@@ -90,5 +90,22 @@ pub struct DetailJson<'a> {
 impl<'a> From<&'a Detail> for DetailJson<'a> {
     fn from(Detail { name, text }: &'a Detail) -> Self {
         Self { name, text }
+    }
+}
+
+/// A long job of a member.
+#[derive(Serialize)]
+pub struct JobJson<'a> {
+    task: &'a str,
+    seconds: Option<u64>,
+    overdue: bool,
+    done_bytes: u64,
+    total_bytes: u64,
+}
+
+impl<'a> From<&'a Job> for JobJson<'a> {
+    fn from(job: &'a Job) -> Self {
+        let Job { ref task, seconds, overdue, done_bytes, total_bytes } = *job;
+        Self { task, seconds, overdue, done_bytes, total_bytes }
     }
 }

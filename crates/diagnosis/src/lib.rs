@@ -50,9 +50,9 @@ pub use gather::{
     Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate, journal_certificates,
     listener_certificates,
 };
-pub use json::{DetailJson, FindingJson, finding_as_json};
+pub use json::{DetailJson, FindingJson, JobJson, finding_as_json};
 pub use metrics::{expose, expose_place, expose_while_starting};
-pub use peers::{Answer, ArchiveProgress, Peers, Position};
+pub use peers::{Answer, ArchiveProgress, JobProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
 pub use report::{NOT_EXAMINED, Report};
 pub use rules::{Expiry, check_certificate, check_client_certificate, latency, period};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use backup::Archiver;
+pub use backup::JobProgress;
 use basics::without_error_numbers;
 use engine::Status;
 use engine::replication::{Place, Role, Standing};
@@ -64,6 +65,10 @@ pub struct ArchiveProgress {
     pub is_proof_failing: bool,
     /// The leader's timeline and another that is current too, if the archive has forked.
     pub fork: Option<[u32; 2]>,
+    /// The upload of a checkpoint that is under way.
+    pub uploading: Option<JobProgress>,
+    /// The restore test that is under way.
+    pub testing: Option<JobProgress>,
 }
 
 impl Position {
@@ -107,6 +112,8 @@ fn archive_progress(archiver: &Archiver) -> ArchiveProgress {
         proven_revision: stats.proof.map(|proof| proof.revision).unwrap_or_default(),
         is_proof_failing: stats.is_refuted() || (is_overdue && stats.proof_failures > 0),
         fork: stats.rival.map(|rival| [stats.archived.timeline.0, rival.0]),
+        uploading: archiver.uploading(),
+        testing: archiver.testing(),
     }
 }
 
@@ -139,6 +146,19 @@ impl Survey {
             }
         }
         let answers = join_all(asked).await.into_iter().collect();
+        Self { answers, asker: status.member, applied_before: status.applied }
+    }
+
+    /// Asks only the leader, and only for a follower. Silence is left out, because the hosts of an
+    /// account's members report that.
+    pub(super) async fn of_leader(peers: &dyn Peers, status: &Status) -> Self {
+        let mut answers = BTreeMap::new();
+        if let Some(leader) = status.cluster.members().get(&status.leader)
+            && status.leader != status.member
+            && let answer @ Answer::Position(_) = ask(peers, status.leader, &leader.peer_urls).await
+        {
+            answers.insert(status.leader, answer);
+        }
         Self { answers, asker: status.member, applied_before: status.applied }
     }
 

@@ -2,10 +2,11 @@
 
 use engine::level::held_back;
 use state::{AlarmType, Level, MemberId};
-use wire::doctor::{Backup, Detail, Journal, Member, Progress, Standing, Summary};
+use wire::doctor::{Backup, Detail, Job, Journal, Member, Progress, Standing, Summary};
 
 use crate::facts::{Runtime, Settings};
 use crate::gather::Running;
+use crate::peers::JobProgress;
 use crate::peers::Position;
 use crate::rules::SLOW_READ;
 
@@ -124,10 +125,21 @@ fn level(runtime: &Runtime) -> String {
 
 fn backup(place: String, runtime: &Runtime) -> Backup {
     let Some(archive) = runtime.archive() else { return Backup { place, ..Backup::default() } };
+    let upload = job("checkpoint", archive.uploading, false);
+    let test = job("restore_test", archive.testing, archive.is_proof_failing);
     Backup {
         place,
         lag_seconds: Some(archive.lag.as_secs_f64()),
         proven_ms: i64::try_from(archive.proven_ms).unwrap_or(i64::MAX),
         proven_revision: archive.proven_revision.0,
+        jobs: [upload, test].into_iter().flatten().collect(),
     }
+}
+
+/// `None` unless it runs or is overdue.
+fn job(task: &str, progress: Option<JobProgress>, is_overdue: bool) -> Option<Job> {
+    let JobProgress { done_bytes, total_bytes, .. } = progress.unwrap_or_default();
+    let seconds = progress.map(|progress| progress.age.as_secs());
+    let job = Job { task: task.to_owned(), seconds, overdue: is_overdue, done_bytes, total_bytes };
+    (progress.is_some() || is_overdue).then_some(job)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use boxed::boxed;
 use config::Url;
-use diagnosis::{Answer, ArchiveProgress, Peers, Position};
+use diagnosis::{Answer, ArchiveProgress, JobProgress, Peers, Position};
 use engine::replication::Place;
 use futures::future::BoxFuture;
 use http::HeaderMap;
@@ -54,6 +54,8 @@ pub fn describe(position: &Position) -> Value {
             "proven_revision": archive.proven_revision.0,
             "proof_failing": archive.is_proof_failing,
             "fork": archive.fork,
+            "uploading": archive.uploading.map(describe_job),
+            "testing": archive.testing.map(describe_job),
         })
     });
     json!({
@@ -92,6 +94,21 @@ fn parse_archive(archive: &Value) -> Option<ArchiveProgress> {
         proven_revision: Revision(archive["proven_revision"].as_i64()?),
         is_proof_failing: archive["proof_failing"].as_bool()?,
         fork: serde_json::from_value(archive["fork"].clone()).unwrap_or_default(),
+        uploading: parse_job(&archive["uploading"]),
+        testing: parse_job(&archive["testing"]),
+    })
+}
+
+fn describe_job(job: JobProgress) -> Value {
+    let JobProgress { age, done_bytes, total_bytes } = job;
+    json!({ "seconds": age.as_secs(), "done_bytes": done_bytes, "total_bytes": total_bytes })
+}
+
+fn parse_job(job: &Value) -> Option<JobProgress> {
+    Some(JobProgress {
+        age: Duration::from_secs(job["seconds"].as_u64()?),
+        done_bytes: job["done_bytes"].as_u64()?,
+        total_bytes: job["total_bytes"].as_u64()?,
     })
 }
 
@@ -191,6 +208,12 @@ mod tests {
             proven_revision: Revision(4),
             is_proof_failing: false,
             fork: Some([1, 2]),
+            uploading: None,
+            testing: Some(JobProgress {
+                age: Duration::from_secs(3),
+                done_bytes: 5,
+                total_bytes: 7,
+            }),
         });
         let body = describe(&position);
         for (name, value) in earlier.as_object().unwrap() {

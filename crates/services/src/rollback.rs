@@ -211,7 +211,10 @@ impl Job {
     /// Restores the present state from the archive, which is all that an undo will have. A listing
     /// shows only that its objects exist.
     fn check_undo(&self) -> Result<(), Status> {
-        let present = Selection { target: Target::Revision(self.archived), timeline: None };
+        // After a fork two timelines may have that revision. Only a leader knows which is its own.
+        let archived = self.archiver.upgrade().map(|archiver| archiver.stats().archived);
+        let timeline = archived.filter(|it| it.revision >= self.archived).map(|it| it.timeline);
+        let present = Selection { target: Target::Revision(self.archived), timeline };
         let mut damage = None;
         drop(self.rebuild(async |values, progress| {
             let restored = backup::restore_into(&self.store, present, values, progress).await;

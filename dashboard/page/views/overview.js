@@ -8,6 +8,7 @@ import { poll } from "../poll.js";
 import { onVerdict } from "../verdict.js";
 import { badge, card, note, tiles } from "../widgets.js";
 import { activity } from "./activity.js";
+import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
 import { jobCard } from "./jobs.js";
 import { memberCards } from "./members.js";
@@ -93,6 +94,7 @@ export function overview({ root, signal }) {
   const verdictCard = healthCard();
   const wentBack = h("div");
   const numbers = h("div");
+  const duties = h("div");
   const journalNow = h("div");
   const members = h("div");
   const running = h("div");
@@ -109,6 +111,7 @@ export function overview({ root, signal }) {
     health = verdict.health ?? null;
     verdictCard.update(verdict, health && describeMember(health));
     refresh(wentBack, health && wentBackCard(health));
+    refresh(duties, dutyCard(health?.summary.backup?.jobs));
     refresh(journalNow, health && describeJournal(health));
     refresh(members, health && memberCards(health));
     if (health) charts.hideLeaders(health.summary.journal.backend === "file");
@@ -133,5 +136,5 @@ export function overview({ root, signal }) {
     refresh(ended, jobCard("Recent jobs", endedJobs.reverse()));
   });
 
-  fill(root, errors, verdictCard.element, running, numbers, wentBack, members, charts.element, ended);
+  fill(root, errors, verdictCard.element, running, numbers, duties, wentBack, members, charts.element, ended);
 }

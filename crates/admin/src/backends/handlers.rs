@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use account::place::{DEFAULT, NEXT, shown};
-use account::{AccountId, Contents, Phase, allotment, placement};
+use account::{Contents, Phase, allotment, placement};
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
 use host::life::moves;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use server::hosted::StoreName;
 use tokio::time::{sleep, timeout};
 
 use super::model::{BackendList, BackendView, MoveRequest, MoveView, RelocationView};

@@ -9,7 +9,6 @@ mod probes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use account::{Contents, Phase};
 use config::grants::Access;

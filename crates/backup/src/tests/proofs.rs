@@ -141,3 +141,24 @@ fn an_outage_of_the_journal_postpones_a_proof_and_is_no_failure_of_it() {
         assert!(member.archiver.stats().proof > first);
     });
 }
+
+#[test]
+fn a_restore_test_tells_its_progress_while_it_runs() {
+    simulate(async |mut world| {
+        world.options.proof_interval = Some(HOUR);
+        let member = world.start().await;
+        member.write("a", 20).await;
+        assert_eq!((member.archiver.testing(), member.archiver.uploading()), (None, None));
+
+        let first = member.archiver.stats().proof;
+        world.fail(Fault::SlowLink(100));
+        let mut seen = Vec::new();
+        while member.archiver.stats().proof == first {
+            seen.extend(member.archiver.testing());
+            pass(1).await;
+        }
+        assert!(seen.is_sorted_by_key(|progress| progress.done_bytes), "{seen:?}");
+        assert!(seen.iter().any(|it| 0 < it.done_bytes && it.done_bytes < it.total_bytes));
+        assert_eq!(member.archiver.testing(), None);
+    });
+}

@@ -19,6 +19,7 @@ use super::copier::{Copier, Reached};
 use super::expirer::Expirer;
 use super::expiry::Ages;
 use super::hold::HeldJournal;
+use super::jobs::{Job, JobProgress};
 use super::lineage::Lineage;
 use super::maintenance::{self, Maintenance};
 use super::prover::Prover;
@@ -74,6 +75,18 @@ impl Archiver {
     #[must_use]
     pub fn lag(&self) -> Duration {
         self.context.lag()
+    }
+
+    /// The upload of a checkpoint, while one is under way.
+    #[must_use]
+    pub fn uploading(&self) -> Option<JobProgress> {
+        self.context.jobs.progress(Job::Checkpoint)
+    }
+
+    /// The restore test, while one is under way.
+    #[must_use]
+    pub fn testing(&self) -> Option<JobProgress> {
+        self.context.jobs.progress(Job::RestoreTest)
     }
 
     /// The last failure, unless something has been uploaded after it.

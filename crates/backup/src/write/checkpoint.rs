@@ -13,6 +13,7 @@ use state::{Checkpoint, DamagedValue, Entry, NewPack, Pack, PackPlace, State, Ti
 use storage::checkpoint::{PackStore, Publication, Publisher};
 
 use super::context::Context;
+use super::jobs::{Job, Listed};
 use super::lineage;
 use crate::catalog::Catalog;
 use crate::contents::{Manifest, may_name};
@@ -82,6 +83,7 @@ pub(super) async fn upload(
     pinned: Pinned,
     endings: &[Ending],
 ) -> Result<Point, Error> {
+    let job = &context.jobs.begin(Job::Checkpoint);
     let link = pinned.link(context).await?;
 
     // A small state does not wait behind the large ones of other stores.
@@ -104,7 +106,7 @@ pub(super) async fn upload(
     context.binding.store.register_key(&key).await?;
 
     let version = context.version();
-    let upload = Upload { context, end, version, key: &key, packs: Cell::new(0) };
+    let upload = Upload { context, job, end, version, key: &key, packs: Cell::new(0) };
     let parts = match version {
         Version::First => upload.full(&checkpoint).await?,
         Version::Second(_) => upload.packed(&checkpoint, catalog).await?,
@@ -135,6 +137,7 @@ fn unreadable(damaged: &DamagedValue) -> Error {
 /// The upload of the checkpoint at `end`.
 struct Upload<'a> {
     context: &'a Context,
+    job: &'a Listed,
     end: Point,
     version: Version,
     key: &'a WriteKey,
@@ -191,15 +194,19 @@ impl Upload<'_> {
     /// Uploads one object, in up to [`ATTEMPTS`] attempts. Gives up at once if the timeline was
     /// closed.
     async fn object(&self, content: Content, payload: &[u8]) -> Result<Wanted, Error> {
-        let Self { context, end, version, key, .. } = *self;
+        let Self { context, job, end, version, key, .. } = *self;
+        let upload = async || {
+            let uploaded = context.upload(end, content, version, key, payload).await;
+            uploaded.inspect(|object| job.add(object.bytes))
+        };
         for attempt in 1..ATTEMPTS {
-            match context.upload(end, content, version, key, payload).await {
+            match upload().await {
                 Err(error) if context.is_open() => context.report("upload a checkpoint", &error),
                 result => return result,
             }
             tokio::time::sleep(context.options.interval * attempt).await;
         }
-        context.upload(end, content, version, key, payload).await
+        upload().await
     }
 }
 

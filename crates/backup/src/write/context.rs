@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use super::binding::Binding;
 use super::hold::HeldJournal;
+use super::jobs::Jobs;
 use super::lineage::{self, Lineage};
 use super::running_time::RunningTime;
 use super::stats::Stats;
@@ -135,6 +136,7 @@ pub(super) struct Context {
     pub(super) binding: Binding,
     pub(super) options: Options,
     pub(super) stats: Mutex<Stats>,
+    pub(super) jobs: Jobs,
     /// The segments that a merged one has replaced, until maintenance deletes them.
     pub(super) replaced: Mutex<Vec<Name>>,
     /// Locked before `stats`.
@@ -159,6 +161,7 @@ impl Context {
             binding,
             options,
             stats: Mutex::default(),
+            jobs: Jobs::default(),
             replaced: Mutex::default(),
             standing: Mutex::new(standing),
             changed: watch::Sender::new(()),

@@ -14,6 +14,7 @@ use super::expiry::Ages;
 use crate::catalog::Catalog;
 use crate::contents::MAX_PACK_AGE;
 use crate::name::{Name, Point};
+use crate::timestamp;
 
 /// The longest time for which nothing expires in the archive of an account without clients. It is
 /// longer than the default interval of restore tests, which load the account anyway.
@@ -40,6 +41,16 @@ pub fn until_expiry(
         return Some(Duration::ZERO);
     }
     Some((age / 4).min(LONGEST_WITHOUT_LEADER).saturating_sub(unnoted))
+}
+
+/// The time left until the next restore test, if the interval has begun at `last`. A time that is
+/// later than `now` came from a wrong clock, and puts nothing off.
+#[must_use]
+pub fn until_test(last: Timestamp, interval: Duration, now: Timestamp) -> Duration {
+    if timestamp::goes_back(last, now) {
+        return Duration::ZERO;
+    }
+    interval.saturating_sub(Duration::from_millis(now.0.saturating_sub(last.0)))
 }
 
 /// True if the newest checkpoint is so old that any further entry calls for another.

@@ -5,6 +5,7 @@
 //! state machine is deterministic, so a replay up to the same entry must give the same digest, and
 //! that one comparison tests the objects, the keys and the code that reads them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -20,14 +21,15 @@ use tokio::time::sleep;
 
 use super::checkpoint::Pinned;
 use super::context::{Context, Options};
+use super::due;
+use super::jobs::{Job, Jobs, Listed};
 use crate::catalog::{Catalog, Checkpoint, Timeline};
 use crate::contents::Contents;
 use crate::error::Error;
-use crate::name::{Link, Point, TimelineId};
+use crate::name::{Link, Name, Point, TimelineId};
 use crate::note::{Note, Proof};
 use crate::read::{Goal, Replay};
 use crate::store::Store;
-use crate::timestamp;
 
 const MIB: u64 = 1 << 20;
 /// The memory that a proof needs beside its keys: one object of the archive, and the values that
@@ -54,6 +56,7 @@ pub struct Prover {
     context: Weak<Context>,
     store: Store,
     options: Options,
+    jobs: Jobs,
     interval: Duration,
     scratch: PathBuf,
 }
@@ -116,6 +119,7 @@ impl Prover {
             context: Arc::downgrade(context),
             store: context.binding.store.clone().sparing_memory(),
             options: context.options.clone(),
+            jobs: context.jobs.clone(),
             interval: context.options.proof_interval?,
             scratch,
         })
@@ -129,9 +133,10 @@ impl Prover {
         let mut unloadable = 0;
 
         while self.wait_until_due().await {
+            let job = self.jobs.begin(Job::RestoreTest);
             let turn = self.options.proofs.take().await;
-            let outcome = self.prove().await;
-            drop(turn);
+            let outcome = self.prove(&job).await;
+            drop((turn, job));
             let Some(context) = self.context.upgrade() else { return };
             unloadable =
                 if matches!(outcome, Err(Failure::Unloadable(_))) { unloadable + 1 } else { 0 };
@@ -204,14 +209,9 @@ impl Prover {
 
             // The time of the last proof comes from the archive, so neither a restart nor a new
             // leader puts off the next.
-            let now = context.now();
-            let is_recent = |proof: Proof| {
-                let age = Duration::from_millis(now.0.saturating_sub(proof.time.0));
-                proof.timeline == timeline
-                    && age < self.interval
-                    && !timestamp::goes_back(proof.time, now)
-            };
-            let is_due = !context.stats.lock().proof.is_some_and(is_recent);
+            let last = context.stats.lock().proof.filter(|proof| proof.timeline == timeline);
+            let left = last.map(|last| due::until_test(last.time, self.interval, context.now()));
+            let is_due = left.is_none_or(|left| left.is_zero());
             if is_due && leading_for >= settle {
                 return true;
             }
@@ -225,7 +225,7 @@ impl Prover {
     }
 
     /// Makes one proof, and notes it in the archive.
-    async fn prove(&self) -> Result<Proof, Failure> {
+    async fn prove(&self, job: &Listed) -> Result<Proof, Failure> {
         // The cheapest reason to give up comes first.
         self.room_for_keys()?;
 
@@ -242,7 +242,7 @@ impl Prover {
         let backup = backup.ok_or(Failure::Interrupted)?;
         drop(catalog);
 
-        let restored = self.restore(&backup, &expected).await;
+        let restored = self.restore(&backup, &expected, job).await;
         if restored.is_err() && has_expired(&backup, &self.store.catalog().await?) {
             return Err(Failure::Interrupted);
         }
@@ -291,12 +291,18 @@ impl Prover {
     /// Restores the entry of `expected` from the first checkpoint of `timeline`, and returns the
     /// digest. Unlike an operator's restore it does not fall back to an older checkpoint, which
     /// would hide damage.
-    async fn restore(&self, timeline: &Timeline, expected: &Expected) -> Result<Digest, Failure> {
+    async fn restore(
+        &self,
+        timeline: &Timeline,
+        expected: &Expected,
+        job: &Listed,
+    ) -> Result<Digest, Failure> {
         let checkpoint = &timeline.checkpoints()[0];
 
         // The names have only the compressed sizes.
         let contents = Contents::read(&self.store, checkpoint).await?;
         let segments = bytes_after(timeline, checkpoint, expected.link);
+        job.set_total(contents.bytes(checkpoint) + segments);
         let segments = segments.max(self.context(expected.timeline)?.copied_since_checkpoint());
         let bytes = match &contents {
             Contents::Full { .. } => checkpoint.bytes + segments,
@@ -310,12 +316,13 @@ impl Prover {
         let memory = ValueOptions::MIN_MEMORY_LIMIT - 16 * MIB + keys + bytes / 128;
         let values = ValueFolder::scratch(DiskPath::real(&self.scratch), Some(memory));
 
-        let mut ignore = |_| {};
+        let sizes = stored_sizes(timeline, &contents);
+        let mut on_read = |name| job.add(sizes.get(&name).copied().unwrap_or_default());
         let mut replay =
-            Replay::load(&self.store, checkpoint, contents, Goal::Last, values, &mut ignore)
+            Replay::load(&self.store, checkpoint, contents, Goal::Last, values, &mut on_read)
                 .await?;
         replay.max_key_bytes = max_key_bytes;
-        replay.advance(&self.store, timeline, expected.link, &mut ignore).await?;
+        replay.advance(&self.store, timeline, expected.link, &mut on_read).await?;
 
         let digest = replay.state.checkpoint().try_digest();
         Ok(digest.map_err(|damaged| Error::Unavailable(format!("a temporary file: {damaged}")))?)
@@ -373,6 +380,24 @@ fn current_timeline(context: &Context) -> Option<TimelineId> {
 /// True if a short retention has deleted `backup` while it was read, in favour of a newer one.
 fn has_expired(backup: &Timeline, later: &Catalog) -> bool {
     later.timeline(backup.id()).is_some_and(|timeline| timeline.start() > backup.start())
+}
+
+/// The sizes of the objects that a restore of `timeline` from these `contents` may read.
+fn stored_sizes(timeline: &Timeline, contents: &Contents) -> BTreeMap<Name, u64> {
+    let segments = timeline.segments().iter().map(|segment| (segment.name(), segment.bytes));
+    let mut sizes = BTreeMap::from_iter(segments);
+    let checkpoint = &timeline.checkpoints()[0];
+    match contents {
+        Contents::Packed(manifest) => {
+            sizes.extend(manifest.objects.iter().map(|it| (it.name, it.bytes)))
+        }
+        // The parts are about equal.
+        Contents::Full { .. } => {
+            let each = checkpoint.bytes / u64::from(checkpoint.parts.max(1));
+            sizes.extend(checkpoint.part_names().map(|name| (name, each)));
+        }
+    }
+    sizes
 }
 
 /// The stored size of the segments that lead from `checkpoint` to the entry `last`.

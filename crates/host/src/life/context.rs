@@ -135,7 +135,19 @@ impl Life {
 
     /// Notes that an attempt begins a step that has no measure.
     pub(super) fn report(&self, attempt: &Attempt, step: &'static str) {
-        self.schedule.lock().report(attempt, JobProgress::new(step, Instant::now()));
+        self.report_bytes(attempt, step, 0, 0);
+    }
+
+    /// Notes how far an attempt is in a step. A `total` of 0 is not known.
+    pub(super) fn report_bytes(
+        &self,
+        attempt: &Attempt,
+        step: &'static str,
+        done: u64,
+        total: u64,
+    ) {
+        let progress = JobProgress::new(step, Instant::now()).with_bytes(done, total);
+        self.schedule.lock().report(attempt, progress);
     }
 
     /// The catalogue with every change that was made before this call, through any host.

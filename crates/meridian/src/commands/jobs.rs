@@ -1,10 +1,11 @@
-//! Puts the jobs of a service into words, for `status` and `account show`.
+//! Puts the jobs of a service or a member into words, for `status` and `account show`.
 
 use std::time::Duration;
 
 use admin::jobs::JobView;
 use basics::human_size;
 use config::go_duration;
+use wire::doctor::Job;
 
 /// A job without its account, as in "move on h1 for 12s: copying, 1.0 MiB of 4.0 MiB".
 pub(super) fn describe(job: &JobView) -> String {
@@ -14,20 +15,46 @@ pub(super) fn describe(job: &JobView) -> String {
     let when =
         if job.is_overdue { format!(", overdue after {age}") } else { format!(" for {age}") };
 
-    let mut facts = Vec::from_iter(step.clone());
-    if *total_bytes > 0 {
-        facts.push(format!("{} of {}", human_size(*done_bytes), human_size(*total_bytes)));
+    let progress = Vec::from_iter(step.clone().into_iter().chain(bytes(*done_bytes, *total_bytes)));
+    match obstacle {
+        Some(why) if *done_bytes == 0 => format!("{task} on {host}{when}: {why}"),
+        _ if progress.is_empty() => format!("{task} on {host}{when}"),
+        _ => format!("{task} on {host}{when}: {}", progress.join(", ")),
     }
-    match (obstacle, facts.is_empty()) {
-        (Some(why), _) if *total_bytes == 0 => format!("{task} on {host}{when}: {why}"),
-        (_, true) => format!("{task} on {host}{when}"),
-        (_, false) => format!("{task} on {host}{when}: {}", facts.join(", ")),
+}
+
+/// A job of a member, as in "restore test, running for 12s, 1.0 MiB of 4.0 MiB".
+pub(super) fn describe_own(job: &Job) -> String {
+    let mut facts = vec![job.task.replace('_', " ")];
+    facts.extend(job.overdue.then(|| "overdue".to_owned()));
+    let running = |seconds| format!("running for {}", go_duration(Duration::from_secs(seconds)));
+    facts.extend(job.seconds.map(running));
+    facts.extend(bytes(job.done_bytes, job.total_bytes));
+    facts.join(", ")
+}
+
+fn bytes(done: u64, total: u64) -> Option<String> {
+    match (done, total) {
+        (0, 0) => None,
+        (_, 0) => Some(format!("{} so far", human_size(done))),
+        _ => Some(format!("{} of {}", human_size(done), human_size(total))),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_tells_of_a_job_that_runs_or_is_overdue() {
+        let late = Job { task: "restore_test".to_owned(), overdue: true, ..Job::default() };
+        assert_eq!(describe_own(&late), "restore test, overdue");
+
+        let task = "checkpoint".to_owned();
+        let running = Job { task, seconds: Some(5), done_bytes: 1 << 20, ..Job::default() };
+        let expected = format!("checkpoint, running for 5s, {} so far", human_size(1 << 20));
+        assert_eq!(describe_own(&running), expected);
+    }
 
     #[test]
     fn a_job_tells_its_progress_or_else_what_holds_it_up() {

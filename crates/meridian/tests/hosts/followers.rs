@@ -196,3 +196,23 @@ async fn a_thawed_host_serves_nobody_while_it_cannot_read_the_catalogue() {
     host.process.says(&["serves its clients again"]);
     assert_eq!(get(&mut host.connect(&shop).await, "order").await.unwrap(), "paid");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_reports_that_the_backup_of_its_account_is_behind() {
+    let bucket = Bucket::start().await;
+    let volume = tempfile::tempdir().unwrap();
+    let archive = volume.path().join("archive");
+    std::fs::create_dir(&archive).unwrap();
+    let flag = format!("--archive=file://{}", archive.display());
+    let Followed { entrance: _entrance, owner: _owner, mut client, .. } =
+        followed(&bucket, &[&flag]).await;
+
+    std::fs::rename(&archive, volume.path().join("away")).unwrap();
+    client.put("order", "paid").await;
+    soon(async {
+        while !client.diagnose().await.findings.iter().any(|it| it.check == "archive-lag") {
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+    })
+    .await;
+}

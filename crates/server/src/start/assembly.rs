@@ -115,7 +115,8 @@ impl Assembly<'_> {
 
         let services = member.serving.services.clone().with_audit_log(self.audit_log);
         let (examiner, audience) = if let Some(name) = account {
-            (Examiner::of_account(config, name), Audience::Tenant)
+            let peers = cluster::inquirer(&services.identity, dialer.clone());
+            (Examiner::of_account(config, name, peers), Audience::Tenant)
         } else {
             (
                 Examiner::new(cluster::surroundings(config, &services.identity, dialer.clone())),

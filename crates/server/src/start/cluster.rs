@@ -103,13 +103,18 @@ pub(super) fn timing(config: &Config, tenancy: Option<Tenancy>) -> Timing {
     if tenancy.is_some_and(|tenancy| tenancy.is_account) { timing.of_account() } else { timing }
 }
 
+/// Asks the other members for the diagnosis of the one with this `identity`.
+pub(super) fn inquirer(identity: &Identity, dialer: Dialer) -> Arc<Inquirer> {
+    let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
+    Arc::new(Inquirer { dialer, caller })
+}
+
 /// What the diagnosis of a member looks at besides its memory.
 pub(super) fn surroundings(config: &Config, identity: &Identity, dialer: Dialer) -> Surroundings {
-    let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
     Surroundings {
         config: Arc::new(config.clone()),
         inspect: crate::backends::inspect,
-        peers: Arc::new(Inquirer { dialer, caller }),
+        peers: inquirer(identity, dialer),
         max_connections: crate::descriptors::connection_limit(),
     }
 }

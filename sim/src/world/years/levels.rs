@@ -37,7 +37,10 @@ const GAUGES: [Gauge; 5] = [
 fn of_visited(service: &Service) -> u64 {
     let visited = service.tenants.iter().find(|tenant| tenant.habit == Habit::Visited);
     let id = visited.expect("it stays for the whole run").id;
-    [JOURNALS, SECOND].map(|bucket| service.buckets.of_account(bucket, id).len() as u64).iter().sum()
+    [JOURNALS, SECOND]
+        .map(|bucket| service.buckets.of_account(bucket, id).len() as u64)
+        .iter()
+        .sum()
 }
 
 fn journal_objects(service: &Service) -> u64 {

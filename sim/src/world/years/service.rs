@@ -132,7 +132,11 @@ impl Service {
         self.say(format_args!("{name} puts {key} = {value}"));
 
         let began = Instant::now();
-        let put = Put { key: key.into(), value: format!("{value:VALUE_BYTES$}").into(), ..Put::default() };
+        let put = Put {
+            key: key.into(),
+            value: format!("{value:VALUE_BYTES$}").into(),
+            ..Put::default()
+        };
         let write = |running: Running| -> BoxFuture<'static, _> {
             let put = Command::Put(put.clone());
             Box::pin(async move {

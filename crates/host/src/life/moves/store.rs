@@ -3,11 +3,10 @@
 use config::backends::JournalAddress;
 use engine::replication::Role;
 use server::hosted::Door;
-use tokio::time::Instant;
 
 use crate::life::context::Life;
 use crate::life::error::LifeError;
-use crate::life::schedule::{Attempt, JobProgress};
+use crate::life::schedule::Attempt;
 
 pub(super) fn leads(door: &Door) -> bool {
     door.services().engine.cluster().role() == Role::Leader
@@ -20,10 +19,7 @@ pub(super) async fn move_store(
     attempt: &Attempt,
     backend: &JournalAddress,
 ) -> Result<u64, LifeError> {
-    let progress = |done, total| {
-        let progress = JobProgress::new("copying", Instant::now()).with_bytes(done, total);
-        life.schedule.lock().report(attempt, progress);
-    };
+    let progress = |done, total| life.report_bytes(attempt, "copying", done, total);
     progress(0, 0);
     Ok(life.site.move_store(attempt.store, backend, &progress).await?)
 }

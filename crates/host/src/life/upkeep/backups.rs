@@ -59,9 +59,8 @@ impl Backups {
     /// The time left until the next restore test. The first is due one interval after the account
     /// was created.
     pub(super) fn until_test(&self, interval: Duration) -> Duration {
-        let created = self.account.created.saturating_mul(1000);
-        let last = self.tested_at().map_or(created, |time| time.0);
-        interval.saturating_sub(Duration::from_millis(now().0.saturating_sub(last)))
+        let created = Timestamp(self.account.created.saturating_mul(1000));
+        backup::until_test(self.tested_at().unwrap_or(created), interval, now())
     }
 
     /// The last rollback, if it was one of some keys and has not written all of them.

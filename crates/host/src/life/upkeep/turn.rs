@@ -66,6 +66,9 @@ async fn await_tasks(life: &Life, turn: &Attempt, id: AccountId, services: &Serv
             if *task == Task::RestoreTest && failed_tests() >= failed_before + MAX_FAILED_TESTS {
                 return Ending::Failed("its restore test has failed; the log says why".to_owned());
             }
+            let work = services.archiver().and_then(|it| it.uploading().or_else(|| it.testing()));
+            let work = work.unwrap_or_default();
+            life.report_bytes(turn, "running", work.done_bytes, work.total_bytes);
             sleep((began.elapsed() / 4).clamp(SHORTEST_POLL, LONGEST_POLL)).await;
         }
         life.observe(id, |observed| observed.note_done(*task));

@@ -28,10 +28,10 @@ pub use erasure::erase;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 pub use layout::{Beginning, ItemKind, Layout};
-pub use trims::{Trims, TrimsByLog};
 use log::ItemLog;
 use session::ItemSession;
 use tokio::time::Instant;
+pub use trims::{Trims, TrimsByLog};
 
 use super::backend::{Backend, Limits, Role, Session};
 use super::failure::Failure;

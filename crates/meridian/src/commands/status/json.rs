@@ -4,7 +4,7 @@
 //! because jq and JavaScript round numbers above 2^53.
 
 use backup::timestamp;
-use diagnosis::{Attempt, DetailJson, FindingJson};
+use diagnosis::{Attempt, DetailJson, FindingJson, JobJson};
 use serde::Serialize;
 use state::Timestamp;
 use wire::doctor::{Backup, Detail, Journal, Summary, WentBack};
@@ -121,6 +121,8 @@ struct BackupJson<'a> {
     proven: Option<String>,
     /// The revision that it has restored.
     proven_revision: Option<i64>,
+    /// What the leader is doing with the archive, or is late with.
+    jobs: Vec<JobJson<'a>>,
 }
 
 #[derive(Serialize)]
@@ -223,6 +225,7 @@ fn backup(backup: &Backup) -> BackupJson<'_> {
         lag_seconds: backup.lag_seconds,
         proven: time(backup.proven_ms),
         proven_revision: (backup.proven_revision > 0).then_some(backup.proven_revision),
+        jobs: backup.jobs.iter().map(JobJson::from).collect(),
     }
 }
 

@@ -88,6 +88,7 @@ fn summary() -> Summary {
             lag_seconds: Some(0.0),
             proven_ms: NOW_MS - 3 * HOUR_MS,
             proven_revision: 81_007,
+            jobs: Vec::new(),
         }),
         encryption: vec![
             detail("encryption", "writing with aesgcm:new#75b0cced"),

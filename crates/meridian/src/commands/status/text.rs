@@ -13,6 +13,7 @@ use wire::doctor::{Backup, Finding, Journal, Severity, Summary};
 use super::members;
 use super::view::View;
 use crate::commands::findings::write_findings;
+use crate::commands::jobs;
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 
 /// The longest label, `encryption`, and two spaces.
@@ -207,6 +208,7 @@ fn backup(backup: Option<&Backup>, now_ms: i64, sheet: &mut Sheet) {
         (_, 0) => row("tested", &restored, sheet),
         (_, revision) => row("tested", &format!("{restored}, at revision {revision}"), sheet),
     }
+    backup.jobs.iter().for_each(|job| row("job", &jobs::describe_own(job), sheet));
 }
 
 pub(super) fn notice_names(notices: &[&Finding], sheet: &mut Sheet) {
