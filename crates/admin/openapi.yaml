@@ -45,6 +45,12 @@ components:
         is_rotating:
           description: "The certificates that were issued before the last rotation are still trusted."
           type: "boolean"
+        jobs:
+          default: []
+          description: "Its jobs that run or are overdue."
+          items:
+            $ref: "#/components/schemas/JobView"
+          type: "array"
         last_size:
           default: null
           description: "As a host has last published it, which is all that is known while it is not loaded."
@@ -485,6 +491,12 @@ components:
           items:
             $ref: "#/components/schemas/HostRow"
           type: "array"
+        jobs:
+          default: []
+          description: "The jobs that run, and then those that are overdue."
+          items:
+            $ref: "#/components/schemas/JobView"
+          type: "array"
         ready:
           description: "True if that host's `/readyz` would answer 200."
           type: "boolean"
@@ -767,6 +779,44 @@ components:
           $ref: "#/components/schemas/Texts"
           description: "Reasons to check the result."
       required: ["name","snapshot_revision","revision","warnings"]
+      type: "object"
+    JobView:
+      description: "Work that a host is doing, or is late with."
+      properties:
+        account:
+          description: "The account; `null` for the catalogue."
+          type: ["string","null"]
+        done_bytes:
+          description: "The bytes of that step that are done."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        host:
+          description: "The host that owes it."
+          type: "string"
+        obstacle:
+          description: "Why its last attempt has failed, or what it waits for."
+          type: ["string","null"]
+        overdue:
+          description: "It has failed, or has been due for longer than a host in good order needs."
+          type: "boolean"
+        seconds:
+          description: "For how long it has been due."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+        step:
+          description: "What it does now; `null` while it waits."
+          type: ["string","null"]
+        task:
+          description: "Such as `backup`, `restore_test`, `expiry`, `erasure`, `move` or `restore`. Later releases may add more."
+          type: "string"
+        total_bytes:
+          description: "Their total; 0 if it is not known."
+          format: "int64"
+          minimum: 0
+          type: "integer"
+      required: ["account","host","task","seconds","overdue","step","done_bytes","total_bytes","obstacle"]
       type: "object"
     Lag:
       description: "How much later than the leader a write is there. Null if it is not known."
@@ -2123,6 +2173,12 @@ paths:
                   host:
                     description: "The host's name."
                     type: "string"
+                  jobs:
+                    default: []
+                    description: "Its jobs for accounts that run or are overdue."
+                    items:
+                      $ref: "#/components/schemas/JobView"
+                    type: "array"
                   journal_distance_seconds:
                     $ref: "#/components/schemas/Distance"
                     default: null
