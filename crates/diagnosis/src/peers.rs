@@ -110,7 +110,7 @@ fn archive_progress(archiver: &Archiver) -> ArchiveProgress {
         is_failing: archiver.last_error().is_some(),
         proven_ms,
         proven_revision: stats.proof.map(|proof| proof.revision).unwrap_or_default(),
-        is_proof_failing: stats.is_refuted() || (is_overdue && stats.proof_failures > 0),
+        is_proof_failing: stats.is_refuted() || (is_overdue && stats.has_last_proof_failed),
         fork: stats.rival.map(|rival| [stats.archived.timeline.0, rival.0]),
         uploading: archiver.uploading(),
         testing: archiver.testing(),

@@ -51,6 +51,7 @@ fn a_proof_finds_damage_and_has_it_mended() {
             assert_eq!(world.restore(Target::Latest).await, Ok(expected));
             assert!(member.archiver.stats().proof > first);
             assert!(!member.archiver.stats().is_refuted());
+            assert!(!member.archiver.stats().has_last_proof_failed);
         });
     }
 }

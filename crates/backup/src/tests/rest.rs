@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use journal::Objects;
 use tokio::sync::watch;
 
 use super::support::{Fault, Member, World, pass, simulate};
@@ -13,6 +14,11 @@ async fn start_resting(world: &World, may_rest: &watch::Sender<bool>) -> Member 
     world.start_with(engine::Options { may_rest, ..engine::Options::default() }).await
 }
 
+async fn lose_last_segment(world: &World) {
+    let last = world.names("segment").await.into_iter().max().unwrap();
+    world.archive.delete(&last).await.unwrap();
+}
+
 #[test]
 fn an_idle_store_sends_no_request_and_its_next_write_is_archived() {
     simulate(async |service| {
@@ -21,7 +27,8 @@ fn an_idle_store_sends_no_request_and_its_next_write_is_archived() {
         let may_rest = watch::Sender::new(true);
         let member = start_resting(&world, &may_rest).await;
         member.put("a", 100).await;
-        pass(60).await;
+        // One listing follows the last write.
+        pass(400).await;
         assert!(member.archiver.stats().proof.is_some());
 
         let requests = world.archive.requests.load(Relaxed);
@@ -31,6 +38,42 @@ fn an_idle_store_sends_no_request_and_its_next_write_is_archived() {
         member.put("b", 100).await;
         assert!(member.archiver.lag() < Duration::from_secs(2), "the rest is no lag");
         pass(3).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+    });
+}
+
+#[test]
+fn a_write_behind_a_lost_segment_restores_within_five_minutes_although_the_engine_rests() {
+    simulate(async |service| {
+        let world = World::account_of(&service.start().await);
+        let may_rest = watch::Sender::new(true);
+        let member = start_resting(&world, &may_rest).await;
+        for key in ["a", "b"] {
+            member.put(key, 100).await;
+            pass(400).await;
+        }
+
+        lose_last_segment(&world).await;
+        member.put("c", 100).await;
+        pass(310).await;
+        assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
+    });
+}
+
+#[test]
+fn a_resting_member_replaces_a_lost_segment_when_it_is_asked_to_look() {
+    simulate(async |service| {
+        let world = World::account_of(&service.start().await);
+        let may_rest = watch::Sender::new(true);
+        let member = start_resting(&world, &may_rest).await;
+        for key in ["a", "b"] {
+            member.put(key, 100).await;
+            pass(400).await;
+        }
+
+        lose_last_segment(&world).await;
+        member.archiver.inspect();
+        pass(10).await;
         assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
     });
 }

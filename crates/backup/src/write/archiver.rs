@@ -132,6 +132,11 @@ impl Archiver {
         is_leader
     }
 
+    /// Has a leader list and check the archive now, because somebody else has found work there.
+    pub fn inspect(&self) {
+        self.context.inspect();
+    }
+
     /// The task that tests the archive, unless there is no [`Options::proof_interval`]. Its
     /// temporary files go to `scratch`.
     #[must_use]

@@ -109,6 +109,8 @@ struct Standing {
     start_time: Timestamp,
     /// The first challenge that this member has not answered.
     next_challenge: u64,
+    /// Counts the requests to list and check the archive at once.
+    inspections: u64,
     /// The store has lost a history that reached this revision.
     floor: Revision,
     /// The bytes of entries that this member has copied since its last checkpoint, before
@@ -232,6 +234,17 @@ impl Context {
     /// The first challenge that this member has not answered.
     pub(super) fn next_challenge(&self) -> u64 {
         self.standing.lock().next_challenge
+    }
+
+    /// Changes with each [`Context::inspect`].
+    pub(super) fn inspections(&self) -> u64 {
+        self.standing.lock().inspections
+    }
+
+    /// Ends the pause of the maintenance.
+    pub(super) fn inspect(&self) {
+        self.standing.lock().inspections += 1;
+        self.changed.send_replace(());
     }
 
     pub(super) fn skip_challenges_before(&self, number: u64) {

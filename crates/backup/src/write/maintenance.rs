@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use basics::Retention;
 use journal::Slot;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::checkpoint::{self, Pinned};
 use super::context::Context;
@@ -65,7 +65,8 @@ struct Newest {
 /// The kind of wait between two rounds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pause {
-    /// It ends early when so much more is copied, and lasts for as long as the engine rests.
+    /// It ends early when so much more is copied. If nothing is, it lasts for as long as the engine
+    /// rests.
     Regular(Remaining),
     /// The round is repeated even if the engine rests.
     AfterFailure,
@@ -84,6 +85,7 @@ struct Circumstances {
     key: KeyId,
     is_broken: bool,
     next_challenge: u64,
+    inspections: u64,
 }
 
 impl Mark {
@@ -93,6 +95,7 @@ impl Mark {
             key: context.binding.store.key(),
             is_broken: context.is_broken(),
             next_challenge: context.next_challenge(),
+            inspections: context.inspections(),
         };
         Self { uploaded, copied: context.copied_since_checkpoint(), circumstances }
     }
@@ -442,7 +445,13 @@ async fn wait(context: &Context, before: &Mark, pause: Pause, limit: Duration) {
         if pause != Pause::AfterFailure
             && let Some(rest) = context.rest(is_over)
         {
-            rest.await;
+            // New entries restore only if all before them is still there, so a listing has to
+            // follow them even if the engine rests by then.
+            if Mark::of(context).uploaded > before.uploaded {
+                drop(timeout_at(began + limit, rest).await);
+            } else {
+                rest.await;
+            }
         }
     }
 }

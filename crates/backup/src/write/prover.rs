@@ -188,7 +188,7 @@ impl Prover {
                 }
             }
 
-            context.stats.lock().proof_failures += 1;
+            context.stats.lock().count_proof_failure();
             drop(context);
             sleep(retry.next_pause()).await;
         }

@@ -24,6 +24,8 @@ pub struct Stats {
     pub proof: Option<Proof>,
     /// The proofs that have failed or could not be made since the start.
     pub proof_failures: u64,
+    /// The last attempt of this member at a proof was one of those.
+    pub has_last_proof_failed: bool,
     /// When a proof of this member has last failed although the archive answered.
     pub(super) refuted_at: Option<Timestamp>,
 }
@@ -39,5 +41,12 @@ impl Stats {
     pub(super) const fn set_proof(&mut self, proof: Proof) {
         self.proof = Some(proof);
         self.refuted_at = None;
+        self.has_last_proof_failed = false;
+    }
+
+    /// Records a proof that has failed or could not be made.
+    pub(super) const fn count_proof_failure(&mut self) {
+        self.proof_failures += 1;
+        self.has_last_proof_failed = true;
     }
 }

@@ -59,8 +59,9 @@ pub(super) fn check(settings: &Settings, runtime: &Runtime, member: &Subject, ou
             problem += &format!(" The last error: {error}");
         }
         let severity = if archive.lag > CRITICAL_LAG { Critical } else { Warning };
-        let remedy =
-            "Test the archive with `meridian backup list URL`; this member's log has the error.";
+        let remedy = "Fix the error, which the leader logs. If the archive is full, enlarge it. \
+                      A shorter retention helps only if `meridian backup list URL` shows more \
+                      than one checkpoint.";
         out.add(severity, Check::ArchiveLag, problem, remedy);
     } else if archive.is_proof_failing {
         let problem = "A restore test of the backup has failed, and none has succeeded lately.";

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backup::{PartialFlags, PartialRollback};
 use encryption::Encryption;
@@ -19,7 +20,7 @@ use super::history::{
 use super::isolation::watch_everything;
 use super::support::{Host, Setup};
 use crate::flags::bucket::Bucket;
-use crate::support::eventually;
+use crate::support::{eventually, soon};
 
 async fn backup_of(host: &Host, name: &str) -> PathBuf {
     host.setup.dir.path().join(format!("backup/meridian.{}.backup", id_of(host, name).await))
@@ -202,40 +203,58 @@ async fn a_rollback_of_some_keys_that_was_interrupted_is_reported_until_it_is_fi
     clears(&host, "interrupted").await;
 }
 
-#[tokio::test]
-async fn the_backups_of_an_account_without_clients_expire() {
-    let flags = ["--archive-retention=2s", "--archive-proof-interval=0", "--unload-after=200ms"];
-    let host = with_archive(Setup::new(&flags)).start();
-    let shop = create_archived(&host, "shop").await;
-    let backup = backup_of(&host, "shop").await;
-    let first = put(&host, &shop, "first").await;
-    eventually("its segment", || has_revision(&backup, first)).await;
-    put(&host, &shop, "second").await;
+/// Takes the segment with `revision` away, and has the host look at the account's backup.
+async fn lose_segment(host: &Host, name: &str, revision: i64) -> PathBuf {
+    let backup = backup_of(host, name).await;
+    eventually("its segment", || has_revision(&backup, revision)).await;
+    let last = files(&backup).into_iter().filter(|it| it.to_string_lossy().contains(".segment-"));
+    fs::remove_file(last.max().unwrap()).unwrap();
+    says(host, &format!("account set {name} quota=1GB"), 0, "");
+    backup
+}
 
-    eventually("the first state to expire", || !has_revision(&backup, first)).await;
+fn checkpoints(backup: &Path) -> usize {
+    files(backup).iter().filter(|it| it.to_string_lossy().contains(".checkpoint-")).count()
 }
 
 #[tokio::test]
-async fn a_resting_member_lets_its_backups_expire_and_replaces_lost_ones() {
-    let flags = ["--archive-retention=8s", "--archive-proof-interval=0", "--unload-after=1h"];
-    let host = with_archive(Setup::new(&flags)).start();
+async fn a_resting_member_replaces_what_its_host_has_found_missing() {
+    let host = with_archive(Setup::new(&["--archive-proof-interval=0"])).start();
     let shop = create_archived(&host, "shop").await;
-    let backup = backup_of(&host, "shop").await;
     let _watch = watch_everything(&mut host.connect(&shop).await).await;
-    let first = put(&host, &shop, "first").await;
-    eventually("its segment", || has_revision(&backup, first)).await;
-    let second = put(&host, &shop, "second").await;
+    let revision = put(&host, &shop, "second").await;
+    let backup = lose_segment(&host, "shop", revision).await;
 
-    eventually("a second checkpoint", || files_named(&backup, ".checkpoint-") > 1).await;
-    eventually("the first state to expire", || !has_revision(&backup, first)).await;
-
-    files(&backup).iter().for_each(|file| drop(fs::remove_file(file)));
-    eventually("a new backup", || has_revision(&backup, second)).await;
+    // The member may not rest yet at one survey, and is then left to itself.
+    soon(async {
+        for quota in 2.. {
+            if checkpoints(&backup) > 1 {
+                return;
+            }
+            says(&host, &format!("account set shop quota={quota}GB"), 0, "");
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    })
+    .await;
 }
 
-fn files_named(backup: &Path, part: &str) -> usize {
-    files(backup)
-        .iter()
-        .filter(|it| it.file_name().unwrap().to_string_lossy().contains(part))
-        .count()
+#[tokio::test]
+async fn an_account_whose_archive_fails_is_reported_and_holds_up_no_other() {
+    let host = with_archive(Setup::new(&["--unload-after=200ms"])).start();
+    create_archived(&host, "bad").await;
+    let good = create_archived(&host, "good").await;
+    let revision = put(&host, &good, "second").await;
+    for name in ["bad", "good"] {
+        host.until(name, |it| it["state"] == "unloaded").await;
+    }
+
+    let blocked = backup_of(&host, "bad").await;
+    fs::remove_dir_all(&blocked).unwrap();
+    fs::write(&blocked, "").unwrap();
+    says(&host, "account set bad quota=1GB", 0, "");
+    until(&host, |diagnosis| diagnosis["jobs"][0]["account"] == "bad").await;
+
+    let backup = lose_segment(&host, "good", revision).await;
+    assert_eq!(finds(&host, "upkeep-failed").await["accounts"], json!(["bad"]));
+    eventually("the other backup", || has_revision(&backup, revision)).await;
 }

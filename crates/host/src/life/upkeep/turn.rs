@@ -18,6 +18,9 @@ const SHORTEST_POLL: Duration = Duration::from_millis(200);
 const LONGEST_POLL: Duration = Duration::from_secs(10);
 /// A member replaces a backup that has failed two tests, so the third can still succeed.
 const MAX_FAILED_TESTS: u64 = 3;
+/// An archiver that has stored nothing since an error of this age holds up no other account. A
+/// bucket's client repeats one request for less.
+const FAILING_FOR: Duration = Duration::from_secs(15);
 
 pub(in crate::life) async fn take(life: &Life, turn: &Attempt, id: AccountId) -> Ending {
     life.report(turn, "loading");
@@ -52,11 +55,15 @@ async fn await_tasks(life: &Life, turn: &Attempt, id: AccountId, services: &Serv
         // beside an abandoned timeline.
         drop(engine.commit_nothing().await);
     }
+    if let Some(archiver) = services.archiver() {
+        archiver.inspect();
+    }
     let goal = Goal { life, id, services, slot: engine.status().applied.0 };
     let failed_tests = || services.archiver().map_or(0, |it| it.stats().proof_failures);
     let failed_before = failed_tests();
 
     let began = Instant::now();
+    let mut worked_at = began;
     for task in &turn.tasks {
         while !goal.is_reached(*task).await {
             // The account is moving, or was deleted or rolled back.
@@ -66,6 +73,14 @@ async fn await_tasks(life: &Life, turn: &Attempt, id: AccountId, services: &Serv
             if *task == Task::RestoreTest && failed_tests() >= failed_before + MAX_FAILED_TESTS {
                 return Ending::Failed("its restore test has failed; the log says why".to_owned());
             }
+
+            let needs_archive = matches!(task, Task::Backup | Task::RestoreTest | Task::Expiry);
+            match services.archiver().filter(|_| needs_archive).and_then(|it| it.last_error()) {
+                Some(why) if worked_at.elapsed() >= FAILING_FOR => return Ending::Failed(why),
+                Some(_) => {}
+                None => worked_at = Instant::now(),
+            }
+
             let work = services.archiver().and_then(|it| it.uploading().or_else(|| it.testing()));
             let work = work.unwrap_or_default();
             life.report_bytes(turn, "running", work.done_bytes, work.total_bytes);
