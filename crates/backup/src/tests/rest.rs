@@ -14,7 +14,12 @@ async fn start_resting(world: &World, may_rest: &watch::Sender<bool>) -> Member 
     world.start_with(engine::Options { may_rest, ..engine::Options::default() }).await
 }
 
-async fn lose_last_segment(world: &World) {
+/// It happens long before the next listing is due.
+async fn lose_a_segment(world: &World, member: &Member) {
+    for key in ["a", "b"] {
+        member.put(key, 100).await;
+        pass(30).await;
+    }
     let last = world.names("segment").await.into_iter().max().unwrap();
     world.archive.delete(&last).await.unwrap();
 }
@@ -48,12 +53,8 @@ fn a_write_behind_a_lost_segment_restores_within_five_minutes_although_the_engin
         let world = World::account_of(&service.start().await);
         let may_rest = watch::Sender::new(true);
         let member = start_resting(&world, &may_rest).await;
-        for key in ["a", "b"] {
-            member.put(key, 100).await;
-            pass(400).await;
-        }
+        lose_a_segment(&world, &member).await;
 
-        lose_last_segment(&world).await;
         member.put("c", 100).await;
         pass(310).await;
         assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
@@ -66,12 +67,8 @@ fn a_resting_member_replaces_a_lost_segment_when_it_is_asked_to_look() {
         let world = World::account_of(&service.start().await);
         let may_rest = watch::Sender::new(true);
         let member = start_resting(&world, &may_rest).await;
-        for key in ["a", "b"] {
-            member.put(key, 100).await;
-            pass(400).await;
-        }
+        lose_a_segment(&world, &member).await;
 
-        lose_last_segment(&world).await;
         member.archiver.inspect();
         pass(10).await;
         assert_eq!(world.restore(Target::Latest).await, Ok(member.contents().await));
