@@ -25,6 +25,13 @@ const DEFAULT_VALIDITY: &str = "365d";
 /// Every host keeps every record in memory.
 const MAX_REVOKED_SERIALS: usize = 1000;
 
+/// One certificate that is to be revoked.
+struct Single {
+    serial: Serial,
+    /// When it expires, if that is known.
+    not_after: Option<i64>,
+}
+
 /// `POST /v1/accounts/{name}/credentials`
 pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
     let request: CredentialsRequest = call.json()?;
@@ -100,7 +107,7 @@ async fn note_issued(
         let mut changes = Vec::new();
         if let Some(before) = contents.account_by_id(signer.id) {
             let mut account = Account::clone(before);
-            account.note_issued(certificate.clone(), i64::try_from(now()).unwrap_or(i64::MAX));
+            account.note_issued(certificate.clone(), now_signed());
             if account.issued != before.issued {
                 changes.push(Change::account(account));
             }
@@ -123,12 +130,12 @@ pub(crate) async fn revoke(call: Call) -> Result<Reply, ApiError> {
         let revoked = match (request.issued, &request.serial, &request.certificate) {
             (Some(issued), None, None) => revoke_many(&mut account, issued)?,
             (None, Some(text), None) => {
-                let serial = issued_serial(&account, text)?;
-                revoke_one(&mut account, serial)?
+                let single = issued_serial(&account, text)?;
+                revoke_one(&mut account, single, now_signed())?
             }
             (None, None, Some(pem)) => {
-                let serial = trusted_serial(&account, pem)?;
-                revoke_one(&mut account, serial)?
+                let single = trusted_serial(&account, pem)?;
+                revoke_one(&mut account, single, now_signed())?
             }
             _ => return Err(ApiError::invalid("give one of issued, serial and certificate")),
         };
@@ -158,29 +165,52 @@ fn revoke_many(account: &mut Account, issued: Issued) -> Result<String, ApiError
             account.authorities.insert(0, new_authority(account)?);
             let id = account.id;
             account.revoked_serials.retain(|serial| !serial.is_issued_for(id));
+            account.revoked_until.retain(|serial, _| !serial.is_issued_for(id));
         }
     }
     account.revoke_authorities(1);
     Ok(format!("{issued:?}"))
 }
 
-fn revoke_one(account: &mut Account, serial: Serial) -> Result<String, ApiError> {
-    account.revoked_serials.insert(serial.clone());
-    if account.revoked_serials.len() > MAX_REVOKED_SERIALS {
+fn revoke_one(account: &mut Account, single: Single, now: i64) -> Result<String, ApiError> {
+    let Single { serial, not_after } = single;
+
+    // Two CAs of an account can give the same number, so an end is never brought forward.
+    let is_new = account.revoked_serials.insert(serial.clone());
+    match (not_after, account.revoked_until.get_mut(&serial)) {
+        (Some(end), Some(known)) => *known = end.max(*known),
+        (Some(end), None) if is_new => drop(account.revoked_until.insert(serial.clone(), end)),
+        _ => {}
+    }
+
+    if account.revoked_serials.len() > MAX_REVOKED_SERIALS && !forget_expired(account, now) {
         return Err(ApiError::conflict(format!(
-            "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates, which is \
-             its limit: revoke all issued ones with 'meridian account revoke {name} --all'. To \
-             shut out more of your own, remove their names or their CA from its document",
+            "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates that may \
+             still be valid, which is its limit: revoke all issued ones with 'meridian account \
+             revoke {name} --all'. To shut out more of your own, remove their names or their CA \
+             from its document",
             name = account.name()
         )));
     }
     Ok(serial.to_string())
 }
 
-fn issued_serial(account: &Account, text: &str) -> Result<Serial, ApiError> {
+/// Forgets the revoked certificate that has expired first, and returns false if none has. Only a
+/// place that is needed is freed, because a clock that is ahead would let that certificate in again.
+fn forget_expired(account: &mut Account, now: i64) -> bool {
+    let first = account.revoked_until.iter().min_by_key(|(_, end)| **end);
+    let Some((serial, _)) = first.filter(|(_, end)| **end < now) else { return false };
+
+    let serial = serial.clone();
+    account.revoked_until.remove(&serial);
+    account.revoked_serials.remove(&serial)
+}
+
+fn issued_serial(account: &Account, text: &str) -> Result<Single, ApiError> {
     let serial: Serial = text.parse().map_err(ApiError::invalid)?;
     if serial.is_issued_for(account.id) {
-        return Ok(serial);
+        let noted = account.issued.iter().find(|issued| issued.serial == serial);
+        return Ok(Single { not_after: noted.map(|issued| issued.not_after), serial });
     }
     Err(ApiError::conflict(format!(
         "nothing was revoked, because {serial} is not known as a serial number of {}: check both. \
@@ -190,21 +220,25 @@ fn issued_serial(account: &Account, text: &str) -> Result<Serial, ApiError> {
     )))
 }
 
-fn trusted_serial(account: &Account, pem: &str) -> Result<Serial, ApiError> {
+fn trusted_serial(account: &Account, pem: &str) -> Result<Single, ApiError> {
     let unreadable = |why: &dyn Display| ApiError::invalid(format!("the certificate {why}"));
     let chain = tls::certificates(pem.as_bytes()).map_err(|why| unreadable(&why))?.all;
     let leaf = chain.first().and_then(|der| tls::Certificate::parse(der).ok());
     let leaf = leaf.ok_or_else(|| unreadable(&"is damaged"))?;
 
     let (not_before, not_after) = leaf.validity();
-    let when_valid = i64::try_from(now()).unwrap_or(i64::MAX).max(not_before).min(not_after);
+    let when_valid = now_signed().max(not_before).min(not_after);
     match Trust::of(account).verify_origin(&chain, when_valid) {
-        Ok(()) => Ok(Serial::of(leaf.serial())),
+        Ok(()) => Ok(Single { serial: Serial::of(leaf.serial()), not_after: Some(not_after) }),
         Err(why) => Err(ApiError::conflict(format!(
             "nothing was revoked, because that is no client of {}: its {why}",
             account.name()
         ))),
     }
+}
+
+fn now_signed() -> i64 {
+    i64::try_from(now()).unwrap_or(i64::MAX)
 }
 
 fn validity(text: &str) -> Result<Duration, ApiError> {
@@ -237,12 +271,47 @@ fn sign(authority: &KeyPair, user: &str, valid_for: Duration) -> Result<KeyPair,
 mod tests {
     use super::*;
 
+    fn shop() -> Account {
+        Account::new(account::Document::new("shop".parse().unwrap()), 0)
+    }
+
+    fn serial(number: i64) -> Serial {
+        format!("{number:08x}").parse().unwrap()
+    }
+
+    fn revoke(account: &mut Account, number: i64, not_after: Option<i64>, now: i64) -> bool {
+        // A refused change is not written to the catalogue.
+        let mut changed = account.clone();
+        let is_done = revoke_one(&mut changed, Single { serial: serial(number), not_after }, now);
+        is_done.map(|_| *account = changed).is_ok()
+    }
+
     #[test]
     fn an_account_revokes_at_most_a_thousand_single_certificates() {
-        let mut account = Account::new(account::Document::new("shop".parse().unwrap()), 0);
-        let mut revoke =
-            |number: u32| revoke_one(&mut account, format!("{number:08x}").parse().unwrap());
-        assert!((1..=1000).all(|number| revoke(number).is_ok()));
-        assert!(revoke(1001).is_err());
+        let mut account = shop();
+        assert!((1..=1000).all(|number| revoke(&mut account, number, None, 0)));
+        assert!(!revoke(&mut account, 1001, None, i64::MAX));
+    }
+
+    #[test]
+    fn only_a_certificate_that_has_expired_makes_room_and_only_at_the_limit() {
+        let mut account = shop();
+        assert!((1..=1000).all(|number| revoke(&mut account, number, Some(5000 - number), 9000)));
+        assert_eq!(account.revoked_serials.len(), 1000);
+
+        assert!(!revoke(&mut account, 1001, Some(9999), 4000));
+        assert!(revoke(&mut account, 1001, Some(9999), 4500));
+        let kept = [999, 1000, 1001].map(|it| account.revoked_serials.contains(&serial(it)));
+        assert_eq!(kept, [true, false, true]);
+        assert_eq!(account.revoked_until.len(), 1000);
+    }
+
+    #[test]
+    fn a_second_certificate_with_the_same_number_does_not_shorten_a_revocation() {
+        let mut account = shop();
+        for (number, not_after) in [(1, Some(900)), (1, Some(5)), (2, None), (2, Some(5))] {
+            assert!(revoke(&mut account, number, not_after, 0));
+        }
+        assert_eq!(Vec::from_iter(account.revoked_until), [(serial(1), 900)]);
     }
 }
