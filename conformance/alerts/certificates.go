@@ -167,7 +167,7 @@ func hostCertificates(s *stage) {
 	bundle := s.path("administrators.crt")
 	trust(bundle, ca)
 	db := s.database()
-	backend, _ := db.secured(ca, s.path("root.crt"))
+	backend, issue := db.secured(ca, s.path("root.crt"))
 	must.Do(os.WriteFile(s.path("backends.yaml"), fmt.Appendf(nil, "second:\n  journal: %s\n", backend), 0o600))
 
 	secure, url := freeAddress(), "http://"+freeAddress()
@@ -188,6 +188,7 @@ func hostCertificates(s *stage) {
 	s.provoke(url, "an administrator's certificate", once, func() {
 		must.Do(s.visit(secure, showing(must.Get(ca.Client("")).RootCAs, ca, ending)))
 	}, clientWarning)
+	s.provoke(url, "the certificate of a named backend's PostgreSQL", once, func() { issue(ending) }, fileWarning)
 }
 
 func accountCertificates(s *stage) {

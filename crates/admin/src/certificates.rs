@@ -1,5 +1,6 @@
 //! The certificates of a host that its member of the catalogue does not know: the files of the
-//! admin API and of the named backends, and what administrators and accounts' clients have shown.
+//! admin API and of the named backends, and what those backends, administrators and accounts'
+//! clients have shown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use diagnosis::{
 };
 use host::Host;
 use security::Peer;
+use server::backends::examine_certificates;
 use server::hosted::Site;
 use tokio::task::spawn_blocking;
 use wire::doctor::Finding;
@@ -22,11 +24,17 @@ pub(crate) struct HostCertificates {
     admin_tls: Option<Tls>,
     administrators: Visitors,
     files: Cached<Vec<Finding>>,
+    servers: Cached<Vec<Finding>>,
 }
 
 impl HostCertificates {
     pub(crate) fn new(admin_tls: Option<Tls>) -> Self {
-        Self { admin_tls, administrators: Visitors::default(), files: Cached::default() }
+        Self {
+            admin_tls,
+            administrators: Visitors::default(),
+            files: Cached::default(),
+            servers: Cached::default(),
+        }
     }
 
     /// Notes a connection to one of the host's own listeners.
@@ -44,14 +52,22 @@ impl HostCertificates {
             let read = spawn_blocking(move || check_files(admin_tls.as_ref(), &backends));
             async move { read.await.unwrap_or_default() }
         };
-        let files = self.files.get(|_| Duration::ZERO, asker.patience(), fetch).await;
+        let ask = || {
+            examine_certificates(named_backends(site).into_iter().map(|(_, place)| place).collect())
+        };
+        let (files, servers) = tokio::join!(
+            self.files.get(|_| Duration::ZERO, asker.patience(), fetch),
+            self.servers.get(|_| asker.max_age(1, 60), asker.patience(), ask),
+        );
 
         let now = now_ms() / 1000;
         let mut out = Findings::default();
         for shown in self.administrators.recent(now) {
             check_client_certificate(&shown, now, &mut out);
         }
-        out.all.extend(files.value.as_deref().into_iter().flatten().cloned());
+        for found in [files.value, servers.value].into_iter().flatten() {
+            out.all.extend(found.iter().cloned());
+        }
         out.all
     }
 }

@@ -186,7 +186,7 @@ checks! {
         "Most of the file descriptors or connections are in use."
         "Find the client that holds them, or raise `LimitNOFILE`."
     Certificate "certificate"
-        "A certificate of the member or of its database cannot be used, or expires soon."
+        "A certificate of the member or of a backend cannot be used, or expires soon."
         "[Replace the file](../operate/recover.md#a-certificate-has-expired)."
     Audit "audit"
         "The audit log cannot be written."

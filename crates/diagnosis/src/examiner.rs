@@ -1,10 +1,10 @@
 //! The one source of a running member's diagnosis.
 //!
 //! Facts that the member has in memory are read anew for every answer. Those that take a request or
-//! a thread are [`Cached`]: the files, the database, the other members, a linearizable read and the
-//! usage report. Askers differ only in how old such a fact may be and how long they wait for it.
-//! They share the caches, so what one has fetched, the others see. `docs/reference/findings.md` has
-//! the ages.
+//! a thread are [`Cached`]: the files, the database, the backends' certificates, the other members,
+//! a linearizable read and the usage report. Askers differ only in how old such a fact may be and
+//! how long they wait for it. They share the caches, so what one has fetched, the others see.
+//! `docs/reference/findings.md` has the ages.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +18,7 @@ use observe::connections::Presented;
 use observe::journal::SharedJournal;
 use observe::usage::Report;
 use tokio::time::Instant;
-use wire::doctor::{Diagnosis, Summary, WentBack};
+use wire::doctor::{Diagnosis, Finding, Summary, WentBack};
 use wire::grpc::Limit;
 
 use crate::asker::{Asker, PATIENCE};
@@ -57,6 +57,7 @@ pub struct Examiner {
     to_leader: Option<Arc<dyn Peers>>,
     files: Cached<Files>,
     database: Cached<Option<Arc<Database>>>,
+    shown: Cached<Vec<Finding>>,
     survey: Cached<Survey>,
     read: Cached<Read>,
     usage: Cached<Arc<Report>>,
@@ -115,9 +116,10 @@ impl Examiner {
         let settings = self.settings();
 
         let has_outage = self.outage(member).is_some();
-        let (files, database, survey, read, usage, went_back) = tokio::join!(
+        let (files, database, shown, survey, read, usage, went_back) = tokio::join!(
             self.files(asker),
             self.database(settings.backend, asker, has_outage),
+            self.shown(asker),
             self.survey(member, &settings, asker),
             self.read(member, asker, has_outage),
             self.usage(member, asker, has_outage),
@@ -126,7 +128,7 @@ impl Examiner {
 
         // The quick facts come after the wait, in which an outage may have become plain.
         let runtime = self.runtime(member, survey, read, usage);
-        let outside = Outside { files, database, went_back };
+        let outside = Outside { files, database, shown, went_back };
         conclude(member, settings, outside, runtime, started_ms)
     }
 
@@ -219,6 +221,13 @@ impl Examiner {
         let is_hopeless = has_outage && asker == Asker::Scrape;
         let patience = if is_hopeless { Duration::ZERO } else { asker.patience() };
         self.database.get(max_age, patience, fetch).await.value.as_deref()?.clone()
+    }
+
+    async fn shown(&self, asker: Asker) -> Option<Arc<Vec<Finding>>> {
+        let surroundings = self.surroundings()?;
+        let fetch =
+            || async move { (surroundings.inspect.certificates)(&surroundings.config).await };
+        self.shown.get(|_| asker.max_age(1, 60), asker.patience(), fetch).await.value
     }
 
     async fn survey(&self, member: &Running<'_>, settings: &Settings, asker: Asker) -> Arc<Survey> {
@@ -326,13 +335,14 @@ impl Examiner {
 struct Outside {
     files: Option<Arc<Files>>,
     database: Option<Arc<Database>>,
+    shown: Option<Arc<Vec<Finding>>>,
     went_back: Option<WentBack>,
 }
 
 fn conclude(
     member: &Running<'_>,
     settings: Settings,
-    Outside { files, database, went_back }: Outside,
+    Outside { files, database, shown, went_back }: Outside,
     runtime: Runtime,
     started_ms: i64,
 ) -> Diagnosis {
@@ -342,7 +352,7 @@ fn conclude(
     let member_id = runtime.status.member.0;
     let version = runtime.position.version.clone();
     let runtime = Some(runtime);
-    let facts = Facts { name, now: now_ms() / 1000, settings, files, database, runtime };
+    let facts = Facts { name, now: now_ms() / 1000, settings, files, database, shown, runtime };
     Diagnosis {
         findings: rules::evaluate(&facts),
         cluster_id: member.cluster_id,

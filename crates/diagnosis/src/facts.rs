@@ -13,6 +13,7 @@ use observe::limits::Reached;
 use observe::usage::Report;
 use security::FileDates;
 use state::{AlarmType, Level, MemberId};
+use wire::doctor::Finding;
 
 use crate::findings::Findings;
 use crate::peers::{ArchiveProgress, Position, Survey};
@@ -28,6 +29,8 @@ pub(super) struct Facts {
     pub(super) files: Option<Arc<Files>>,
     /// `None` if the backend has nothing to inspect, or the inspection has not ended.
     pub(super) database: Option<Arc<Database>>,
+    /// The findings about the certificates that the backends' servers show, once they are known.
+    pub(super) shown: Option<Arc<Vec<Finding>>>,
     /// `None` if only the settings are examined.
     pub(super) runtime: Option<Runtime>,
 }

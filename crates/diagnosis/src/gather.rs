@@ -18,6 +18,7 @@ use rustix::fs::{Access, access, statvfs};
 use security::FileDates;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use wire::doctor::Finding;
 
 use super::clock::now_ms;
 use super::facts::{Backend, Certificate, Database, Disk, Facts, Files, Origin, Settings, Share};
@@ -25,9 +26,15 @@ use super::facts::{Backend, Certificate, Database, Disk, Facts, Files, Origin, S
 /// The time limit of each source. The sources are read concurrently.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Inspects the journal's database over new connections, and looks there for an entry that the
-/// member has applied. The result is `None` if the backend has no inspection.
-pub type Inspect = fn(&Config, Option<EntryId>) -> BoxFuture<'_, Option<Database>>;
+/// Looks at a member's backends, over new connections.
+#[derive(Clone, Copy)]
+pub struct Inspect {
+    /// Inspects the journal's database, and looks there for an entry that the member has applied.
+    /// The result is `None` if the backend has no inspection.
+    pub database: fn(&Config, Option<EntryId>) -> BoxFuture<'_, Option<Database>>,
+    /// Examines the certificates that the servers of the journal and of the archive show.
+    pub certificates: fn(&Config) -> BoxFuture<'_, Vec<Finding>>,
+}
 
 /// The parts of a running member that are examined.
 pub struct Running<'a> {
@@ -54,9 +61,10 @@ pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
     // A running member makes this comparison itself, and stops if it fails.
     let checkpoints = storage::DiskPath::real(config.data_dir.join("checkpoints"));
     let applied = storage::checkpoint::read_applied(&checkpoints);
-    let (files, database) = tokio::join!(
+    let (files, database, shown) = tokio::join!(
         timeout(TIMEOUT, files(Arc::new(config.clone()))),
-        database(inspect, config, applied)
+        database(inspect, config, applied),
+        timeout(TIMEOUT, (inspect.certificates)(config)),
     );
     Facts {
         name: config.flags.name.clone(),
@@ -64,6 +72,7 @@ pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
         settings: settings(config),
         files: Some(Arc::new(files.unwrap_or_else(|_| unanswered_files(TIMEOUT)))),
         database: database.map(Arc::new),
+        shown: shown.ok().map(Arc::new),
         runtime: None,
     }
 }
@@ -218,5 +227,7 @@ pub(super) async fn database(
     let late = format!(
         "no response within {TIMEOUT:?}: check the network, and the database's load and locks"
     );
-    timeout(TIMEOUT, inspect(config, applied)).await.unwrap_or(Some(Database::Failed(late)))
+    timeout(TIMEOUT, (inspect.database)(config, applied))
+        .await
+        .unwrap_or(Some(Database::Failed(late)))
 }

@@ -24,6 +24,7 @@ mod stats;
 mod store;
 
 pub use address::bucket::Address;
+pub use config::endpoint;
 pub use journal::{BucketJournal, START_TIMEOUT};
 pub use objects::BucketObjects;
 pub use prefix::Prefix;

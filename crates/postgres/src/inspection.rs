@@ -27,9 +27,6 @@ pub struct Inspection {
     pub requires_standby: bool,
     /// A host on another machine is used without checking its certificate.
     pub unverified_tls: bool,
-    /// When the primary's certificate became valid and when it expires, in Unix seconds. `None` if
-    /// it is not checked, because its end then does no harm.
-    pub certificate: Option<(i64, i64)>,
     /// The journal lacks the entry that the member applied last.
     pub lost_entries: bool,
     /// The database has no tables, or no journal with the cluster's token.
@@ -131,7 +128,6 @@ pub async fn inspect(
     let mut found = Inspection {
         requires_standby: address.durability == Durability::Standby,
         unverified_tls: has_unverified_tls(address),
-        certificate: link.certificate.filter(|_| address.ssl.root.is_some()),
         ..Inspection::default()
     };
     match inspect_server(&client, options.unsafe_no_fsync, address.durability).await {

@@ -30,7 +30,7 @@ use crate::schema;
 use crate::session::{LastEntry, Session, Settled};
 use crate::statement::Statement;
 use crate::statements as sql;
-use crate::tls::{Period, Tls};
+use crate::tls::Tls;
 use crate::unasked::{Unasked, drive};
 
 /// How long a new connection may take to be ready once its host has answered.
@@ -74,8 +74,6 @@ pub(crate) struct Link {
     /// A digest of the entries that the server was found to have, if its lifetime was a new one.
     pub(crate) checked: Option<u64>,
     pub(crate) host: String,
-    /// The period of the server's certificate, on a connection with TLS.
-    pub(crate) certificate: Option<Period>,
     /// The index of the host in the address.
     pub(crate) position: usize,
     /// See [`Purpose::JournalPair`].
@@ -215,8 +213,7 @@ impl Link {
     async fn dial(address: &Address, host: &Host, ip: Option<IpAddr>) -> SqlResult<Self> {
         let config = configure(address, host, ip)?;
         let unasked = Arc::default();
-        let Connected { client, driver, certificate } =
-            connect(address, host, config, &unasked).await?;
+        let (client, driver) = connect(address, host, config, &unasked).await?;
         Ok(Self {
             client: Arc::new(client),
             unasked,
@@ -228,7 +225,6 @@ impl Link {
             lifetime: None,
             checked: None,
             host: host.to_string(),
-            certificate,
             position: 0,
             second: None,
         })
@@ -436,14 +432,7 @@ impl Link {
     }
 }
 
-/// The first parts of a [`Link`].
-struct Connected {
-    client: Client,
-    driver: JoinHandle<()>,
-    certificate: Option<Period>,
-}
-
-/// Connects and authenticates.
+/// Connects and authenticates. Returns the client and the task that drives its connection.
 ///
 /// As in libpq, `sslmode=prefer` tries again without TLS if the handshake or the authentication
 /// over TLS fails, because `pg_hba.conf` may admit the role only with `hostnossl`.
@@ -452,14 +441,13 @@ async fn connect(
     host: &Host,
     mut config: Config,
     unasked: &Arc<Unasked>,
-) -> SqlResult<Connected> {
+) -> SqlResult<(Client, JoinHandle<()>)> {
     let mut with_tls = None;
     if !host.name.starts_with('/') && address.ssl.mode != SslMode::Disable {
         let tls = Tls::read(&address.ssl).map_err(|why| Failure::new(FailureKind::Local, why))?;
         let error = match config.connect(tls.clone()).await {
             Ok((client, connection)) => {
-                let driver = tokio::spawn(drive(connection, Arc::clone(unasked)));
-                return Ok(Connected { client, driver, certificate: tls.shown() });
+                return Ok((client, tokio::spawn(drive(connection, Arc::clone(unasked)))));
             }
             Err(error) => error,
         };
@@ -486,8 +474,7 @@ async fn connect(
         }
         (connected, None) => connected?,
     };
-    let driver = tokio::spawn(drive(connection, Arc::clone(unasked)));
-    Ok(Connected { client, driver, certificate: None })
+    Ok((client, tokio::spawn(drive(connection, Arc::clone(unasked)))))
 }
 
 /// True for a failed handshake and a refused authentication (class 28), false for example for a

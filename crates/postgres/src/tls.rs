@@ -5,16 +5,16 @@ use std::future::Future;
 use std::io;
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use address::postgres::{Ssl, SslMode};
 use rustls::ClientConfig;
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tls::{Certificate, Certificates, Names, Roots, Seconds, ServerVerifier};
+use tls::{Certificate, Certificates, Names, Roots, ServerVerifier};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect};
 use tokio_rustls::TlsConnector;
@@ -29,12 +29,7 @@ pub(crate) struct Tls {
     connector: TlsConnector,
     /// Set when a server has agreed to TLS. Clones share it.
     offered: Arc<AtomicBool>,
-    /// Set by a handshake that has succeeded. Clones share it.
-    shown: Arc<OnceLock<Period>>,
 }
-
-/// When a certificate becomes valid, and when it expires.
-pub(crate) type Period = (Seconds, Seconds);
 
 impl Tls {
     /// Reads the files. The error names the file.
@@ -51,18 +46,12 @@ impl Tls {
             }
             _ => config.with_no_client_auth(),
         };
-        let connector = TlsConnector::from(Arc::new(config));
-        Ok(Self { connector, offered: Arc::default(), shown: Arc::default() })
+        Ok(Self { connector: TlsConnector::from(Arc::new(config)), offered: Arc::default() })
     }
 
     /// True if a handshake was begun. With `sslmode=prefer` a server may decline that.
     pub(crate) fn was_offered(&self) -> bool {
         self.offered.load(Ordering::Relaxed)
-    }
-
-    /// The period of that certificate in the server's chain which expires first.
-    pub(crate) fn shown(&self) -> Option<Period> {
-        self.shown.get().copied()
     }
 }
 
@@ -142,14 +131,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Conne
     fn connect(self, stream: S) -> Self::Future {
         self.tls.offered.store(true, Ordering::Relaxed);
         Box::pin(async move {
-            let handshake = self.tls.connector.connect(self.name, stream);
-            let stream = handshake.await.map_err(with_advice)?;
-
-            let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-            if let Some(period) = tls::first_to_expire(chain, tls::seconds(UnixTime::now())) {
-                self.tls.shown.get_or_init(|| period);
-            }
-            Ok(Stream(stream))
+            self.tls.connector.connect(self.name, stream).await.map(Stream).map_err(with_advice)
         })
     }
 }

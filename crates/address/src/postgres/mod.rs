@@ -136,6 +136,12 @@ impl Address {
         self.ssl.root.as_deref().filter(|root| root.as_os_str() != "system")
     }
 
+    /// True if a server is refused unless its certificate is valid.
+    #[must_use]
+    pub fn checks_certificate(&self) -> bool {
+        self.ssl.mode != SslMode::Disable && self.ssl.root.is_some()
+    }
+
     /// The files of `sslcert` and `sslkey`.
     #[must_use]
     pub fn client_certificate(&self) -> Option<ClientCertificate<'_>> {

@@ -34,6 +34,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     let member = Subject::Member(facts.name.clone());
     journal::check_storage(facts, &member, &mut out);
     files::check(facts, &member, &mut out);
+    out.all.extend(facts.shown.as_deref().into_iter().flatten().cloned());
     archive::check_settings(facts, out.about(&member));
     if let Some(runtime) = &facts.runtime {
         check_running(facts, runtime, &member, &mut out);

@@ -81,6 +81,7 @@ fn findings(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
         settings: Settings { archive: Some("file:///a".into()), ..Settings::default() },
         files: Some(Arc::new(healthy_files())),
         database: None,
+        shown: None,
         runtime: Some(healthy_runtime()),
     };
     change(&mut facts);

@@ -71,12 +71,12 @@ fn finding<'a>(diagnosis: &'a Value, check: &str) -> Option<&'a Value> {
     diagnosis["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check)
 }
 
-pub(super) async fn finds(host: &Host, check: &str) -> Value {
+pub(crate) async fn finds(host: &Host, check: &str) -> Value {
     let diagnosis = until(host, |diagnosis| finding(diagnosis, check).is_some()).await;
     finding(&diagnosis, check).unwrap().clone()
 }
 
-pub(super) async fn clears(host: &Host, check: &str) {
+pub(crate) async fn clears(host: &Host, check: &str) {
     until(host, |diagnosis| finding(diagnosis, check).is_none()).await;
 }
 

@@ -4,7 +4,7 @@ mod api;
 mod backends;
 mod commands;
 mod description;
-mod diagnosis;
+pub(crate) mod diagnosis;
 mod door;
 mod followers;
 mod history;

@@ -27,7 +27,7 @@ fn run(arguments: &[impl AsRef<OsStr>], env: &[(&str, &str)]) -> (i32, String) {
 }
 
 /// Returns `SEVERITY CHECK: SUBJECT` of each finding, and checks the exit code against them.
-fn findings(arguments: &[impl AsRef<OsStr>]) -> Vec<String> {
+pub(super) fn findings(arguments: &[impl AsRef<OsStr>]) -> Vec<String> {
     let (code, text) = run(arguments, &[("ETCDCTL_WRITE_OUT", "json")]);
     let report: Value = serde_json::from_str(&text).expect(&text);
     let worst = report["findings"][0]["severity"].as_str().unwrap_or("notice");

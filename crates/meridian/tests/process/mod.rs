@@ -1,5 +1,6 @@
 //! Tests of the `meridian` binary: startup, shutdown, flags and memory use.
 
+mod backend_certificates;
 mod backup;
 mod checking;
 mod damage;

@@ -39,6 +39,19 @@ pub(crate) fn build(
     })
 }
 
+/// The URL of the bucket's server, if the settings name one instead of the cloud's default. It reads
+/// files. `None` also if the settings are wrong, which opening the bucket reports.
+#[must_use]
+pub fn endpoint(address: &Address) -> Option<String> {
+    let env = Environment::of_process();
+    let (settings, name) = match address.service {
+        Service::S3 => (aws::resolve(address, &env), "endpoint"),
+        Service::Azure => (azure::resolve(address, &env), "endpoint"),
+        Service::Google => (google::resolve(address, &env), "base_url"),
+    };
+    settings.ok()?.get(name).map(str::to_owned)
+}
+
 fn authorities(address: &Address, env: &Environment) -> Result<Vec<Certificate>, String> {
     let Some(file) = address.ca_file(env.get("AWS_CA_BUNDLE")) else { return Ok(Vec::new()) };
     let certificates = Certificate::from_pem_bundle(settings::read(Path::new(file))?.as_bytes());

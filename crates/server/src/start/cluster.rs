@@ -113,7 +113,7 @@ pub(super) fn inquirer(identity: &Identity, dialer: Dialer) -> Arc<Inquirer> {
 pub(super) fn surroundings(config: &Config, identity: &Identity, dialer: Dialer) -> Surroundings {
     Surroundings {
         config: Arc::new(config.clone()),
-        inspect: crate::backends::inspect,
+        inspect: crate::backends::INSPECT,
         peers: inquirer(identity, dialer),
         max_connections: crate::descriptors::connection_limit(),
     }

@@ -91,7 +91,7 @@ async fn examine_local(config: &Result<Config, String>) -> Report {
     let refusal = match config {
         Ok(config) => {
             // One after the other, because the examination counts the database's free connections.
-            findings.all = diagnosis::examine_settings(config, server::backends::inspect).await;
+            findings.all = diagnosis::examine_settings(config, server::backends::INSPECT).await;
             server::start::preflight(config).await.err().map(|why| why.to_string())
         }
         Err(why) => Some(why.clone()),

@@ -10,10 +10,9 @@ use config::{Config, JournalPlace};
 use diagnosis::{Database, Findings, INSPECTION_TIMEOUT};
 use journal::remote::EntryId;
 
-/// The [`diagnosis::Inspect`] of the real backends. Returns `None` for a file, and for a bucket,
-/// which can be tested only by writing to it.
+/// Returns `None` for a file, and for a bucket, which can be tested only by writing to it.
 #[boxed]
-pub async fn inspect(config: &Config, applied: Option<EntryId>) -> Option<Database> {
+pub(super) async fn inspect(config: &Config, applied: Option<EntryId>) -> Option<Database> {
     match &config.journal {
         JournalPlace::File | JournalPlace::Bucket(_) => None,
         JournalPlace::Cosmos(address) => Some(of_cosmos(address).await),

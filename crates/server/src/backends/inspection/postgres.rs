@@ -1,6 +1,6 @@
 //! Rules for PostgreSQL.
 
-use diagnosis::{Check, Expiry, Findings, Subject, now_ms, period};
+use diagnosis::{Check, Findings, Subject, period};
 use postgres_journal::{Catalog, FailureKind, Inspection, Level, Transaction};
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
@@ -19,7 +19,6 @@ const FORGOTTEN_SECONDS: i64 = 600;
 pub(super) fn check(found: &Inspection, out: &mut Findings) {
     check_access(found, out);
     out.about(&Subject::Database);
-    check_certificate(found, out);
     check_durability(found, out);
     if let Some(catalog) = &found.catalog {
         check_standbys(catalog, found.requires_standby, out);
@@ -64,19 +63,6 @@ fn check_access(found: &Inspection, out: &mut Findings) {
             Check::DatabaseTls,
             "The database's certificate is not checked, so the connection can be intercepted.",
             "Add sslmode=verify-full&sslrootcert=FILE to --journal.",
-        );
-    }
-}
-
-fn check_certificate(found: &Inspection, out: &mut Findings) {
-    let expiry = found.certificate.and_then(|period| Expiry::of(period.into(), now_ms() / 1000));
-    if let Some(Expiry { severity, when }) = expiry {
-        out.add(
-            severity,
-            Check::Certificate,
-            format!("The database's certificate {when}. No member can connect after that."),
-            "Replace PostgreSQL's ssl_cert_file and run `SELECT pg_reload_conf()`, or have the \
-             provider renew it.",
         );
     }
 }

@@ -1,0 +1,162 @@
+//! Announces the end of the certificates that the servers of a database or of a bucket show.
+//!
+//! Each server is asked by a handshake of its own. A member's connections would not do: they last
+//! for months, never reach a standby, and the buckets' library does not tell what it was shown.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use boxed::boxed;
+use config::{ArchiveUrl, Config, JournalPlace};
+use diagnosis::{Check, Expiry, Findings, Subject, now_ms};
+use futures::future::join_all;
+use rustls::ClientConfig;
+use rustls::crypto::aws_lc_rs;
+use rustls::pki_types::{CertificateDer, ServerName};
+use tls::ServerVerifier;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use wire::doctor::Finding;
+
+/// The time limit of one handshake. A server that does not answer has findings of its own.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The message `SSLRequest`, to which PostgreSQL answers `S` before the handshake:
+/// <https://www.postgresql.org/docs/current/protocol-flow.html#PROTOCOL-FLOW-SSL>.
+const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+
+/// A server whose certificate a member checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Server {
+    kind: Kind,
+    name: String,
+    /// Where it is reached, if that is not left to its name.
+    ip: Option<IpAddr>,
+    port: u16,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Postgres,
+    Bucket,
+}
+
+/// The findings about the servers of a member's journal and archive.
+#[boxed]
+pub(super) async fn of_member(config: &Config) -> Vec<Finding> {
+    let mut places = vec![config.journal.clone()];
+    if let Some(ArchiveUrl::Bucket(bucket)) = config.archive.as_ref().map(|archive| &archive.url) {
+        places.push(JournalPlace::Bucket(bucket.clone()));
+    }
+    examine_certificates(places).await
+}
+
+/// The findings about the servers of `places`, each of which is asked once. Takes two seconds at
+/// most, unless the files that name a bucket's endpoint hang.
+pub async fn examine_certificates(places: Vec<JournalPlace>) -> Vec<Finding> {
+    let listed = spawn_blocking(move || {
+        let mut all = Vec::new();
+        for server in places.iter().flat_map(servers) {
+            if !all.contains(&server) {
+                all.push(server);
+            }
+        }
+        all
+    });
+    let servers = listed.await.unwrap_or_default();
+    let chains = join_all(servers.iter().map(|server| timeout(TIMEOUT, server.chain()))).await;
+
+    let mut out = Findings::default();
+    for (server, chain) in servers.iter().zip(chains) {
+        if let Ok(Ok(chain)) = chain {
+            server.check(&chain, now_ms() / 1000, &mut out);
+        }
+    }
+    out.all
+}
+
+/// Leaves out the clouds' default endpoints, whose certificates no operator can renew, and a database
+/// whose certificate is not checked, because its end does no harm.
+fn servers(place: &JournalPlace) -> Vec<Server> {
+    match place {
+        JournalPlace::Postgres(address) if address.checks_certificate() => {
+            let hosts = address.hosts.iter().enumerate();
+            hosts
+                .filter(|(_, host)| !host.name.starts_with('/'))
+                .map(|(position, host)| Server {
+                    kind: Kind::Postgres,
+                    name: host.name.clone(),
+                    ip: address.addresses.get(position).copied().flatten(),
+                    port: host.port,
+                })
+                .collect()
+        }
+        JournalPlace::Bucket(address) => {
+            Vec::from_iter(object_journal::endpoint(address).as_deref().and_then(Server::of_bucket))
+        }
+        JournalPlace::File | JournalPlace::Postgres(_) | JournalPlace::Cosmos(_) => Vec::new(),
+    }
+}
+
+impl Server {
+    /// `None` for an endpoint without TLS.
+    fn of_bucket(endpoint: &str) -> Option<Self> {
+        let url: http::Uri = endpoint.parse().ok()?;
+        if url.scheme_str() != Some("https") {
+            return None;
+        }
+        let name = url.host()?.trim_matches(['[', ']']).to_owned();
+        Some(Self { kind: Kind::Bucket, name, ip: None, port: url.port_u16().unwrap_or(443) })
+    }
+
+    /// The chain is not verified, so that one which has expired is found too. Nothing is sent after
+    /// the handshake.
+    async fn chain(&self) -> io::Result<Vec<CertificateDer<'static>>> {
+        let mut stream = match self.ip {
+            Some(ip) => TcpStream::connect((ip, self.port)).await?,
+            None => TcpStream::connect((self.name.as_str(), self.port)).await?,
+        };
+        if self.kind == Kind::Postgres {
+            stream.write_all(&SSL_REQUEST).await?;
+            if stream.read_u8().await? != b'S' {
+                return Err(io::Error::other("the server has no TLS"));
+            }
+        }
+
+        let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(ServerVerifier::trusting_all()))
+            .with_no_client_auth();
+        let name = ServerName::try_from(self.name.clone()).map_err(io::Error::other)?;
+        let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+
+        // A server logs an error about a connection that ends in any other way.
+        drop(stream.shutdown().await);
+        Ok(chain)
+    }
+
+    fn check(&self, chain: &[CertificateDer<'_>], now: i64, out: &mut Findings) {
+        let Some(period) = tls::first_to_expire(chain, now) else { return };
+        let Some(Expiry { severity, when }) = Expiry::of(period.into(), now) else { return };
+
+        let (what, remedy) = match self.kind {
+            Kind::Postgres => (
+                "database",
+                "Replace PostgreSQL's ssl_cert_file and run `SELECT pg_reload_conf()`, or have the \
+                 provider renew it.",
+            ),
+            Kind::Bucket => ("object store", "Renew it on that server, or on the proxy before it."),
+        };
+        let subject = Subject::Other(format!("{what} at {}:{}", self.name, self.port));
+        let problem = format!("Its certificate {when}. No member can connect to it after that.");
+        out.about(&subject).add(severity, Check::Certificate, problem, remedy);
+    }
+}
