@@ -47,6 +47,10 @@ pub struct Account {
     /// it, and they then stay revoked for good.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub revoked_until: BTreeMap<Serial, i64>,
+    /// No certificate that expires by this time is trusted, because such a one has been dropped
+    /// from `revoked_serials`. So a clock that is put back lets none of them in again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_through: Option<i64>,
     /// For each user, the issued certificate whose end is announced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub issued: Vec<IssuedCertificate>,
@@ -167,6 +171,7 @@ impl Account {
             revoked: Vec::new(),
             revoked_serials: BTreeSet::new(),
             revoked_until: BTreeMap::new(),
+            expired_through: None,
             issued: Vec::new(),
             is_suspended: false,
             key: None,

@@ -12,6 +12,7 @@ use account::trust::Trust;
 use account::{Account, Change, Contents, IssuedCertificate, KeyPair, Serial};
 use host::life::records::{check_not_deleted, find, find_expected, new_authority, now};
 use security::ClientCertificate;
+use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::api::Api;
 use crate::call::{Call, Reply};
@@ -196,12 +197,13 @@ fn revoke_one(account: &mut Account, single: Single, now: i64) -> Result<String,
 }
 
 /// Forgets the revoked certificate that has expired first, and returns false if none has. Only a
-/// place that is needed is freed, because a clock that is ahead would let that certificate in again.
+/// place that is needed is freed, because under a clock that is ahead this shuts valid ones out.
 fn forget_expired(account: &mut Account, now: i64) -> bool {
     let first = account.revoked_until.iter().min_by_key(|(_, end)| **end);
-    let Some((serial, _)) = first.filter(|(_, end)| **end < now) else { return false };
+    let Some((serial, &end)) = first.filter(|(_, end)| **end < now) else { return false };
 
     let serial = serial.clone();
+    account.expired_through = account.expired_through.max(Some(end));
     account.revoked_until.remove(&serial);
     account.revoked_serials.remove(&serial)
 }
@@ -226,15 +228,46 @@ fn trusted_serial(account: &Account, pem: &str) -> Result<Single, ApiError> {
     let leaf = chain.first().and_then(|der| tls::Certificate::parse(der).ok());
     let leaf = leaf.ok_or_else(|| unreadable(&"is damaged"))?;
 
-    let (not_before, not_after) = leaf.validity();
-    let when_valid = now_signed().max(not_before).min(not_after);
-    match Trust::of(account).verify_origin(&chain, when_valid) {
-        Ok(()) => Ok(Single { serial: Serial::of(leaf.serial()), not_after: Some(not_after) }),
-        Err(why) => Err(ApiError::conflict(format!(
-            "nothing was revoked, because that is no client of {}: its {why}",
-            account.name()
-        ))),
+    let name = account.name();
+    let refuse =
+        |why: String| Err(ApiError::conflict(format!("nothing was revoked, because {why}")));
+    let trust = Trust::of(account);
+    if trust.is_signer(&chain[0]) {
+        return refuse(format!(
+            "that is a CA of {name}, whose clients would stay in: remove it from clients.ca, or for \
+             the account's own CA run 'meridian account revoke {name} --all'"
+        ));
     }
+    if let Err(why) = trust.verify_origin(&chain, when_valid(&leaf)) {
+        return refuse(format!("that is no client of {name}: its {why}"));
+    }
+    if (1..chain.len()).any(|at| is_further_client(&trust, &chain, at)) {
+        return refuse("that has the certificates of several clients: give one at a time".into());
+    }
+
+    let (_, not_after) = leaf.validity();
+    Ok(Single { serial: Serial::of(leaf.serial()), not_after: Some(not_after) })
+}
+
+/// True if `all[at]` opens the account, and is not there as the issuer of another one.
+fn is_further_client(trust: &Trust, all: &[CertificateDer<'_>], at: usize) -> bool {
+    let Ok(further) = tls::Certificate::parse(&all[at]) else { return false };
+    let mut parsed = all.iter().filter_map(|der| tls::Certificate::parse(der).ok());
+    let is_issuer =
+        parsed.any(|it| it.public_key() != further.public_key() && it.is_signed_by(&further));
+    if is_issuer || all[at] == all[0] || trust.is_signer(&all[at]) {
+        return false;
+    }
+
+    let mut chain = all.to_vec();
+    chain.swap(0, at);
+    trust.verify_origin(&chain, when_valid(&further)).is_ok()
+}
+
+/// Now, or else the nearest time at which the certificate is valid.
+fn when_valid(certificate: &tls::Certificate<'_>) -> i64 {
+    let (not_before, not_after) = certificate.validity();
+    now_signed().max(not_before).min(not_after)
 }
 
 fn now_signed() -> i64 {
@@ -304,6 +337,24 @@ mod tests {
         let kept = [999, 1000, 1001].map(|it| account.revoked_serials.contains(&serial(it)));
         assert_eq!(kept, [true, false, true]);
         assert_eq!(account.revoked_until.len(), 1000);
+    }
+
+    #[test]
+    fn a_certificate_that_was_forgotten_under_a_wrong_clock_stays_shut_out() {
+        const DAY: Duration = Duration::from_hours(24);
+        let mut account = shop();
+        account.authorities.push(authority::of_account(account.id).unwrap());
+        let [leaked, other] = [30, 31]
+            .map(|days| sign(&account.authorities[0], "root", DAY * days).unwrap().certificate);
+        let single = trusted_serial(&account, &leaked).unwrap();
+        revoke_one(&mut account, single, now_signed()).unwrap();
+        assert!((1..=1000).all(|number| revoke(&mut account, number, None, i64::MAX)));
+
+        let opens = |pem: &String| {
+            let chain = tls::certificates(pem.as_bytes()).unwrap().all;
+            Trust::of(&account).verify(&chain, now_signed()).is_ok()
+        };
+        assert_eq!([&leaked, &other].map(opens), [false, true]);
     }
 
     #[test]

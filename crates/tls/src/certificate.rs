@@ -127,6 +127,12 @@ impl<'a> Certificate<'a> {
             && ca.key.verifies(self.algorithm, self.signed, self.signature)
     }
 
+    /// True if its basic constraints allow it to sign other certificates.
+    #[must_use]
+    pub fn is_ca(&self) -> bool {
+        self.extensions.basic_constraints.is_some_and(|constraints| constraints.is_ca)
+    }
+
     /// The serial number, without leading zeros.
     #[must_use]
     pub fn serial(&self) -> &'a [u8] {

@@ -115,6 +115,29 @@ async fn one_certificate_is_revoked_and_a_wrong_one_is_not_taken_for_it() {
     assert!(!opens(&host, &foreign).await);
 }
 
+#[tokio::test]
+async fn a_revocation_that_would_leave_clients_in_is_refused_or_says_so() {
+    let host = Host::start(&[]);
+    let platform = Ca::new("platform");
+    let team = platform.sign_ca("team", 7);
+    host.declare(json!({ "name": "shop", "clients": { "ca": platform.pem() } })).await;
+    let [one, two] = [1, 2].map(|it| team.sign(&Leaf::named("x").serial(it)).cert);
+    let (platform, team) = (platform.pem(), team.pem());
+    let write = |parts: &[&str]| fs::write(host.setup.dir.path().join("it.crt"), parts.concat());
+    let line = "account revoke shop --certificate it.crt";
+
+    write(&[&platform]).unwrap();
+    refuses(&host, line, "that is a CA of shop");
+    write(&[&one, &team, &two]).unwrap();
+    refuses(&host, line, "several clients");
+    write(&[&one, &team, &platform]).unwrap();
+    says(&host, line, "Revoked that certificate");
+
+    write(&[&team]).unwrap();
+    let line = line.replace("it.crt", &host.setup.dir.path().join("it.crt").to_string_lossy());
+    super::diagnosis::says(&host, &line, 0, "Any that it has signed are still trusted");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_account_goes_out_and_comes_in_as_a_snapshot() {
     let bucket = Bucket::start().await;

@@ -8,7 +8,7 @@ use admin::model::{AccountView, Issued, Revocation};
 use admin::{AdminClient, Request};
 use clap::ValueHint;
 
-use crate::commands::admin_task::{Task, warn_of_absent_hosts};
+use crate::commands::admin_task::{Task, warn, warn_of_absent_hosts};
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 
@@ -75,6 +75,12 @@ impl Task for Revoke {
         warn_of_absent_hosts(admin, console);
 
         let Some(issued) = revocation.issued else {
+            // OpenSSL marks many a client's certificate as a CA, so the service cannot refuse it.
+            if revocation.certificate.as_deref().is_some_and(is_ca) {
+                let warning = "that certificate is marked as a CA. Any that it has signed are \
+                               still trusted: revoke each, or narrow clients.ca or clients.names";
+                warn(console, [&warning.to_owned()]);
+            }
             console.result(&format!("Revoked that certificate of {name}."), &view);
             return Ok(());
         };
@@ -92,4 +98,9 @@ impl Task for Revoke {
         console.result(&text, &view);
         Ok(())
     }
+}
+
+fn is_ca(pem: &str) -> bool {
+    let chain = tls::certificates(pem.as_bytes()).unwrap_or_default().all;
+    chain.first().is_some_and(|der| tls::Certificate::parse(der).is_ok_and(|it| it.is_ca()))
 }
