@@ -27,8 +27,8 @@ pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, 
             Warning,
             Check::UpkeepFailed,
             format!("Host {host} could not back it up, test it or encrypt it: {why}"),
-            "Fix what the reason names; the host's log has the details. The host tries again \
-             within an hour.",
+            "Fix what the reason names; the host's log has the details. If the archive is full, \
+             enlarge it or shorten the retention. The host tries again within an hour.",
         );
     }
 

@@ -175,6 +175,22 @@ fn a_host_learns_from_a_listing_when_a_member_has_to_run() {
 }
 
 #[test]
+fn a_host_learns_that_a_member_has_to_run_for_a_lower_number_of_checkpoints() {
+    simulate(async |mut world| {
+        world.options.checkpoint_after = 500;
+        world.start().await.write("a", 30).await;
+        let retention = Retention::Checkpoints(1.try_into().unwrap());
+        let until_expiry = |catalog| crate::until_expiry(&catalog, retention, Duration::ZERO);
+        assert_eq!(until_expiry(world.catalog().await), Some(Duration::ZERO));
+
+        world.options.retention = retention;
+        let _member = world.start().await;
+        pass(20).await;
+        assert_eq!(until_expiry(world.catalog().await), None);
+    });
+}
+
+#[test]
 fn a_shorter_retention_frees_an_archive_that_takes_no_object() {
     let shorter =
         [Retention::Checkpoints(1.try_into().unwrap()), Retention::Age(Duration::from_secs(10))];

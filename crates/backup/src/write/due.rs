@@ -28,13 +28,22 @@ pub fn until_expiry(
     retention: Retention,
     unnoted: Duration,
 ) -> Option<Duration> {
-    let Retention::Age(age) = retention else { return None };
+    // After a fork, the names do not tell which timeline a leader would continue.
+    let own = match Vec::from_iter(catalog.succession().current())[..] {
+        [only] => catalog.timeline(only),
+        _ => None,
+    };
+    let age = match retention {
+        Retention::Age(age) => age,
+        // The number may have been lowered since a leader has last run.
+        Retention::Checkpoints(count) => {
+            return (own?.checkpoints().len() > count.get()).then_some(Duration::ZERO);
+        }
+        Retention::Unlimited => return None,
+    };
 
-    // This goes by the running time that a leader has noted, so that any leader agrees. After a
-    // fork, the names do not tell which timeline a leader would continue.
-    let current = Vec::from_iter(catalog.succession().current());
-    if let [only] = current[..]
-        && let Some(own) = catalog.timeline(only)
+    // This goes by the running time that a leader has noted, so that any leader agrees.
+    if let Some(own) = own
         && own.head().link.slot > own.newest_checkpoint().end.link.slot
         && has_old_checkpoint(&Ages::new(catalog, own, catalog.noted_running_time()), retention)
     {

@@ -60,8 +60,7 @@ pub(super) fn check(settings: &Settings, runtime: &Runtime, member: &Subject, ou
         }
         let severity = if archive.lag > CRITICAL_LAG { Critical } else { Warning };
         let remedy = "Fix the error, which the leader logs. If the archive is full, enlarge it. \
-                      A shorter retention helps only if `meridian backup list URL` shows more \
-                      than one checkpoint.";
+                      A shorter retention helps too, unless each backup has only one checkpoint.";
         out.add(severity, Check::ArchiveLag, problem, remedy);
     } else if archive.is_proof_failing {
         let problem = "A restore test of the backup has failed, and none has succeeded lately.";

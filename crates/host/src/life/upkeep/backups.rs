@@ -41,7 +41,7 @@ impl Backups {
         self.catalog.last_entries().into_iter().filter(is_reached).collect()
     }
 
-    /// The time left until a member has to let backups expire. `None` if none ever do by age.
+    /// The time left until a member has to let backups expire. `None` if no wait calls for one.
     pub(super) fn until_expiry(&self, life: &Life) -> Option<Duration> {
         let own = self.account.document.retention.backup_seconds.map(Duration::from_secs);
         let retention = own.map_or(life.config.archive.as_ref()?.retention, Retention::Age);
