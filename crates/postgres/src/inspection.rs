@@ -146,6 +146,9 @@ pub async fn inspect(
         (valid, _) => found.refusals.extend(valid.err()),
     }
     found.is_empty = is_empty(&client, &options.log).await;
+
+    drop(client);
+    link.close().await;
     Ok(found)
 }
 
@@ -211,6 +214,9 @@ async fn check_pooler(client: &Client, address: &Address) -> SqlResult<()> {
     begun.map_err(|error| if error.as_db_error().is_some() { pooler() } else { error.into() })?;
     let shared = backend_pid(&other).await? == own || backend_pid(client).await? != own;
     other.batch_execute("ROLLBACK").await?;
+
+    drop(other);
+    link.close().await;
     if shared { Err(pooler()) } else { Ok(()) }
 }
 

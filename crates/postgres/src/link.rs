@@ -93,6 +93,15 @@ impl std::fmt::Debug for Link {
 }
 
 impl Link {
+    /// Ends the session in order. A drop only closes the socket, about which the server logs an
+    /// error. This waits for every clone of [`Link::client`] to be dropped.
+    pub(crate) async fn close(mut self) {
+        // The driver sends `Terminate` and ends when the last handle of its client is gone.
+        let driver = std::mem::replace(&mut self.driver, tokio::spawn(async {}));
+        drop(self);
+        drop(driver.await);
+    }
+
     /// Connects to the first writable server among all hosts and their addresses. The error lists
     /// the failure of each.
     pub(crate) async fn open(address: &Address, purpose: Purpose) -> SqlResult<Self> {

@@ -569,3 +569,20 @@ fn a_standby_is_blamed_only_if_one_is_missing() {
         assert!(failure.text.contains("is a synchronous standby missing"), "{failure}");
     }
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn an_inspection_ends_its_sessions_in_order() {
+    let _alone = alone();
+    run("DROP DATABASE IF EXISTS inspected");
+    run("CREATE DATABASE inspected");
+    let mut address = crate::server::address();
+    address.database = "inspected".to_owned();
+    runtime().block_on(postgres_journal::inspect(&address, &options(), None)).expect("inspect");
+
+    let of = |column| {
+        count(&format!("SELECT {column}::int8 FROM pg_stat_database WHERE datname = 'inspected'"))
+    };
+    until("both sessions are counted", || of("numbackends") == 0 && of("sessions") >= 2);
+    assert_eq!(of("sessions_abandoned"), 0);
+}
