@@ -71,3 +71,5 @@ pub use lifetime::Lifetime;
 pub use pool::{Pool, PoolStats};
 pub use reader::Reader;
 pub use stats::Stats;
+
+pub use self::tls::verifier;

@@ -83,7 +83,10 @@ fn certificates(
 
 /// As libpq: without a file of CAs every certificate is taken, with one the chain is checked in
 /// each mode, and the name in `verify-full`.
-fn verifier(ssl: &Ssl) -> Result<ServerVerifier, String> {
+///
+/// # Errors
+/// If the file of CAs cannot be used. The text names it.
+pub fn verifier(ssl: &Ssl) -> Result<ServerVerifier, String> {
     let Some(root) = &ssl.root else { return Ok(ServerVerifier::trusting_all()) };
     let system = root.as_os_str() == "system";
     let path = if system {

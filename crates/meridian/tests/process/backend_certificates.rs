@@ -92,6 +92,28 @@ async fn every_host_of_a_database_is_asked_if_its_certificate_is_checked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_standby_whose_certificate_would_be_refused_is_reported() {
+    let (primary, standby) = (Front::start(300, None).await, Front::start(300, None).await);
+    let journal = |trusted: &Front| {
+        format!(
+            "--journal=postgres://meridian@{},{}/meridian?sslmode=verify-full&sslrootcert={}",
+            primary.address,
+            standby.address,
+            trusted.pki.path("ca.crt").display()
+        )
+    };
+    let expected = [format!("warning certificate: database at {}", standby.address)];
+    assert_eq!(certificates(&primary, &journal(&primary)), expected);
+
+    standby.pki.write_pair("server", &primary.pki.ca.sign(&Leaf::server().hosts(&["other"])));
+    assert_eq!(certificates(&primary, &journal(&primary)), expected);
+    assert_eq!(certificates(&primary, &journal(&standby)), [""; 0]);
+
+    standby.pki.write_pair("server", &primary.pki.ca.sign(&Leaf::server()));
+    assert_eq!(certificates(&primary, &journal(&primary)), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_host_announces_the_certificates_of_its_archive_and_of_a_named_backend() {
     let (default, other) = (Bucket::start().await, Bucket::start().await);
     let archive = Front::start(300, Some(other.address())).await;

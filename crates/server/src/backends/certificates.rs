@@ -1,4 +1,4 @@
-//! Announces the end of the certificates that the servers of a database or of a bucket show.
+//! Examines the certificates that the servers of a database or of a bucket show.
 //!
 //! Each server is asked by a handshake of its own. A member's connections would not do: they last
 //! for months, never reach a standby, and the buckets' library does not tell what it was shown.
@@ -13,15 +13,16 @@ use config::{ArchiveUrl, Config, JournalPlace};
 use diagnosis::{Check, Expiry, Findings, Subject, now_ms};
 use futures::future::join_all;
 use rustls::ClientConfig;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tls::ServerVerifier;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use wire::doctor::Finding;
+use wire::doctor::{Finding, Severity};
 
 /// The time limit of one handshake. A server that does not answer has findings of its own.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +32,6 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
 /// A server whose certificate a member checks.
-#[derive(Clone, Debug, PartialEq, Eq)]
 struct Server {
     kind: Kind,
     name: String,
@@ -40,7 +40,7 @@ struct Server {
     port: u16,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Kind {
     Postgres,
     Bucket,
@@ -56,28 +56,47 @@ pub(super) async fn of_member(config: &Config) -> Vec<Finding> {
     examine_certificates(places).await
 }
 
-/// The findings about the servers of `places`, each of which is asked once. Takes two seconds at
-/// most, unless the files that name a bucket's endpoint hang.
+/// The findings about the servers of `places`. Takes two seconds at most, unless a file that their
+/// addresses name hangs.
 pub async fn examine_certificates(places: Vec<JournalPlace>) -> Vec<Finding> {
-    let listed = spawn_blocking(move || {
-        let mut all = Vec::new();
-        for server in places.iter().flat_map(servers) {
-            if !all.contains(&server) {
-                all.push(server);
-            }
-        }
-        all
-    });
-    let servers = listed.await.unwrap_or_default();
-    let chains = join_all(servers.iter().map(|server| timeout(TIMEOUT, server.chain()))).await;
-
-    let mut out = Findings::default();
-    for (server, chain) in servers.iter().zip(chains) {
-        if let Ok(Ok(chain)) = chain {
-            server.check(&chain, now_ms() / 1000, &mut out);
+    let mut all = Vec::new();
+    for finding in join_all(places.into_iter().map(examine)).await.into_iter().flatten() {
+        // Places can share a server.
+        if all.iter().all(|known: &Finding| known.subject != finding.subject) {
+            all.push(finding);
         }
     }
+    all
+}
+
+async fn examine(place: JournalPlace) -> Vec<Finding> {
+    let read = spawn_blocking(move || (servers(&place), verifier(&place)));
+    let (servers, verifier) = read.await.unwrap_or_default();
+    let chains = join_all(servers.iter().map(|server| timeout(TIMEOUT, server.chain()))).await;
+
+    let mut shown = Vec::new();
+    for (server, chain) in servers.iter().zip(chains) {
+        let Ok(Ok(chain)) = chain else { continue };
+        let refusal = verifier.as_ref().and_then(|verifier| server.refusal(&chain, verifier));
+        shown.push((server, chain, refusal));
+    }
+
+    // If every server is refused, so is the member's own connection, which has a finding.
+    let is_any_usable = shown.iter().any(|(_, _, refusal)| refusal.is_none());
+    let mut out = Findings::default();
+    for (server, chain, refusal) in shown {
+        server.check(&chain, refusal.filter(|_| is_any_usable), &mut out);
+    }
     out.all
+}
+
+/// What a member checks a database's certificates with. A bucket has no standby, so its refusal
+/// shows in the member's own requests.
+fn verifier(place: &JournalPlace) -> Option<ServerVerifier> {
+    match place {
+        JournalPlace::Postgres(address) => postgres_journal::verifier(&address.ssl).ok(),
+        JournalPlace::File | JournalPlace::Bucket(_) | JournalPlace::Cosmos(_) => None,
+    }
 }
 
 /// Leaves out the clouds' default endpoints, whose certificates no operator can renew, and a database
@@ -143,10 +162,16 @@ impl Server {
         Ok(chain)
     }
 
-    fn check(&self, chain: &[CertificateDer<'_>], now: i64, out: &mut Findings) {
-        let Some(period) = tls::first_to_expire(chain, now) else { return };
-        let Some(Expiry { severity, when }) = Expiry::of(period.into(), now) else { return };
+    /// The reason for which a member would not accept `chain` from this server.
+    fn refusal(&self, chain: &[CertificateDer<'_>], verifier: &ServerVerifier) -> Option<String> {
+        let (leaf, intermediates) = chain.split_first()?;
+        let name = ServerName::try_from(self.name.as_str()).ok()?;
+        let verdict = verifier.verify_server_cert(leaf, intermediates, &name, &[], UnixTime::now());
+        let error = io::Error::other(verdict.err()?);
+        Some(tls::verify_error(&error).map_or_else(|| error.to_string(), ToString::to_string))
+    }
 
+    fn check(&self, chain: &[CertificateDer<'_>], refusal: Option<String>, out: &mut Findings) {
         let (what, remedy) = match self.kind {
             Kind::Postgres => (
                 "database",
@@ -155,8 +180,19 @@ impl Server {
             ),
             Kind::Bucket => ("object store", "Renew it on that server, or on the proxy before it."),
         };
-        let subject = Subject::Other(format!("{what} at {}:{}", self.name, self.port));
-        let problem = format!("Its certificate {when}. No member can connect to it after that.");
-        out.about(&subject).add(severity, Check::Certificate, problem, remedy);
+        out.about(&Subject::Other(format!("{what} at {}:{}", self.name, self.port)));
+
+        let now = now_ms() / 1000;
+        let expiry = tls::first_to_expire(chain, now).and_then(|it| Expiry::of(it.into(), now));
+        if let Some(Expiry { severity, when }) = expiry {
+            let problem =
+                format!("Its certificate {when}. No member can connect to it after that.");
+            out.add(severity, Check::Certificate, problem, remedy);
+        } else if let Some(why) = refusal {
+            let problem = format!("No member could use it as the primary, because its {why}.");
+            let remedy =
+                format!("It needs a certificate that sslrootcert and sslmode accept. {remedy}");
+            out.add(Severity::Warning, Check::Certificate, problem, remedy);
+        }
     }
 }
