@@ -234,8 +234,8 @@ fn trusted_serial(account: &Account, pem: &str) -> Result<Single, ApiError> {
     let trust = Trust::of(account);
     if trust.is_signer(&chain[0]) {
         return refuse(format!(
-            "that is a CA of {name}, whose clients would stay in: remove it from clients.ca, or for \
-             the account's own CA run 'meridian account revoke {name} --all'"
+            "that is a CA of {name}, whose clients would stay in: remove it from clients.ca, or \
+             for the account's own CA run 'meridian account revoke {name} --all'"
         ));
     }
     if let Err(why) = trust.verify_origin(&chain, when_valid(&leaf)) {

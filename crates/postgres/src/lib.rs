@@ -72,4 +72,4 @@ pub use pool::{Pool, PoolStats};
 pub use reader::Reader;
 pub use stats::Stats;
 
-pub use self::tls::verifier;
+pub use self::tls::server_verifier;

@@ -81,12 +81,16 @@ fn certificates(
     Ok(found.all)
 }
 
+/// What a connection checks a server's certificate with. `None` if the file of CAs cannot be used,
+/// which an attempt to connect reports.
+#[must_use]
+pub fn server_verifier(ssl: &Ssl) -> Option<ServerVerifier> {
+    verifier(ssl).ok()
+}
+
 /// As libpq: without a file of CAs every certificate is taken, with one the chain is checked in
 /// each mode, and the name in `verify-full`.
-///
-/// # Errors
-/// If the file of CAs cannot be used. The text names it.
-pub fn verifier(ssl: &Ssl) -> Result<ServerVerifier, String> {
+fn verifier(ssl: &Ssl) -> Result<ServerVerifier, String> {
     let Some(root) = &ssl.root else { return Ok(ServerVerifier::trusting_all()) };
     let system = root.as_os_str() == "system";
     let path = if system {

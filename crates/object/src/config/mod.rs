@@ -39,8 +39,8 @@ pub(crate) fn build(
     })
 }
 
-/// The URL of the bucket's server, if the settings name one instead of the cloud's default. It reads
-/// files. `None` also if the settings are wrong, which opening the bucket reports.
+/// The URL of the bucket's server, if the settings name one instead of the cloud's default. It
+/// reads files. `None` also if the settings are wrong, which opening the bucket reports.
 #[must_use]
 pub fn endpoint(address: &Address) -> Option<String> {
     let env = Environment::of_process();

@@ -94,13 +94,13 @@ async fn examine(place: JournalPlace) -> Vec<Finding> {
 /// shows in the member's own requests.
 fn verifier(place: &JournalPlace) -> Option<ServerVerifier> {
     match place {
-        JournalPlace::Postgres(address) => postgres_journal::verifier(&address.ssl).ok(),
+        JournalPlace::Postgres(address) => postgres_journal::server_verifier(&address.ssl),
         JournalPlace::File | JournalPlace::Bucket(_) | JournalPlace::Cosmos(_) => None,
     }
 }
 
-/// Leaves out the clouds' default endpoints, whose certificates no operator can renew, and a database
-/// whose certificate is not checked, because its end does no harm.
+/// Leaves out the clouds' default endpoints, whose certificates no operator can renew, and a
+/// database whose certificate is not checked, because its end does no harm.
 fn servers(place: &JournalPlace) -> Vec<Server> {
     match place {
         JournalPlace::Postgres(address) if address.checks_certificate() => {
