@@ -43,7 +43,6 @@ impl Account {
     pub fn admits(&self, certificate: &IssuedCertificate, now: Seconds) -> bool {
         let mut issuers = self.authorities.iter().filter_map(authority::key_id);
         now <= certificate.not_after
-            && self.expired_through.is_none_or(|through| through < certificate.not_after)
             && !self.revoked_serials.contains(&certificate.serial)
             && issuers.any(|issuer| issuer == certificate.issuer)
     }

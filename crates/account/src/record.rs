@@ -1,6 +1,6 @@
 //! An account as the catalogue stores it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use base64::Engine;
@@ -43,14 +43,6 @@ pub struct Account {
     /// The single certificates that it no longer trusts.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub revoked_serials: BTreeSet<Serial>,
-    /// When those of them expire of which that is known. A host that does not know the field drops
-    /// it, and they then stay revoked for good.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub revoked_until: BTreeMap<Serial, i64>,
-    /// No certificate that expires by this time is trusted, because such a one has been dropped
-    /// from `revoked_serials`. So a clock that is put back lets none of them in again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expired_through: Option<i64>,
     /// For each user, the issued certificate whose end is announced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub issued: Vec<IssuedCertificate>,
@@ -170,8 +162,6 @@ impl Account {
             authorities: Vec::new(),
             revoked: Vec::new(),
             revoked_serials: BTreeSet::new(),
-            revoked_until: BTreeMap::new(),
-            expired_through: None,
             issued: Vec::new(),
             is_suspended: false,
             key: None,

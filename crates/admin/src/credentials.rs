@@ -23,15 +23,9 @@ use crate::{document, views};
 /// The user that may do everything once the account has enabled authentication.
 const DEFAULT_USER: &str = "root";
 const DEFAULT_VALIDITY: &str = "365d";
-/// Every host keeps every record in memory.
+/// Every host keeps every record in memory. One that has expired keeps its place: only a wall clock
+/// could tell that, and one that is ahead would let a leaked certificate in again.
 const MAX_REVOKED_SERIALS: usize = 1000;
-
-/// One certificate that is to be revoked.
-struct Single {
-    serial: Serial,
-    /// When it expires, if that is known.
-    not_after: Option<i64>,
-}
 
 /// `POST /v1/accounts/{name}/credentials`
 pub(crate) async fn issue(call: Call) -> Result<Reply, ApiError> {
@@ -108,7 +102,7 @@ async fn note_issued(
         let mut changes = Vec::new();
         if let Some(before) = contents.account_by_id(signer.id) {
             let mut account = Account::clone(before);
-            account.note_issued(certificate.clone(), now_signed());
+            account.note_issued(certificate.clone(), i64::try_from(now()).unwrap_or(i64::MAX));
             if account.issued != before.issued {
                 changes.push(Change::account(account));
             }
@@ -131,12 +125,12 @@ pub(crate) async fn revoke(call: Call) -> Result<Reply, ApiError> {
         let revoked = match (request.issued, &request.serial, &request.certificate) {
             (Some(issued), None, None) => revoke_many(&mut account, issued)?,
             (None, Some(text), None) => {
-                let single = issued_serial(&account, text)?;
-                revoke_one(&mut account, single, now_signed())?
+                let serial = issued_serial(&account, text)?;
+                revoke_one(&mut account, serial)?
             }
             (None, None, Some(pem)) => {
-                let single = trusted_serial(&account, pem)?;
-                revoke_one(&mut account, single, now_signed())?
+                let serial = trusted_serial(&account, pem)?;
+                revoke_one(&mut account, serial)?
             }
             _ => return Err(ApiError::invalid("give one of issued, serial and certificate")),
         };
@@ -166,53 +160,29 @@ fn revoke_many(account: &mut Account, issued: Issued) -> Result<String, ApiError
             account.authorities.insert(0, new_authority(account)?);
             let id = account.id;
             account.revoked_serials.retain(|serial| !serial.is_issued_for(id));
-            account.revoked_until.retain(|serial, _| !serial.is_issued_for(id));
         }
     }
     account.revoke_authorities(1);
     Ok(format!("{issued:?}"))
 }
 
-fn revoke_one(account: &mut Account, single: Single, now: i64) -> Result<String, ApiError> {
-    let Single { serial, not_after } = single;
-
-    // Two CAs of an account can give the same number, so an end is never brought forward.
-    let is_new = account.revoked_serials.insert(serial.clone());
-    match (not_after, account.revoked_until.get_mut(&serial)) {
-        (Some(end), Some(known)) => *known = end.max(*known),
-        (Some(end), None) if is_new => drop(account.revoked_until.insert(serial.clone(), end)),
-        _ => {}
-    }
-
-    if account.revoked_serials.len() > MAX_REVOKED_SERIALS && !forget_expired(account, now) {
+fn revoke_one(account: &mut Account, serial: Serial) -> Result<String, ApiError> {
+    account.revoked_serials.insert(serial.clone());
+    if account.revoked_serials.len() > MAX_REVOKED_SERIALS {
         return Err(ApiError::conflict(format!(
-            "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates that may \
-             still be valid, which is its limit: revoke all issued ones with 'meridian account \
-             revoke {name} --all'. To shut out more of your own, remove their names or their CA \
-             from its document",
+            "the account {name} has revoked {MAX_REVOKED_SERIALS} single certificates, which is \
+             its limit: revoke all issued ones with 'meridian account revoke {name} --all'. To \
+             shut out more of your own, remove their names or their CA from its document",
             name = account.name()
         )));
     }
     Ok(serial.to_string())
 }
 
-/// Forgets the revoked certificate that has expired first, and returns false if none has. Only a
-/// place that is needed is freed, because under a clock that is ahead this shuts valid ones out.
-fn forget_expired(account: &mut Account, now: i64) -> bool {
-    let first = account.revoked_until.iter().min_by_key(|(_, end)| **end);
-    let Some((serial, &end)) = first.filter(|(_, end)| **end < now) else { return false };
-
-    let serial = serial.clone();
-    account.expired_through = account.expired_through.max(Some(end));
-    account.revoked_until.remove(&serial);
-    account.revoked_serials.remove(&serial)
-}
-
-fn issued_serial(account: &Account, text: &str) -> Result<Single, ApiError> {
+fn issued_serial(account: &Account, text: &str) -> Result<Serial, ApiError> {
     let serial: Serial = text.parse().map_err(ApiError::invalid)?;
     if serial.is_issued_for(account.id) {
-        let noted = account.issued.iter().find(|issued| issued.serial == serial);
-        return Ok(Single { not_after: noted.map(|issued| issued.not_after), serial });
+        return Ok(serial);
     }
     Err(ApiError::conflict(format!(
         "nothing was revoked, because {serial} is not known as a serial number of {}: check both. \
@@ -222,7 +192,7 @@ fn issued_serial(account: &Account, text: &str) -> Result<Single, ApiError> {
     )))
 }
 
-fn trusted_serial(account: &Account, pem: &str) -> Result<Single, ApiError> {
+fn trusted_serial(account: &Account, pem: &str) -> Result<Serial, ApiError> {
     let unreadable = |why: &dyn Display| ApiError::invalid(format!("the certificate {why}"));
     let chain = tls::certificates(pem.as_bytes()).map_err(|why| unreadable(&why))?.all;
     let leaf = chain.first().and_then(|der| tls::Certificate::parse(der).ok());
@@ -242,11 +212,9 @@ fn trusted_serial(account: &Account, pem: &str) -> Result<Single, ApiError> {
         return refuse(format!("that is no client of {name}: its {why}"));
     }
     if (1..chain.len()).any(|at| is_further_client(&trust, &chain, at)) {
-        return refuse("that has the certificates of several clients: give one at a time".into());
+        return refuse("that has several clients, or begins with a CA: give one client".into());
     }
-
-    let (_, not_after) = leaf.validity();
-    Ok(Single { serial: Serial::of(leaf.serial()), not_after: Some(not_after) })
+    Ok(Serial::of(leaf.serial()))
 }
 
 /// True if `all[at]` opens the account, and is not there as the issuer of another one.
@@ -267,11 +235,7 @@ fn is_further_client(trust: &Trust, all: &[CertificateDer<'_>], at: usize) -> bo
 /// Now, or else the nearest time at which the certificate is valid.
 fn when_valid(certificate: &tls::Certificate<'_>) -> i64 {
     let (not_before, not_after) = certificate.validity();
-    now_signed().max(not_before).min(not_after)
-}
-
-fn now_signed() -> i64 {
-    i64::try_from(now()).unwrap_or(i64::MAX)
+    i64::try_from(now()).unwrap_or(i64::MAX).max(not_before).min(not_after)
 }
 
 fn validity(text: &str) -> Result<Duration, ApiError> {
@@ -304,65 +268,12 @@ fn sign(authority: &KeyPair, user: &str, valid_for: Duration) -> Result<KeyPair,
 mod tests {
     use super::*;
 
-    fn shop() -> Account {
-        Account::new(account::Document::new("shop".parse().unwrap()), 0)
-    }
-
-    fn serial(number: i64) -> Serial {
-        format!("{number:08x}").parse().unwrap()
-    }
-
-    fn revoke(account: &mut Account, number: i64, not_after: Option<i64>, now: i64) -> bool {
-        // A refused change is not written to the catalogue.
-        let mut changed = account.clone();
-        let is_done = revoke_one(&mut changed, Single { serial: serial(number), not_after }, now);
-        is_done.map(|_| *account = changed).is_ok()
-    }
-
     #[test]
     fn an_account_revokes_at_most_a_thousand_single_certificates() {
-        let mut account = shop();
-        assert!((1..=1000).all(|number| revoke(&mut account, number, None, 0)));
-        assert!(!revoke(&mut account, 1001, None, i64::MAX));
-    }
-
-    #[test]
-    fn only_a_certificate_that_has_expired_makes_room_and_only_at_the_limit() {
-        let mut account = shop();
-        assert!((1..=1000).all(|number| revoke(&mut account, number, Some(5000 - number), 9000)));
-        assert_eq!(account.revoked_serials.len(), 1000);
-
-        assert!(!revoke(&mut account, 1001, Some(9999), 4000));
-        assert!(revoke(&mut account, 1001, Some(9999), 4500));
-        let kept = [999, 1000, 1001].map(|it| account.revoked_serials.contains(&serial(it)));
-        assert_eq!(kept, [true, false, true]);
-        assert_eq!(account.revoked_until.len(), 1000);
-    }
-
-    #[test]
-    fn a_certificate_that_was_forgotten_under_a_wrong_clock_stays_shut_out() {
-        const DAY: Duration = Duration::from_hours(24);
-        let mut account = shop();
-        account.authorities.push(authority::of_account(account.id).unwrap());
-        let [leaked, other] = [30, 31]
-            .map(|days| sign(&account.authorities[0], "root", DAY * days).unwrap().certificate);
-        let single = trusted_serial(&account, &leaked).unwrap();
-        revoke_one(&mut account, single, now_signed()).unwrap();
-        assert!((1..=1000).all(|number| revoke(&mut account, number, None, i64::MAX)));
-
-        let opens = |pem: &String| {
-            let chain = tls::certificates(pem.as_bytes()).unwrap().all;
-            Trust::of(&account).verify(&chain, now_signed()).is_ok()
-        };
-        assert_eq!([&leaked, &other].map(opens), [false, true]);
-    }
-
-    #[test]
-    fn a_second_certificate_with_the_same_number_does_not_shorten_a_revocation() {
-        let mut account = shop();
-        for (number, not_after) in [(1, Some(900)), (1, Some(5)), (2, None), (2, Some(5))] {
-            assert!(revoke(&mut account, number, not_after, 0));
-        }
-        assert_eq!(Vec::from_iter(account.revoked_until), [(serial(1), 900)]);
+        let mut account = Account::new(account::Document::new("shop".parse().unwrap()), 0);
+        let mut revoke =
+            |number: u32| revoke_one(&mut account, format!("{number:08x}").parse().unwrap());
+        assert!((1..=1000).all(|number| revoke(number).is_ok()));
+        assert!(revoke(1001).is_err());
     }
 }

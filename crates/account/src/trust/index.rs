@@ -360,7 +360,6 @@ fn parse<'a>(chain: &'a [CertificateDer<'_>]) -> Result<Vec<Certificate<'a>>, Re
 fn trusts_the_same(one: &Account, other: &Account) -> bool {
     one.takes_clients() == other.takes_clients()
         && one.revoked_serials == other.revoked_serials
-        && one.expired_through == other.expired_through
         && one.name() == other.name()
         && one.document.clients == other.document.clients
         && one.authorities == other.authorities

@@ -21,7 +21,6 @@ pub struct Trust {
     pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) signers: Vec<Signer>,
     revoked: BTreeSet<Serial>,
-    expired_through: Option<Seconds>,
 }
 
 /// A CA whose certificates are trusted.
@@ -121,15 +120,12 @@ impl Trust {
         for certificate in clients.ca.iter().flat_map(|text| read(text)) {
             signers.push(Signer { certificate, names: clients.names.clone() });
         }
-        let revoked = account.revoked_serials.clone();
-        Self { pinned, signers, revoked, expired_through: account.expired_through }
+        Self { pinned, signers, revoked: account.revoked_serials.clone() }
     }
 
-    /// True if this very certificate was revoked, or may have been.
+    /// True if this very certificate was revoked.
     pub(super) fn has_revoked(&self, leaf: &Certificate<'_>) -> bool {
-        let (_, not_after) = leaf.validity();
         self.revoked.contains(&Serial::of(leaf.serial()))
-            || self.expired_through.is_some_and(|through| not_after <= through)
     }
 
     /// True if the account trusts the certificates that this one has signed.
