@@ -142,6 +142,12 @@ impl Address {
         self.ssl.mode != SslMode::Disable && self.ssl.root.is_some()
     }
 
+    /// True if a server without TLS is refused.
+    #[must_use]
+    pub const fn needs_tls(&self) -> bool {
+        !matches!(self.ssl.mode, SslMode::Disable | SslMode::Prefer)
+    }
+
     /// The files of `sslcert` and `sslkey`.
     #[must_use]
     pub fn client_certificate(&self) -> Option<ClientCertificate<'_>> {

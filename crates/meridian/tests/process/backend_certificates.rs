@@ -114,6 +114,31 @@ async fn a_standby_whose_certificate_would_be_refused_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_standby_without_tls_is_reported_if_the_address_requires_it() {
+    let primary = Front::start(300, None).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let standby = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            if stream.read_u64().await.is_ok() {
+                drop(stream.write_u8(b'N').await);
+            }
+        }
+    });
+
+    let journal = |mode| {
+        format!(
+            "--journal=postgres://meridian@{},{standby}/meridian?sslmode={mode}&sslrootcert={}",
+            primary.address,
+            primary.pki.path("ca.crt").display()
+        )
+    };
+    let expected = [format!("warning certificate: database at {standby}")];
+    assert_eq!(certificates(&primary, &journal("verify-full")), expected);
+    assert_eq!(certificates(&primary, &journal("prefer")), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_host_announces_the_certificates_of_its_archive_and_of_a_named_backend() {
     let (default, other) = (Bucket::start().await, Bucket::start().await);
     let archive = Front::start(300, Some(other.address())).await;

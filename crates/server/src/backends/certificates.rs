@@ -42,7 +42,10 @@ struct Server {
 
 #[derive(PartialEq, Eq)]
 enum Kind {
-    Postgres,
+    /// A member goes on without TLS unless it `needs_tls`.
+    Postgres {
+        needs_tls: bool,
+    },
     Bucket,
 }
 
@@ -108,7 +111,7 @@ fn servers(place: &JournalPlace) -> Vec<Server> {
             hosts
                 .filter(|(_, host)| !host.name.starts_with('/'))
                 .map(|(position, host)| Server {
-                    kind: Kind::Postgres,
+                    kind: Kind::Postgres { needs_tls: address.needs_tls() },
                     name: host.name.clone(),
                     ip: address.addresses.get(position).copied().flatten(),
                     port: host.port,
@@ -133,17 +136,19 @@ impl Server {
         Some(Self { kind: Kind::Bucket, name, ip: None, port: url.port_u16().unwrap_or(443) })
     }
 
-    /// The chain is not verified, so that one which has expired is found too. Nothing is sent after
-    /// the handshake.
+    /// The chain is not verified, so that one which has expired is found too. It is empty if the
+    /// server has no TLS. Nothing is sent after the handshake.
     async fn chain(&self) -> io::Result<Vec<CertificateDer<'static>>> {
         let mut stream = match self.ip {
             Some(ip) => TcpStream::connect((ip, self.port)).await?,
             None => TcpStream::connect((self.name.as_str(), self.port)).await?,
         };
-        if self.kind == Kind::Postgres {
+        if let Kind::Postgres { .. } = self.kind {
             stream.write_all(&SSL_REQUEST).await?;
-            if stream.read_u8().await? != b'S' {
-                return Err(io::Error::other("the server has no TLS"));
+            match stream.read_u8().await? {
+                b'S' => {}
+                b'N' => return Ok(Vec::new()),
+                _ => return Err(io::Error::other("the server takes no connection")),
             }
         }
 
@@ -164,7 +169,10 @@ impl Server {
 
     /// The reason for which a member would not accept `chain` from this server.
     fn refusal(&self, chain: &[CertificateDer<'_>], verifier: &ServerVerifier) -> Option<String> {
-        let (leaf, intermediates) = chain.split_first()?;
+        let Some((leaf, intermediates)) = chain.split_first() else {
+            let needs_tls = self.kind == Kind::Postgres { needs_tls: true };
+            return needs_tls.then(|| "TLS is turned off: set ssl = on".to_owned());
+        };
         let name = ServerName::try_from(self.name.as_str()).ok()?;
         let verdict = verifier.verify_server_cert(leaf, intermediates, &name, &[], UnixTime::now());
         let error = io::Error::other(verdict.err()?);
@@ -173,7 +181,7 @@ impl Server {
 
     fn check(&self, chain: &[CertificateDer<'_>], refusal: Option<String>, out: &mut Findings) {
         let (what, remedy) = match self.kind {
-            Kind::Postgres => (
+            Kind::Postgres { .. } => (
                 "database",
                 "Replace PostgreSQL's ssl_cert_file and run `SELECT pg_reload_conf()`, or have the \
                  provider renew it.",
@@ -190,8 +198,8 @@ impl Server {
             out.add(severity, Check::Certificate, problem, remedy);
         } else if let Some(why) = refusal {
             let problem = format!("No member could use it as the primary, because its {why}.");
-            let remedy =
-                format!("It needs a certificate that sslrootcert and sslmode accept. {remedy}");
+            let remedy = "Correct that on the server and run `SELECT pg_reload_conf()`, or correct \
+                          the file of sslrootcert.";
             out.add(Severity::Warning, Check::Certificate, problem, remedy);
         }
     }
