@@ -33,7 +33,8 @@ func Age(ctx context.Context) error {
 		return o.startOnCosmos(ctx, "meridian", cosmosDelay, alone)
 	}
 	onBucket := func(ctx context.Context, _ string) (*System, error) {
-		store, err := objectstore.Start(objectstore.SeaweedFS, os.TempDir())
+		// On SeaweedFS, opening the journal takes up to several seconds at any age, which would hide the difference.
+		store, err := objectstore.Start(objectstore.Azurite, os.TempDir())
 		if err != nil {
 			return nil, err
 		}

@@ -20,6 +20,7 @@ const (
 	controllers = "build-kubernetes.sh kube-apiserver kube-controller-manager kube-scheduler"
 	database    = "backends/postgres/install.sh"
 	seaweedFS   = "backends/objectstore/install.sh seaweedfs"
+	azurite     = "backends/objectstore/install.sh azurite"
 	kwok        = "build-module.sh sigs.k8s.io/kwok/cmd/kwok@v0.8.0"
 )
 
@@ -44,5 +45,5 @@ var areas = []runner.Area{
 	{"train", "2 min", "2 min", "the work from which an instrumented server makes the profile for a release", with(database), nil, bench.Train},
 	{"bench-bucket", "8 min", "2 min", "members on a bucket: latency, throughput, billed requests", with(seaweedFS), nil, bench.OnBucket},
 	{"bench-cosmos", "8 min", "2 min", "members on the emulated account: latency, throughput, request units", nil, nil, bench.OnCosmos},
-	{"bench-age", "8 min", "4 min", "the start of a member on a bucket and on Cosmos DB, when new and after many writes", with(seaweedFS), nil, bench.Age},
+	{"bench-age", "6 min", "4 min", "the start of a member on a bucket and on Cosmos DB, when new and after many writes", with(azurite), nil, bench.Age},
 }
