@@ -23,8 +23,8 @@ use crate::{document, views};
 /// The user that may do everything once the account has enabled authentication.
 const DEFAULT_USER: &str = "root";
 const DEFAULT_VALIDITY: &str = "365d";
-/// Every host keeps every record in memory. One that has expired keeps its place: only a wall clock
-/// could tell that, and one that is ahead would let a leaked certificate in again.
+/// Every host keeps every record in memory. An expired certificate keeps its place, because only a
+/// wall clock tells its expiry, and a clock that is ahead would let a leaked one in again.
 const MAX_REVOKED_SERIALS: usize = 1000;
 
 /// `POST /v1/accounts/{name}/credentials`

@@ -14,7 +14,7 @@ async fn start_resting(world: &World, may_rest: &watch::Sender<bool>) -> Member 
     world.start_with(engine::Options { may_rest, ..engine::Options::default() }).await
 }
 
-/// It happens long before the next listing is due.
+/// Writes twice and deletes the last segment, long before a regular listing could find the gap.
 async fn lose_a_segment(world: &World, member: &Member) {
     for key in ["a", "b"] {
         member.put(key, 100).await;

@@ -122,7 +122,8 @@ async fn a_revocation_that_would_leave_clients_in_is_refused_or_says_so() {
     let team = platform.sign_ca("team", 7);
     host.declare(json!({ "name": "shop", "clients": { "ca": platform.pem() } })).await;
     let [one, two] = [1, 2].map(|it| team.sign(&Leaf::named("x").serial(it)).cert);
-    let (platform, team) = (platform.pem(), team.pem());
+    let platform = platform.pem();
+    let team = team.pem();
     let write = |parts: &[&str]| fs::write(host.setup.dir.path().join("it.crt"), parts.concat());
     let line = "account revoke shop --certificate it.crt";
 

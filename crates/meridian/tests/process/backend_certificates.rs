@@ -93,7 +93,8 @@ async fn every_host_of_a_database_is_asked_if_its_certificate_is_checked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_whose_certificate_would_be_refused_is_reported() {
-    let (primary, standby) = (Front::start(300, None).await, Front::start(300, None).await);
+    let primary = Front::start(300, None).await;
+    let standby = Front::start(300, None).await;
     let journal = |trusted: &Front| {
         format!(
             "--journal=postgres://meridian@{},{}/meridian?sslmode=verify-full&sslrootcert={}",
@@ -140,7 +141,8 @@ async fn a_standby_without_tls_is_reported_if_the_address_requires_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_announces_the_certificates_of_its_archive_and_of_a_named_backend() {
-    let (default, other) = (Bucket::start().await, Bucket::start().await);
+    let default = Bucket::start().await;
+    let other = Bucket::start().await;
     let archive = Front::start(300, Some(other.address())).await;
     let east = Front::start(300, Some(other.address())).await;
     let file = east.pki.path("backends.yaml");

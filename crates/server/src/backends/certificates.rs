@@ -1,7 +1,7 @@
 //! Examines the certificates that the servers of a database or of a bucket show.
 //!
 //! Each server is asked by a handshake of its own. A member's connections would not do: they last
-//! for months, never reach a standby, and the buckets' library does not tell what it was shown.
+//! for months, and the buckets' library does not tell what it was shown.
 
 use std::io;
 use std::net::IpAddr;
@@ -24,7 +24,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use wire::doctor::{Finding, Severity};
 
-/// The time limit of one handshake. A server that does not answer has findings of its own.
+/// The time limit of one handshake, which is less than a command waits for a fact. A server that
+/// misses it is passed over: this file does not judge whether a backend is available.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message `SSLRequest`, to which PostgreSQL answers `S` before the handshake:
@@ -88,7 +89,8 @@ async fn examine(place: JournalPlace) -> Vec<Finding> {
     let is_any_usable = shown.iter().any(|(_, _, refusal)| refusal.is_none());
     let mut out = Findings::default();
     for (server, chain, refusal) in shown {
-        server.check(&chain, refusal.filter(|_| is_any_usable), &mut out);
+        let refusal = if is_any_usable { refusal } else { None };
+        server.check(&chain, refusal, &mut out);
     }
     out.all
 }
