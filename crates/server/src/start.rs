@@ -57,7 +57,7 @@ pub use self::preflight::{journal_exists, preflight};
 pub(crate) use self::rotation::AccountKey;
 pub use self::rotation::Encrypted;
 pub use self::stopped::{StoppedMember, repair, shared_store};
-pub use self::storage::Storage;
+pub use self::storage::{CHECKPOINT_ENTRIES, Storage};
 pub use self::supplier::{Buckets, Supplied, Supplier};
 use crate::http::{Access, WaitsFor};
 use crate::keys;

@@ -34,8 +34,9 @@ use super::{RECORD_APPLIED_EVERY, StartError, authorities, backend, cluster, val
 use crate::http::WaitsFor;
 use crate::member::{DirectoryLock, MemberError};
 
-/// A start reads so many entries from a bucket in the same region in about half a second.
-const CHECKPOINT_ENTRIES: u64 = 512;
+/// The entries after which a small store on a bucket or Cosmos DB writes a checkpoint. A start
+/// reads so many from a bucket in the same region in about half a second.
+pub const CHECKPOINT_ENTRIES: u64 = 512;
 
 /// Is told what a start waits for from now on.
 pub(super) type Progress<'a> = &'a (dyn Fn(WaitsFor) + Sync);

@@ -73,6 +73,10 @@ impl Buckets {
         self.0.lock().by_name[bucket].0.len() as u64
     }
 
+    pub(super) fn keys(&self, bucket: &str) -> Vec<String> {
+        self.0.lock().by_name[bucket].0.keys().cloned().collect()
+    }
+
     /// The keys and contents of what a bucket has of an account.
     pub(super) fn of_account(&self, bucket: &str, id: AccountId) -> Vec<(String, Bytes)> {
         let id = id.to_string();

@@ -7,7 +7,7 @@ use host::life::deletion::Action;
 use super::buckets::{ARCHIVE, JOURNALS, SECOND};
 use super::service::{Finding, Service};
 use super::tenant::Habit;
-use super::{checks, mishaps, operator};
+use super::{checks, journals, mishaps, operator};
 
 const LEAP: Duration = Duration::from_hours(45 * 24);
 /// The rounds in which what the mishaps have left expires.
@@ -24,11 +24,13 @@ struct Gauge {
     slack: u64,
 }
 
-/// The journal of an idle account grows for longer than a period until its checkpoint comes, so the
-/// backends as a whole are judged coarsely.
 const GAUGES: [Gauge; 5] = [
     Gauge { name: "objects in the archive", read: |it| it.buckets.count(ARCHIVE), slack: 12 },
-    Gauge { name: "objects in the backends", read: journal_objects, slack: 120 },
+    Gauge {
+        name: "objects in the backends beside the needed entries",
+        read: of_backends,
+        slack: 12,
+    },
     Gauge { name: "objects in the journal of a visited account", read: of_visited, slack: 16 },
     Gauge { name: "keys of the catalogue", read: catalogue_keys, slack: 2 },
     Gauge { name: "bytes of memory", read: |it| it.fleet.memory(), slack: 256 << 10 },
@@ -43,8 +45,8 @@ fn of_visited(service: &Service) -> u64 {
         .sum()
 }
 
-fn journal_objects(service: &Service) -> u64 {
-    service.buckets.count(JOURNALS) + service.buckets.count(SECOND)
+fn of_backends(service: &Service) -> u64 {
+    journals::other_objects(&service.buckets)
 }
 
 fn catalogue_keys(service: &Service) -> u64 {
@@ -76,6 +78,7 @@ async fn period(service: &mut Service, rounds: u64) -> Result<[u64; GAUGES.len()
         service.leap(LEAP);
         checks::settle(service).await?;
 
+        journals::check_lengths(&service.buckets)?;
         let readings = GAUGES.each_ref().map(|gauge| (gauge.read)(service));
         service.log(&format!("the gauges read {readings:?}"));
         lowest = std::array::from_fn(|at| lowest[at].min(readings[at]));

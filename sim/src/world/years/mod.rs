@@ -12,6 +12,7 @@
 mod buckets;
 mod checks;
 mod fleet;
+mod journals;
 mod levels;
 mod mishaps;
 mod network;
