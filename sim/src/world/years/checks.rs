@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::buckets::{ARCHIVE, JOURNALS, SECOND};
 use super::network::Running;
-use super::process::{SERVICE, TEST_INTERVAL};
+use super::process::SERVICE;
 use super::service::{BOUND, Finding, LOOK, Service};
 use super::tenant::Tenant;
 use crate::runtime::capture;
@@ -168,12 +168,13 @@ fn content_of(view: &View) -> BTreeMap<String, String> {
 
 /// A restore test has passed within its interval, or the account is younger than that.
 async fn check_tested(service: &Service, tenant: &Tenant, created: u64) -> Result<(), Pending> {
+    let Some(interval) = service.fleet.test_interval else { return Ok(()) };
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
     let catalog = archive_of(service, tenant.id).catalog().await.map_err(|why| why.to_string())?;
     let proof = catalog.proof(Timestamp(now.as_millis() as u64));
     let last = proof.map_or(Duration::from_secs(created), |it| Duration::from_millis(it.time.0));
     match now.saturating_sub(last) {
-        age if age > TEST_INTERVAL => Err(format!("{} is untested for {age:?}", tenant.name)),
+        age if age > interval => Err(format!("{} is untested for {age:?}", tenant.name)),
         _ => Ok(()),
     }
 }

@@ -20,6 +20,8 @@ const GRACE: Duration = Duration::from_secs(30);
 /// All machines.
 pub(super) struct Fleet {
     pub(super) network: Arc<Network>,
+    /// The interval of restore tests; `None` if the operator has turned them off.
+    pub(super) test_interval: Option<Duration>,
     buckets: Buckets,
     machines: Vec<Machine>,
 }
@@ -31,13 +33,18 @@ struct Machine {
 }
 
 impl Fleet {
-    pub(super) fn new(hosts: u8, folder: &Path, buckets: &Buckets) -> Self {
+    pub(super) fn new(
+        hosts: u8,
+        test_interval: Option<Duration>,
+        folder: &Path,
+        buckets: &Buckets,
+    ) -> Self {
         let machine = |number| {
             let node = Node(number);
             Machine { node, folder: folder.join(node.to_string()), process: None }
         };
         let machines = (1..=hosts).map(machine).collect();
-        Self { network: Arc::default(), buckets: buckets.clone(), machines }
+        Self { network: Arc::default(), test_interval, buckets: buckets.clone(), machines }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -47,8 +54,9 @@ impl Fleet {
     /// Starts a process on each machine that has none.
     pub(super) fn start_all(&mut self) {
         for Machine { node, folder, process } in &mut self.machines {
-            process
-                .get_or_insert_with(|| Process::start(*node, folder, &self.buckets, &self.network));
+            process.get_or_insert_with(|| {
+                Process::start(*node, folder, self.test_interval, &self.buckets, &self.network)
+            });
         }
     }
 

@@ -23,7 +23,6 @@ use crate::runtime::{capture, entropy, heap};
 
 pub(super) const SERVICE: &str = "years";
 pub(super) const RETENTION: Duration = Duration::from_hours(7 * 24);
-pub(super) const TEST_INTERVAL: Duration = Duration::from_hours(24);
 
 /// The handle of a process.
 pub(super) struct Process {
@@ -35,8 +34,14 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn start(node: Node, folder: &Path, buckets: &Buckets, net: &Arc<Network>) -> Self {
-        let settings = settings(node, folder);
+    pub(super) fn start(
+        node: Node,
+        folder: &Path,
+        test_interval: Option<Duration>,
+        buckets: &Buckets,
+        net: &Arc<Network>,
+    ) -> Self {
+        let settings = settings(node, folder, test_interval);
         let (buckets, net) = (buckets.clone(), Arc::clone(net));
         let (terminate, terminated) = oneshot::channel();
         let (end, ended) = oneshot::channel::<()>();
@@ -103,7 +108,7 @@ async fn run(
 }
 
 /// Nothing is compressed, so that a value can be searched for in the archive.
-fn settings(node: Node, folder: &Path) -> HostSettings {
+fn settings(node: Node, folder: &Path, test_interval: Option<Duration>) -> HostSettings {
     let arguments = [
         format!("--name={node}"),
         format!("--service={SERVICE}"),
@@ -111,7 +116,7 @@ fn settings(node: Node, folder: &Path) -> HostSettings {
         format!("--journal=s3://{JOURNALS}/j"),
         format!("--archive=s3://{ARCHIVE}/a"),
         format!("--archive-retention={}h", RETENTION.as_secs() / 3600),
-        format!("--archive-proof-interval={}h", TEST_INTERVAL.as_secs() / 3600),
+        format!("--archive-proof-interval={}s", test_interval.unwrap_or_default().as_secs()),
         format!("--advertise-client-urls=https://{node}:2379"),
         format!("--initial-advertise-peer-urls=https://{node}:2380"),
         "--compression=none".to_owned(),

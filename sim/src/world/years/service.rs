@@ -50,8 +50,10 @@ pub(super) struct Service {
 impl Service {
     pub(super) fn new(seed: u64, trace: &Trace, folder: &Path) -> Self {
         let buckets = Buckets::new(Rng::new(seed, 2), trace);
+        // A restore test loads an idle account, and so would hide that nothing else does.
+        let test_interval = (seed % 4 != 3).then_some(Duration::from_hours(24));
         Self {
-            fleet: Fleet::new(1 + (seed % 3) as u8, folder, &buckets),
+            fleet: Fleet::new(1 + (seed % 3) as u8, test_interval, folder, &buckets),
             buckets,
             tenants: Vec::new(),
             rng: Rng::new(seed, 1),
