@@ -14,11 +14,11 @@ import (
 	"conformance/harness/must"
 )
 
-// A member writes a checkpoint after 512 entries. So many starts, each after so many further entries, meet the longest
+// A member writes a checkpoint after 256 entries. So many starts, each after so many further entries, meet the longest
 // replay or one that is close to it.
 const (
 	startsOfEachKind = 6
-	entriesBetween   = 100
+	entriesBetween   = 50
 )
 
 // Age is the area bench-age: whether the start of one member on a bucket or on Cosmos DB gets slower after many small

@@ -35,8 +35,8 @@ use crate::http::WaitsFor;
 use crate::member::{DirectoryLock, MemberError};
 
 /// The entries after which a small store on a bucket or Cosmos DB writes a checkpoint. A start
-/// reads so many from a bucket in the same region in about half a second.
-pub const CHECKPOINT_ENTRIES: u64 = 512;
+/// reads so many from a bucket in the same region in about a quarter of a second.
+pub const CHECKPOINT_ENTRIES: u64 = 256;
 
 /// Is told what a start waits for from now on.
 pub(super) type Progress<'a> = &'a (dyn Fn(WaitsFor) + Sync);

@@ -18,7 +18,7 @@ use journal::Slot;
 const CHANGED_PART: u64 = 16;
 
 /// About so many bytes of a local checkpoint load in the time that the replay of an entry takes.
-const LOCAL_BYTES_PER_ENTRY: u64 = 64 << 10;
+const LOCAL_BYTES_PER_ENTRY: u64 = 128 << 10;
 /// Sharing a checkpoint downloads the packs of the last one. That may cost this much for each entry
 /// in between, which is of the order of what its append has cost.
 const SHARED_BYTES_PER_ENTRY: u64 = 4 << 10;

@@ -13,8 +13,9 @@ use storage::checkpoint::slot_of;
 use super::buckets::{Buckets, JOURNALS, SECOND};
 use super::service::Finding;
 
-/// A checkpoint comes after [`CHECKPOINT_ENTRIES`] at the latest, and a journal spans two.
-const MOST_ENTRIES: u64 = 2 * CHECKPOINT_ENTRIES;
+/// A checkpoint becomes due after [`CHECKPOINT_ENTRIES`] at the latest. A journal spans two, and
+/// what is appended until the next one has been shared.
+const MOST_ENTRIES: u64 = 3 * CHECKPOINT_ENTRIES;
 
 /// What a backend has of one store.
 #[derive(Default)]
