@@ -237,8 +237,8 @@ impl Bucket {
         .await
     }
 
-    /// The objects directly in `folder`, which is empty or ends with a slash, by their names within
-    /// it.
+    /// The objects directly in `folder`, by their names within it. What follows its last slash is a
+    /// beginning that those names must have, and is left out of them too.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
         let mut objects = Vec::new();
         self.scan(folder, &mut |object| objects.push(object)).await?;

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
 use journal::JournalError;
 use journal::remote::Failure;
-use journal::remote::items::{Item, Items, Name, Purpose, Range};
+use journal::remote::items::{Item, Items, Layout, Name, Purpose, Range};
 use tokio::time::Instant;
 
 use crate::bucket::Bucket;
@@ -19,6 +19,10 @@ const MAX_WINDOW: usize = 32;
 /// The time after which a read of slots returns what it has, well within the caller's time-out.
 const READ_FOR: Duration = Duration::from_millis(400);
 
+/// The names of so many slots differ only in their last digits, and fit into one page of a listing.
+const PAGE_DIGITS: usize = 3;
+const PAGE_SLOTS: u64 = 1000;
+
 /// [`Items`] below the prefix of a bucket.
 pub(crate) struct BucketItems {
     bucket: Bucket,
@@ -26,6 +30,20 @@ pub(crate) struct BucketItems {
 
 pub(crate) fn key(name: &Name) -> String {
     format!("{}/{}", name.partition, name.id)
+}
+
+/// The beginnings of the names in a range of slots. Not every service can list from a given name on,
+/// so this is what spares a listing the earlier pages of the segment.
+fn stems_of(range: &Range) -> Vec<String> {
+    if range.from % Layout::SEGMENT_SLOTS < PAGE_SLOTS {
+        return vec![String::new()];
+    }
+    let stem = |page: u64| {
+        let Name { mut id, .. } = Name::of_slot(String::new(), page * PAGE_SLOTS);
+        id.truncate(id.len() - PAGE_DIGITS);
+        id
+    };
+    (range.from / PAGE_SLOTS..range.to.div_ceil(PAGE_SLOTS)).map(stem).collect()
 }
 
 impl BucketItems {
@@ -57,20 +75,23 @@ impl BucketItems {
         Ok(Item { tag: Some(blob.version), ..item })
     }
 
-    /// The names in a partition with their slots, by slot. Foreign names are left out.
-    async fn names(&self, partition: &str) -> Result<Vec<(u64, Name)>, Failure> {
+    /// The names in a partition that begin with `stem`, with their slots. Foreign names are left
+    /// out.
+    async fn names(&self, partition: &str, stem: &str) -> Result<Vec<(u64, Name)>, Failure> {
         let mut names = Vec::new();
-        for object in self.bucket.list(&format!("{partition}/")).await? {
-            let name = Name { partition: partition.to_owned(), id: object.name };
+        for object in self.bucket.list(&format!("{partition}/{stem}")).await? {
+            let name =
+                Name { partition: partition.to_owned(), id: format!("{stem}{}", object.name) };
             names.extend(name.slot().map(|slot| (slot, name)));
         }
-        names.sort();
         Ok(names)
     }
 
-    /// Reads a range whose names are not known in advance.
-    async fn read_listed(&self, range: Range) -> Result<Vec<Item>, Failure> {
-        let mut names = self.names(&range.partition).await?;
+    /// Reads a range whose names are not known in advance, but begin with one of `stems`.
+    async fn read_listed(&self, range: Range, stems: Vec<String>) -> Result<Vec<Item>, Failure> {
+        let listings = stems.iter().map(|stem| self.names(&range.partition, stem));
+        let mut names = try_join_all(listings).await?.concat();
+        names.sort();
         names.retain(|(slot, _)| (range.from..range.to).contains(slot));
 
         // With a limit of bytes, reading ahead could fetch large objects for nothing.
@@ -153,7 +174,12 @@ impl Items for BucketItems {
     }
 
     fn range(&self, _: Purpose, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
-        self.read_listed(range).boxed()
+        self.read_listed(range, vec![String::new()]).boxed()
+    }
+
+    fn later_slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
+        let stems = stems_of(&range);
+        self.read_listed(range, stems).boxed()
     }
 
     fn slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {

@@ -64,7 +64,8 @@ pub(crate) trait Store: Send + Sync + 'static {
     /// in any order.
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error>;
 
-    /// The page of [`list`](Store::list) that `token` asks for, or else the first.
+    /// The page of [`list`](Store::list) that `token` asks for, or else the first. `prefix` may end
+    /// within a name.
     async fn list_page(&self, prefix: &str, _token: Option<String>) -> Result<Page, Error> {
         Ok(Page { objects: self.list(prefix).await?, next: None })
     }

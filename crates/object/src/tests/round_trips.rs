@@ -1,6 +1,7 @@
 //! The round trips of an append, in virtual time, and what the quick kind leaves after a loss.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,8 +20,9 @@ use crate::{Address, BucketJournal, Operation};
 
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
+/// A store, and the number of objects that its listings have returned.
 #[derive(Clone)]
-struct Distant(MemoryStore);
+struct Distant(MemoryStore, Arc<AtomicUsize>);
 
 #[async_trait]
 impl Store for Distant {
@@ -35,7 +37,9 @@ impl Store for Distant {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<Object>, Error> {
-        self.0.list(prefix).await
+        let listed = self.0.list(prefix).await?;
+        self.1.fetch_add(listed.len(), Ordering::Relaxed);
+        Ok(listed)
     }
 
     async fn delete(&self, key: &str) -> Result<(), Error> {
@@ -48,10 +52,13 @@ impl Store for Distant {
 }
 
 async fn open(store: &MemoryStore) -> BucketJournal {
-    let distant = Distant(store.clone());
+    try_open(Distant(store.clone(), Arc::default())).await.unwrap()
+}
+
+async fn try_open(distant: Distant) -> Result<BucketJournal, JournalError> {
     let connect = Box::new(move || Ok(Arc::new(distant.clone()) as Arc<dyn Store>));
     let bucket = Bucket::new(Address::parse("s3://b/p").unwrap(), &Handle::current(), connect);
-    BucketJournal::open_in(bucket.unwrap(), options("c"), Default::default()).await.unwrap()
+    BucketJournal::open_in(bucket.unwrap(), options("c"), Default::default()).await
 }
 
 async fn append(journal: &BucketJournal, slot: u64) -> Append {
@@ -91,6 +98,24 @@ async fn an_append_right_after_a_loss_is_not_committed_and_leaves_no_gap() {
     let outcome = append(&journal, 6).await;
     assert!(matches!(outcome, Append::Unknown(JournalError::Diverged(_))), "{outcome:?}");
     assert_eq!(open(&store).await.tail().await, Ok(Slot(4)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_lists_less_than_a_page_of_a_long_journal_and_still_finds_a_gap() {
+    let store = MemoryStore::new(0.0);
+    let journal = open(&store).await;
+    for slot in 1..=3100 {
+        round_trips(&journal, slot).await;
+    }
+
+    let distant = Distant(store.clone(), Arc::default());
+    assert_eq!(try_open(distant.clone()).await.unwrap().tail().await, Ok(Slot(3101)));
+    assert!(distant.1.load(Ordering::Relaxed) < 1000, "{:?}", distant.1);
+
+    let slot = |key: &str| key.rsplit('/').next()?.parse::<u64>().ok();
+    store.0.lock().objects.retain(|key, _| !slot(key).is_some_and(|it| (1500..3050).contains(&it)));
+    let found = async { try_open(distant).await?.tail().await }.await;
+    assert!(found.is_err_and(|why| why.to_string().contains("slot 3050 exists")));
 }
 
 #[tokio::test(start_paused = true)]

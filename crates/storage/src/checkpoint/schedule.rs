@@ -147,7 +147,7 @@ mod tests {
             (shared.len(), shared.iter().filter(|is_shared| **is_shared).count())
         };
         assert_eq!(checkpoints(1 << 20), (128, 128));
-        assert_eq!(checkpoints(64 << 20), (64, 4));
+        assert_eq!(checkpoints(128 << 20), (64, 2));
     }
 
     #[test]

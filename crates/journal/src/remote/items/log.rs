@@ -184,7 +184,7 @@ impl ItemLog {
         for from in [slot + 1, segment_end(slot + 1)] {
             let partition = self.layout.segment(from);
             let range = Range { partition, from, to: segment_end(from), most: 1, bytes: 1 };
-            searches.push(self.repeat(move || self.items.range(Purpose::Tail, range.clone())));
+            searches.push(self.repeat(move || self.items.later_slots(range.clone())));
         }
         let found = try_join_all(searches).await?;
         let Some(later) = found.iter().flatten().next() else { return Ok(None) };

@@ -188,6 +188,12 @@ pub trait Items: Send + Sync + 'static {
         self.range(Purpose::Read, range)
     }
 
+    /// Like [`range`](Items::range) for a partition of slots, in which the range may have gaps. Its
+    /// cost must not depend on the slots before the range.
+    fn later_slots(&self, range: Range) -> BoxFuture<'_, Result<Vec<Item>, Failure>> {
+        self.range(Purpose::Tail, range)
+    }
+
     /// Replaces an item that still has the tag with which it was read; false if it has not.
     fn replace(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>>;
 
