@@ -184,3 +184,20 @@ fn a_store_that_goes_on_from_the_original_leaves_a_fork_as_it_is() {
         });
     }
 }
+
+#[test]
+fn a_store_that_was_restored_before_the_last_writes_of_the_original_is_behind() {
+    for is_running in [true, false] {
+        simulate(async |world| {
+            let original = world.start().await;
+            original.write("early", 2).await;
+            let restored = world.restored(2).await;
+            let expected = original.write("late", 1).await;
+            let _original = is_running.then_some(original);
+
+            let refusal = restored.try_start().await.err();
+            assert!(matches!(refusal, Some(Refusal::Behind { .. })), "{refusal:?}");
+            assert_eq!(world.restore(Target::Latest).await, Ok(expected));
+        });
+    }
+}

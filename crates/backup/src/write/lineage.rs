@@ -140,13 +140,21 @@ impl Judge<'_> {
     /// True if the store has all of a timeline, or has left it behind on purpose.
     fn has_passed(&self, id: TimelineId) -> bool {
         let Position { writer, revision, compacted, restored_beside } = self.position;
-        if self.overlap(id) == Overlap::Has || restored_beside.0.contains_key(&id) {
+        if self.overlap(id) == Overlap::Has {
+            return true;
+        }
+
+        // A restore leaves behind what it has found, but nothing that was archived later. With slot
+        // 0 it has left the other side of a fork.
+        let end = self.catalog.timeline(id).map(Timeline::end).unwrap_or_default();
+        if restored_beside.0.get(&id).is_some_and(|seen| *seen == Slot(0) || *seen >= end.link.slot)
+        {
             return true;
         }
 
         // A repair or a rollback compacts all earlier revisions. A store that has run without its
         // archive has trimmed the entry that would show the rest.
-        let end = self.catalog.timeline(id).map(|it| it.end().revision).unwrap_or_default();
+        let end = end.revision;
         let has_outrun = self.overlap(id) == Overlap::Trimmed && end <= revision;
         self.catalog.succession().may_be_of(id, writer) && (end < compacted || has_outrun)
     }

@@ -73,8 +73,8 @@ impl ArchiveRemedies {
             Refusal::Behind { timelines, .. } => {
                 let abandon = abandon(url, timelines);
                 format!(
-                    "{refusal}, as after an old copy of a directory or database was put back. \
-                     {way_back}. If this store is the one that counts, give up \
+                    "{refusal}, as after an old copy of a directory or database was put back, \
+                     or a restore was made before the last writes. {way_back}. If this store is the one that counts, give up \
                      what it lacks with {abandon}, and start it again. {trial}"
                 )
             }
