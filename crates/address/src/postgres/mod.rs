@@ -172,7 +172,13 @@ impl Address {
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (user, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-        if user.contains(':') {
+
+        // A password with `/` or `?` in it ends the authority early, and its parts would be quoted
+        // as a port, a database or a parameter.
+        let is_known = |pair: &str| pair.split('=').next().and_then(parameters::find).is_some();
+        let has_stray_at = path.contains('@')
+            || query.split('&').any(|pair| pair.contains('@') && !is_known(pair));
+        if user.contains(':') || (user.is_empty() && hosts.contains(':') && has_stray_at) {
             return refuse(NO_PASSWORD);
         }
         let mut given = Parameters::default();

@@ -70,6 +70,10 @@ fn an_ip_address_replaces_the_look_up_of_a_name() {
 fn a_password_in_the_address_is_refused_and_not_repeated() {
     for url in [
         "postgres://me:hunter2@h/db",
+        "postgres://me:hunter2/x@h/db",
+        "postgres://me:1/hunter2@h/db",
+        "postgres://me:x?hunter2@h/db",
+        "postgres://me:x?hunter2=y@h/db",
         "postgres://me@h/db?password=hunter2",
         "postgres://me@h/db?scram_client_key=hunter2",
         "postgres://me@h/db?oauth_client_secret=hunter2",
