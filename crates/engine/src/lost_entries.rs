@@ -58,11 +58,11 @@
 //! The members that knew may be dead, or have had no disks, or be slower than a new leader that
 //! knows nothing. So a leader does not take the lack of a complaint for proof. Before it orders
 //! anything, it looks at what has happened to the database itself (`incarnation.rs`) and at how far
-//! the archive goes. Unless it would itself have noticed any loss that this event can cause, or
-//! the database rules one out for all its stores, it begins a new timeline (`commit/gate.rs`): the
-//! keys stay, the revision jumps above all that can have been given out, and clients list again.
-//! That brings no write back, but no revision gets a second content. Linearizable reads wait for
-//! it on every member, so they never show a revision below an acknowledged one.
+//! the archive goes. Unless the database rules a loss out, it begins a new timeline
+//! (`commit/gate.rs`): the keys stay, the revision jumps above all that can have been given out,
+//! and clients list again. That brings no write back, but no revision gets a second content.
+//! Linearizable reads wait for it on every member, so they never show a revision below an
+//! acknowledged one.
 //!
 //! # Limits
 //!

@@ -26,7 +26,7 @@ use crate::clock::Clock;
 use crate::commit::{self, Applier, Continuity, Node, Shared};
 use crate::compactor::Notebook;
 use crate::engine::Engine;
-use crate::incarnation::{self, Witness};
+use crate::incarnation;
 use crate::observer::Observer;
 use crate::options::{Options, StartCheck};
 use crate::recover::{Recovered, RecoveredMember};
@@ -248,11 +248,8 @@ impl Parts {
         let Recovered { state, provenance, .. } = &mut found;
 
         // If the member has a record of its last entry, the recovery has found that entry in the
-        // journal. Whether this is witness enough is decided when the member leads.
-        let witness = match folder.and_then(checkpoint::read_applied) {
-            None => Witness::Ignorant,
-            Some(_) => Witness::Earlier,
-        };
+        // journal. The database decides whether that is evidence enough.
+        let remembers_entry = folder.and_then(checkpoint::read_applied).is_some();
         let present = options.database.as_ref().and_then(|database| database.incarnation());
         let recorded = match objects.zip(present) {
             // An old listing must not raise a doubt that a leader has ended since.
@@ -263,7 +260,8 @@ impl Parts {
             None => None,
         };
         let database = options.database.clone();
-        let continuity = Continuity::new(database, recorded, witness, state.cluster().level());
+        let level = state.cluster().level();
+        let continuity = Continuity::new(database, recorded, remembers_entry, level);
 
         // A member that restarts leaves another leader alone. If that one is dead, the protocol
         // finds out and claims.

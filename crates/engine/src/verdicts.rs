@@ -44,11 +44,6 @@ impl Verdicts {
         self.peers.get(&cluster.members().get(&member)?.name).copied()
     }
 
-    /// True if a member's connection may be open only at this end.
-    pub(crate) fn has_silent_member(&self, cluster: &Cluster) -> bool {
-        cluster.members().keys().any(|id| self.on(cluster, *id) == Some(PeerFault::Silent))
-    }
-
     /// True if this host is at fault, and the host of another member could take over.
     pub(crate) fn awaits_successor(&self, cluster: &Cluster, own: MemberId) -> bool {
         let mut others = cluster.members().keys().filter(|id| **id != own);

@@ -4,6 +4,7 @@
 //! A backend knows nothing of what the bytes mean. [`Journal`] is the contract, and the suite in
 //! `tests/contract` is what "implements" means.
 
+mod continuation;
 mod contract;
 mod failure;
 pub mod faulty;
@@ -15,6 +16,7 @@ mod on_demand;
 mod pointers;
 pub mod remote;
 
+pub use continuation::{Continuation, Evidence};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 pub use failure::{FailureSignal, StoreFailure};
 pub use faulty::Faulty;

@@ -161,8 +161,6 @@ impl Database {
             }
         };
 
-        // The lifetime goes first, so that a new server's guarantee is never taken for the old
-        // one's.
         self.record_lifetime(&link)?;
         self.record_guarantee(&link.host, &link.guarantee);
         Ok(Connected { link, second, answer })
@@ -190,7 +188,7 @@ impl Database {
         }
         match self.spare().await {
             Some(spare) => Ok(spare),
-            None => search.in_turn().await,
+            None => search.beginning_with_known().await,
         }
     }
 
@@ -385,10 +383,6 @@ impl Database {
 
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
-    }
-
-    pub(crate) fn is_replicated(&self) -> bool {
-        self.guarantee.lock().survives_a_machine()
     }
 
     pub(crate) fn guarantee(&self) -> Guarantee {

@@ -6,6 +6,7 @@ use address::postgres::Durability;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
 use crate::failure::{Failure, FailureKind};
+use crate::lifetime::ask;
 use crate::managed::Service;
 
 /// The kind of server behind the PostgreSQL protocol.
@@ -191,9 +192,14 @@ fn has_spare_standby(names: &str) -> bool {
 
 /// The standbys that `synchronous_standby_names` names, in lower case as the server compares them.
 pub(crate) fn named_standbys(names: &str) -> impl Iterator<Item = String> {
+    standby_patterns(names).filter(|name| name != "*")
+}
+
+/// As [`named_standbys`], with the `*` that stands for every standby.
+pub(crate) fn standby_patterns(names: &str) -> impl Iterator<Item = String> {
     let list = names.split_once('(').map_or(names, |(_, list)| list);
     let bare = list.split(',').map(|name| name.trim_matches([' ', '\t', '"', ')']));
-    bare.filter(|name| !["", "*"].contains(name)).map(str::to_ascii_lowercase)
+    bare.filter(|name| !name.is_empty()).map(str::to_ascii_lowercase)
 }
 
 /// The number of standbys that a commit waits for, if `synchronous_standby_names` is not empty.
@@ -221,6 +227,13 @@ const STUCK: &str = "SELECT count(*) FROM pg_stat_activity WHERE usename = curre
 const STANDBYS: &str = "SELECT count(*) FILTER (WHERE sync_state IN ('sync','quorum')), \
     count(*) FILTER (WHERE sync_state IS NULL) FROM pg_stat_replication";
 
+/// The subscription that fills the journal's table from another server. Before PostgreSQL 14, a
+/// role may not read the id in `pg_subscription`.
+const SUBSCRIPTION: &str = "SELECT quote_ident(s.subname) FROM pg_subscription_rel r \
+    JOIN pg_stat_subscription t ON t.subid = r.srsubid JOIN pg_subscription s ON s.subname = \
+    t.subname JOIN pg_database d ON d.oid = s.subdbid WHERE s.subenabled AND d.datname = \
+    current_database() AND r.srrelid = to_regclass('meridian_journal')";
+
 /// Reads the server's version and settings. The queries are sent together, at the first poll. A
 /// compatible database may refuse all but the first.
 pub(crate) async fn inspect_server(
@@ -228,11 +241,12 @@ pub(crate) async fn inspect_server(
     unsafe_no_fsync: bool,
     durability: Durability,
 ) -> Result<Server, Failure> {
-    let (version, state, standbys, stuck) = futures::join!(
+    let (version, state, standbys, stuck, subscription) = futures::join!(
         first(client, "SELECT version()"),
         row(client, STATE),
         visible(client, STANDBYS),
-        first(client, STUCK)
+        first(client, STUCK),
+        ask(client, SUBSCRIPTION)
     );
     let version = version?.unwrap_or_default();
     let dialect = dialect_of(&version);
@@ -260,6 +274,14 @@ pub(crate) async fn inspect_server(
     if text(1) == "on" {
         let why = "takes no writes (transaction_read_only is on): see \
                    default_transaction_read_only of server, database and role";
+        return Err(Failure::new(FailureKind::ReadOnly, why));
+    }
+    // Such a replica takes writes, but they would not reach the server that it copies.
+    if let Some(name) = subscription? {
+        let why = format!(
+            "is a logical replica, not the primary: to switch over to it, make the primary \
+             read-only, wait until the replica has everything, and run DROP SUBSCRIPTION {name} there"
+        );
         return Err(Failure::new(FailureKind::ReadOnly, why));
     }
     let mut service = Service::recognise(&text(8), &text(7));

@@ -7,6 +7,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use basics::Backoff;
+use futures::future::OptionFuture;
 use journal::remote::Role;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -56,7 +57,7 @@ pub(crate) async fn run(database: &Database) {
                     () = database.continuity.end_of(lifetime) => None,
                 };
                 if has_looked {
-                    database.continuity.hear_out(&link, lifetime);
+                    database.continuity.hear_out(&link, lifetime).await;
                 }
                 let Some(failure) = failure else { continue };
                 failure
@@ -66,7 +67,14 @@ pub(crate) async fn run(database: &Database) {
 
         // The connections that clients wait for report the same failure.
         tracing::debug!(%failure, "cannot send a heartbeat to the database");
-        sleep(backoff.next_pause()).await;
+
+        // Writes wait for the verdict on a new server, which this task must not put off.
+        let known = database.continuity.present();
+        let change = OptionFuture::from(known.map(|known| database.continuity.end_of(known)));
+        tokio::select! {
+            () = sleep(backoff.next_pause()) => {}
+            Some(()) = change => {}
+        }
     }
 }
 

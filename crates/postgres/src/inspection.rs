@@ -189,7 +189,7 @@ async fn catalog(client: &Client) -> SqlResult<Catalog> {
 }
 
 /// A member hides values by itself if the role may, so this tries that for one transaction.
-async fn logged_values(client: &Client) -> SqlResult<Vec<String>> {
+pub(crate) async fn logged_values(client: &Client) -> SqlResult<Vec<String>> {
     let mut denied = Vec::new();
     for row in client.query_typed(sql::LOGS_VALUES, &[]).await? {
         let (name, logs): (&str, Option<bool>) = (column(&row, 0)?, column(&row, 1)?);

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use address::postgres::Address;
 use boxed::boxed;
-use journal::JournalError;
 use journal::remote::{Backend, Client, Remote, Role};
+use journal::{Continuation, Evidence, JournalError};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use crate::backend::PostgresBackend;
-use crate::continuity::Continuation;
 use crate::database::{Connected, Database, Options};
 use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
@@ -119,12 +118,6 @@ impl PostgresJournal {
         self.database.guarantee()
     }
 
-    /// [`Guarantee::survives_a_machine`], cheap enough for the commit path.
-    #[must_use]
-    pub fn is_replicated(&self) -> bool {
-        self.database.is_replicated()
-    }
-
     /// The life of the server that the newest connection has reached; `None` for a compatible
     /// database.
     #[must_use]
@@ -135,8 +128,13 @@ impl PostgresJournal {
     /// Whether the server's `present` life has all that any process has had acknowledged in an
     /// `earlier` one. Does not block.
     #[must_use]
-    pub fn continuation(&self, earlier: Lifetime, present: Lifetime) -> Continuation {
-        self.database.continuity.continuation(earlier, present)
+    pub fn continuation(
+        &self,
+        earlier: Lifetime,
+        present: Lifetime,
+        evidence: Evidence,
+    ) -> Continuation {
+        self.database.continuity.continuation(earlier, present, evidence)
     }
 
     /// From now on, appends go only to a server with the tables and the timeline of `lifetime`. On

@@ -47,6 +47,7 @@ mod reader;
 mod records;
 mod removal;
 mod requirements;
+mod rights;
 mod schema;
 mod scouts;
 mod search;
@@ -61,7 +62,6 @@ mod witnesses;
 
 pub use ::journal::remote::MAX_BODY;
 pub use address::postgres::Address;
-pub use continuity::Continuation;
 pub use database::Options;
 pub use failure::{Failure, FailureKind};
 pub use guarantee::{Guarantee, Level};
@@ -70,6 +70,7 @@ pub use journal::PostgresJournal;
 pub use lifetime::Lifetime;
 pub use pool::{Pool, PoolStats};
 pub use reader::Reader;
+pub use rights::{MissingRight, missing_rights};
 pub use stats::Stats;
 
 pub use self::tls::server_verifier;

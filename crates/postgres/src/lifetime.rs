@@ -21,16 +21,17 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 use crate::failure::Failure;
 
 /// `initdb` chooses the system identifier, and a physical copy keeps it.
-const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
+pub(crate) const SYSTEM: &str = "SELECT system_identifier FROM pg_control_system()";
 /// Restoring a dump creates the table anew. `VACUUM FULL` keeps these numbers.
 const TABLE: &str = "SELECT oid || '.' || to_regclass('meridian_journal')::oid FROM pg_database \
                      WHERE datname = current_database()";
 /// The first eight digits of a WAL file's name. `pg_control_checkpoint()` has the old timeline
 /// until the first checkpoint after a promotion. A standby would log an error.
-const TIMELINE: &str =
+pub(crate) const TIMELINE: &str =
     "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) WHERE NOT pg_is_in_recovery()";
 /// In microseconds, so that the session's time zone does not matter.
-const STARTED: &str = "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint";
+pub(crate) const STARTED: &str =
+    "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint";
 
 /// One life of a PostgreSQL server with the journal's tables. What a managed service does not tell
 /// is 0.
@@ -49,6 +50,17 @@ impl Lifetime {
     /// True if this server has the tables of `other`, and is known to have been promoted since.
     pub(crate) fn succeeds(self, other: Self) -> bool {
         self.tables == other.tables && other.timeline != 0 && self.timeline > other.timeline
+    }
+
+    /// True if `other` is known to be the next primary after this one.
+    pub(crate) fn is_promoted_to(self, other: Self) -> bool {
+        other.succeeds(self) && other.timeline == self.timeline + 1
+    }
+
+    /// True if `other` is known to be this server again, and no standby of it. A server that does
+    /// not tell its timeline may be either.
+    pub(crate) fn is_restarted_as(self, other: Self) -> bool {
+        self.tables == other.tables && self.timeline != 0 && self.timeline == other.timeline
     }
 }
 
@@ -73,7 +85,7 @@ pub(crate) async fn of(client: &Client) -> Result<Option<Lifetime>, Failure> {
 }
 
 /// The one value of a query; `None` if it is NULL, or the server never answers this query.
-async fn ask(client: &Client, query: &str) -> Result<Option<String>, Failure> {
+pub(crate) async fn ask(client: &Client, query: &str) -> Result<Option<String>, Failure> {
     let messages = match client.simple_query(query).await {
         Ok(messages) => messages,
         Err(error) if error.code().is_some_and(is_permanent) => return Ok(None),

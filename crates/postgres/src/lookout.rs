@@ -93,11 +93,18 @@ impl Lookout {
         *self.primary.borrow()
     }
 
-    /// Refuses a server that another host has replaced. The primary's own host may go back to an
-    /// earlier timeline: its files were restored then, which the member has to find out.
+    /// Refuses a server that another host has replaced, or that lacks the journal which another
+    /// has. The primary's own host may go back to an earlier state: it was restored or emptied
+    /// then, which the member has to find out.
     pub(crate) fn refuse_former(&self, link: &Link) -> SqlResult<()> {
-        let Some((primary, lifetime)) = self.primary().zip(link.lifetime) else { return Ok(()) };
-        if primary.position == link.position || !primary.lifetime.succeeds(lifetime) {
+        let Some(primary) = self.primary().filter(|it| it.position != link.position) else {
+            return Ok(());
+        };
+        let Some(lifetime) = link.lifetime else {
+            let why = "lacks the journal's tables, which another host has had: bring that one back";
+            return Err(Failure::new(FailureKind::ReadOnly, why));
+        };
+        if !primary.lifetime.succeeds(lifetime) {
             return Ok(());
         }
         let why = format!(

@@ -43,9 +43,23 @@ pub(crate) struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Finds a primary for a process that has had one.
+    pub(crate) async fn beginning_with_known(self) -> SqlResult<Link> {
+        let link = self.in_turn().await?;
+        let lifetimes = link.lifetime.zip(self.continuity.present());
+        let is_expected = lifetimes.is_none_or(|(found, own)| found == own || found.succeeds(own));
+        if is_expected || self.address.hosts.len() == 1 {
+            return Ok(link);
+        }
+
+        // While this process had no server, the others may have gone over to another one.
+        drop(link);
+        self.among_all(WaitFor::Reachable).await
+    }
+
     /// Tries the known primary, and the other hosts only if that fails or is slow. A successor
     /// counts only if it has failed: being slow is no reason to leave a primary (`scouts.rs`).
-    pub(crate) async fn in_turn(self) -> SqlResult<Link> {
+    async fn in_turn(self) -> SqlResult<Link> {
         let Self { address, lookout, .. } = self;
         let known = lookout.primary();
         let is_known = move |position: usize| known.is_some_and(|known| known.position == position);
@@ -66,8 +80,8 @@ impl Search<'_> {
         first_of(positions.into_iter().map(ordered)).await
     }
 
-    /// Tries all hosts at once. Of the primaries that answer in time, takes the one that is in use,
-    /// else that with the highest timeline, and otherwise the first in the order of the hosts.
+    /// Tries all hosts at once. Of the primaries that answer in time, takes the one that is or was
+    /// last in use, and otherwise the first in the order of the hosts.
     pub(crate) async fn among_all(self, wait_for: WaitFor) -> SqlResult<Link> {
         let address = self.address;
         let positions = positions(address);
@@ -96,10 +110,10 @@ impl Search<'_> {
                     has_primary.send_replace(true);
                     best = Some(match best {
                         None => link,
-                        Some(best) if succeeds(&link, &best) => self.choose(best, link).await?,
-                        Some(best) if succeeds(&best, &link) => self.choose(link, best).await?,
-                        Some(best) if rank(&link) < rank(&best) => link,
-                        Some(best) => best,
+                        Some(best) if rank(&link) < rank(&best) => {
+                            self.choose(link, best, wait_for).await?
+                        }
+                        Some(best) => self.choose(best, link, wait_for).await?,
                     });
                 }
                 Some((host, Err(failure))) => failures.push((host, failure)),
@@ -109,26 +123,40 @@ impl Search<'_> {
         best.ok_or_else(|| all_failed(&failures))
     }
 
-    async fn choose(self, earlier: Link, later: Link) -> SqlResult<Link> {
-        match self.continuity.choose(&earlier, &later).await? {
-            Choice::Later => Ok(later),
-            Choice::Earlier => {
-                let copy = &later.host;
-                tracing::warn!(
-                    copy,
-                    "ignoring a promoted standby, because the primary is still in use"
-                );
-                Ok(earlier)
+    async fn choose(self, first: Link, second: Link, wait_for: WaitFor) -> SqlResult<Link> {
+        // The process has missed entries on its primary, and a successor has all that it has seen.
+        let seeks_successor = wait_for == WaitFor::All && self.continuity.present().is_some();
+        let choice = match (first.lifetime, second.lifetime) {
+            (None, Some(_)) => return Ok(second),
+            (_, None) => return Ok(first),
+            (Some(one), Some(other)) if one == other => return Ok(first),
+            (Some(one), Some(other)) if seeks_successor && one.succeeds(other) => Choice::First,
+            (Some(one), Some(other)) if seeks_successor && other.succeeds(one) => Choice::Second,
+            (Some(one), Some(other)) => {
+                self.continuity.choose((&first, one), (&second, other)).await?
             }
+        };
+
+        let (chosen, ignored) = match choice {
+            Choice::First => (first, second),
+            Choice::Second => (second, first),
             Choice::Neither => {
                 let why = format!(
                     "{} and {} are both primaries, and Meridian uses both: stop the one that does \
                      not count, or remove it from --journal",
-                    earlier.host, later.host
+                    first.host, second.host
                 );
-                Err(Failure::new(FailureKind::ReadOnly, why))
+                return Err(Failure::new(FailureKind::ReadOnly, why));
             }
+        };
+        if succeeds(&ignored, &chosen) {
+            let copy = &ignored.host;
+            tracing::warn!(
+                copy,
+                "ignoring a promoted standby, because the primary is still in use"
+            );
         }
+        Ok(chosen)
     }
 
     async fn attempt(self, position: usize) -> (String, SqlResult<Link>) {

@@ -34,7 +34,7 @@ use crate::statements as sql;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// These programs copy the log, and cannot be promoted.
-const COPIERS: [&str; 2] = ["pg_basebackup", "pg_receivewal"];
+pub(crate) const COPIERS: [&str; 2] = ["pg_basebackup", "pg_receivewal"];
 
 /// All standbys of a primary, under one configuration.
 pub(crate) struct Survey {
@@ -162,8 +162,9 @@ impl<'a> Surveyor<'a> {
             // A configuration that is the same on all servers names the primary too.
             let host = &self.database.address.hosts[primary.position].name;
             let own_names = [column(&rows[0], 6)?, host.split('.').next().unwrap_or_default()];
-            let is_other =
-                |name: &String| !own_names.iter().any(|own| own.eq_ignore_ascii_case(name));
+            let is_other = |name: &String| {
+                !own_names.iter().chain(&COPIERS).any(|own| own.eq_ignore_ascii_case(name))
+            };
             let named = named_standbys(column(&rows[0], 2)?).filter(is_other);
             let names: Vec<_> = connected.into_iter().chain(named).collect();
             self.check_all_are_witnesses(primary, &names, &witnesses)?;
@@ -266,6 +267,7 @@ fn connected_standbys(row: &Row) -> SqlResult<Option<Vec<String>>> {
 
     let mut names: Vec<String> = column(row, 3)?;
     names.iter_mut().for_each(|name| name.make_ascii_lowercase());
+    names.retain(|name| !COPIERS.contains(&name.as_str()));
     let count = names.len();
     names.sort_unstable();
     names.dedup();

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use journal::{Append, Journal, JournalError, Nonce, Slot};
-use postgres_journal::{Address, Continuation, Lifetime, Options, Pool, PostgresJournal};
+use journal::{Append, Continuation, Evidence, Journal, JournalError, Nonce, Slot};
+use postgres_journal::{
+    Address, Lifetime, MissingRight, Options, Pool, PostgresJournal, missing_rights,
+};
 
 use crate::proxy::{Mode, Proxy};
 use crate::standby::Pair;
@@ -45,7 +47,8 @@ fn until_registered(pair: &Pair, processes: usize) {
 async fn continuation(journal: &PostgresJournal, earlier: Lifetime) -> Continuation {
     loop {
         tail(journal).await.expect("the tail");
-        match journal.continuation(earlier, journal.lifetime().expect("a lifetime")) {
+        let evidence = Evidence { remembers_entry: true, are_all_registered: true };
+        match journal.continuation(earlier, journal.lifetime().expect("a lifetime"), evidence) {
             Continuation::Pending => tokio::time::sleep(Duration::from_millis(20)).await,
             known => return known,
         }
@@ -373,4 +376,125 @@ async fn a_process_that_starts_takes_the_primary_in_use_and_none_if_two_are() {
     let impatient = Options { open_timeout: Duration::ZERO, ..options() };
     let refused = PostgresJournal::open(address, impatient).await.expect_err("two histories");
     assert!(refused.text.contains("both primaries"), "{refused}");
+}
+
+fn make_read_only(pair: &Pair) {
+    pair.ask(0, "ALTER SYSTEM SET default_transaction_read_only = on");
+    pair.ask(0, "SELECT pg_reload_conf()");
+    pair.until(0, "SELECT current_setting('transaction_read_only') = 'on'");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_switchover_is_lossless_after_a_time_in_which_heartbeats_were_refused() {
+    let pair = Pair::start();
+    let heartbeat_interval = Duration::from_secs(3);
+    let journal = as_member(open_with(&pair, Options { heartbeat_interval, ..options() }).await);
+    let before = journal.lifetime().expect("a lifetime");
+    until_registered(&pair, 1);
+
+    make_read_only(&pair);
+    let log = "SELECT pg_read_file(current_setting('data_directory') || '.log')";
+    pair.until(0, &format!("SELECT ({log}) ~ 'in a read-only transaction'"));
+    pair.switch_over();
+    assert_eq!(continuation(&journal, before).await, Continuation::Lossless);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_crash_is_lossless_only_if_the_standby_is_seen_to_be_synchronous() {
+    let hidden = "REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC";
+    for (names, durability, set_up, expected) in [
+        ("*", "detect", "", Continuation::Lossless),
+        ("", "storage", "", Continuation::Unproven),
+        ("*", "storage", hidden, Continuation::Unproven),
+    ] {
+        let pair = Pair::start();
+        pair.ask(0, &format!("CREATE ROLE own LOGIN; GRANT ALL ON SCHEMA public TO own; {set_up}"));
+        pair.ask(0, &format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'"));
+        pair.ask(0, "SELECT pg_reload_conf()");
+        pair.until(0, &format!("SELECT current_setting('synchronous_standby_names') = '{names}'"));
+        pair.until(0, "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'");
+
+        let url = format!("{}&durability={durability}", pair.url().replace("postgres@", "own@"));
+        let journal = PostgresJournal::open(Address::parse(&url).expect("an address"), options());
+        let journal = as_member(journal.await.expect("open"));
+        let before = journal.lifetime().expect("a lifetime");
+        until_registered(&pair, 1);
+        pair.detach_standby();
+        pair.fail_over();
+        assert_eq!(continuation(&journal, before).await, expected, "{names} {durability} {set_up}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_logical_replica_is_a_copy_until_the_primary_has_given_way() {
+    let pair = Pair::start();
+    pair.detach_standby();
+    pair.promote();
+    pair.ask(0, "ALTER SYSTEM SET wal_level = logical");
+    pair.restart_primary();
+
+    // The tables of the replica get other ids than those of the primary.
+    pair.ask(1, "CREATE TABLE other ()");
+    let [primary, replica] = pair.ports;
+    let at = |hosts: String| {
+        Address::parse(&format!("postgres://postgres@{hosts}/postgres")).expect("an address")
+    };
+    for port in [primary, replica] {
+        Pool::open(at(format!("127.0.0.1:{port}")), options()).await.expect("the tables");
+    }
+    pair.ask(1, "TRUNCATE meridian_object");
+    pair.ask(0, "CREATE PUBLICATION everything FOR ALL TABLES");
+    let source = format!("host=127.0.0.1 port={primary} user=postgres");
+    pair.ask(1, &format!("CREATE SUBSCRIPTION copy CONNECTION '{source}' PUBLICATION everything"));
+
+    let both = || at(format!("127.0.0.1:{replica},127.0.0.1:{primary}"));
+    let journal = as_member(PostgresJournal::open(both(), options()).await.expect("open"));
+    assert!(matches!(append(&journal, 1, 1).await, Append::Committed));
+    let before = journal.lifetime().expect("a lifetime");
+    until_registered(&pair, 1);
+    let until_copied = || {
+        for table in ["meridian_journal", "meridian_log", "meridian_object"] {
+            let rows =
+                format!("SELECT md5(string_agg(t::text, '' ORDER BY t::text)) FROM {table} t");
+            pair.until(1, &format!("SELECT ({rows}) = '{}'", pair.ask(0, &rows)));
+        }
+    };
+    until_copied();
+
+    pair.kill_primary();
+    refusal(&journal, "is a logical replica").await;
+    pair.launch(0);
+    assert_eq!(continuation(&journal, before).await, Continuation::Lossless);
+    assert_eq!(journal.lifetime().expect("a lifetime").tables, before.tables);
+
+    // The process has looked at the restarted server once it has sent a heartbeat there.
+    let rows = "FROM meridian_object WHERE log LIKE '_registry' AND parts = 0";
+    let started = "int8send((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint)";
+    pair.until(0, &format!("SELECT bool_and(substr(upload, 17) = {started}) {rows}"));
+    make_read_only(&pair);
+    until_copied();
+    pair.ask(1, "ALTER SUBSCRIPTION copy DISABLE");
+    while journal.lifetime().expect("a lifetime").tables == before.tables {
+        drop(journal.append(Slot(2), Nonce(2), Bytes::from_static(b"body")).await);
+    }
+    assert_eq!(continuation(&journal, before).await, Continuation::Lossless);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn the_rights_that_a_role_lacks_are_named() {
+    let pair = Pair::start();
+    let missing = async |role: &str| {
+        let address = Address::parse(&pair.url().replace("postgres@", role)).expect("an address");
+        missing_rights(&address).await.expect("an answer")
+    };
+    pair.ask(0, "CREATE ROLE own LOGIN");
+    pair.ask(0, "REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn, pg_control_system FROM PUBLIC");
+
+    assert_eq!(missing("postgres@").await, []);
+    let expected = [MissingRight::Timeline, MissingRight::SystemIdentifier, MissingRight::Standbys];
+    assert_eq!(missing("own@").await, expected);
 }

@@ -174,7 +174,7 @@ async fn the_primary_may_be_among_the_named_standbys() {
 #[ignore = "needs PostgreSQL"]
 async fn reads_write_once_a_server_has_followed_the_standby_until_the_next_reload() {
     let pair = synchronous_pair("second");
-    let mut follower = pair.follow_standby("third");
+    let mut follower = pair.follow(1, "third");
     let journal = open(&pair.url()).await;
     append(&journal, 1).await;
     for _ in 0..300 {
@@ -192,4 +192,19 @@ async fn reads_write_once_a_server_has_followed_the_standby_until_the_next_reloa
 
     pair.ask(0, "SELECT pg_reload_conf()");
     until_witnessed(&journal, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_program_that_only_copies_the_log_leaves_reads_fast() {
+    let pair = synchronous_pair("second");
+    pair.ask(0, "ALTER SYSTEM SET synchronous_standby_names = 'second'");
+    pair.ask(0, "SELECT pg_reload_conf()");
+    let mut copier = pair.follow(0, "pg_receivewal");
+
+    let journal = open(&pair.url()).await;
+    append(&journal, 1).await;
+    until_witnessed(&journal, 2).await;
+    pair.kill_primary();
+    copier.wait().expect("it ends with its connection");
 }

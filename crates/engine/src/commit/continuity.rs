@@ -4,8 +4,8 @@
 //! and [`Continuity`] has a field for each:
 //!
 //! * *compared*: the database was found to have this member's last entry;
-//! * *settled*: nothing is in doubt, because the leader could vouch for the change or has begun a
-//!   timeline;
+//! * *settled*: nothing is in doubt, because the database has ruled a loss out or the leader has
+//!   begun a timeline;
 //! * *admitted*: appends may reach it;
 //! * *recorded*: the record beside the journal names it, so other members and later starts need not
 //!   judge it again.
@@ -13,9 +13,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::{Continuation, Evidence};
 use state::{Epoch, Level, Revision};
 
-use crate::incarnation::{Continuation, Database, Incarnation, Witness};
+use crate::incarnation::{Database, Incarnation};
 
 /// The pause between two attempts to begin a timeline, which the journal may refuse.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,10 +55,8 @@ pub(crate) struct Continuity {
     pub(super) admitted: Option<Incarnation>,
     /// The newest incarnation that is known to have the member's last entry.
     pub(super) compared: Option<Incarnation>,
-    /// What this member can say about the history, apart from having led.
-    witness: Witness,
-    /// The epoch in which this member has led the settled incarnation.
-    led: Option<Epoch>,
+    /// This member was running in the settled incarnation, or has its last entry on disk.
+    remembers_entry: bool,
     /// The archive has a history up to this revision. A store below it has gone back.
     pub(crate) archived: Revision,
     /// The epoch that this member has claimed for the present doubt, above those of a lost history.
@@ -71,7 +70,7 @@ impl Continuity {
     pub(crate) fn new(
         database: Option<Arc<dyn Database>>,
         recorded: Option<Incarnation>,
-        witness: Witness,
+        remembers_entry: bool,
         level: Level,
     ) -> Self {
         let mut continuity = Self {
@@ -81,15 +80,12 @@ impl Continuity {
             recorded,
             admitted: None,
             compared: None,
-            witness,
-            led: None,
+            remembers_entry,
             archived: Revision::default(),
             raised: None,
             attempted: None,
         };
 
-        // If the database is the recorded one, this member witnesses all further changes while it
-        // runs.
         if let Some(present) = continuity.present()
             && continuity.has_settled(present)
         {
@@ -98,13 +94,8 @@ impl Continuity {
         continuity
     }
 
-    /// What keeps the leader of `epoch` from giving out the revision after `revision`.
-    pub(super) fn doubt(
-        &mut self,
-        epoch: Epoch,
-        revision: Revision,
-        is_followed_by_all: impl FnOnce() -> bool,
-    ) -> Option<Doubt> {
+    /// What keeps the leader from giving out the revision after `revision`.
+    pub(super) fn doubt(&mut self, revision: Revision) -> Option<Doubt> {
         if revision < self.archived {
             let why = format!("the archive has revision {}, beyond the store's", self.archived);
             return Some(Doubt::Loss(why));
@@ -115,38 +106,33 @@ impl Continuity {
         if let Some(settled) = self.settled
             && !self.has_settled(present)
         {
-            // A leader has seen every acknowledged entry only if nobody else has appended: it has
-            // led this epoch since before the change, and no member is detached. That is asked only
-            // now: a member that has appended alone and connected again since the change counts as
-            // a follower. It stops by itself if its entry is lost, but no timeline begins.
-            let has_led = self.led == Some(epoch) && is_followed_by_all();
-            let witness = if has_led { Witness::Complete } else { self.witness };
-            if let Some(event) = settled.doubt(present, witness) {
-                // Members that connect later do not make up for the time without them.
-                self.led = None;
-                match self.continuation(present) {
-                    Continuation::Lossless => {}
-                    Continuation::Pending => return Some(Doubt::Pending),
-                    Continuation::Unproven => {
-                        return Some(Doubt::Loss(format!("the journal's database {event}")));
-                    }
+            match self.continuation(present) {
+                Continuation::Lossless => {}
+                Continuation::Pending => return Some(Doubt::Pending),
+                Continuation::Unproven => {
+                    let change = settled.change_to(present);
+                    return Some(Doubt::Loss(format!("the journal's database {change}")));
                 }
             }
         }
 
         self.accept(present);
-        self.led = Some(epoch);
         None
     }
 
     /// The database's own account of the way from the settled incarnation to `present`.
     pub(super) fn continuation(&self, present: Incarnation) -> Continuation {
-        match self.database.as_ref().zip(self.settled) {
-            Some((database, settled)) if self.level >= ACCOUNTED_FROM => {
-                database.continuation(settled, present)
-            }
-            _ => Continuation::Unproven,
+        if basics::planted("incarnation-ignored") {
+            return Continuation::Lossless;
         }
+        let Some((database, settled)) = self.database.as_ref().zip(self.settled) else {
+            return Continuation::Unproven;
+        };
+        let evidence = Evidence {
+            remembers_entry: self.remembers_entry,
+            are_all_registered: self.level >= ACCOUNTED_FROM,
+        };
+        database.continuation(settled, present, evidence)
     }
 
     /// Notes the cluster's level, unless it may have risen only after a change of the database.
@@ -156,24 +142,22 @@ impl Continuity {
         }
     }
 
-    /// True if there is nothing to judge. Unlike [`Continuity::doubt`], this never vouches for a
-    /// change, which only the leader can do.
+    /// True if there is nothing to judge. Unlike [`Continuity::doubt`], this never settles a
+    /// change, which only the leader may do.
     pub(super) fn is_free_of_doubt(&self, revision: Revision) -> bool {
         revision >= self.archived && self.present().is_none_or(|present| self.has_settled(present))
     }
 
-    /// What a linearizable read can rely on. Any member may weigh a change against what it has
-    /// witnessed itself, so followers need not wait for the leader's record of a mere restart.
+    /// What a linearizable read can rely on. Any member may ask the database about a change, so
+    /// followers need not wait for the leader's record of one that has lost nothing.
     pub(super) fn footing(&self, revision: impl FnOnce() -> Revision) -> Footing {
         if self.archived > Revision::default() && revision() < self.archived {
             return Footing::Doubtful;
         }
 
         let present = self.present();
-        let may_have_lost = self.settled.zip(present).is_some_and(|(settled, present)| {
-            !self.has_settled(present)
-                && settled.doubt(present, self.witness).is_some()
-                && self.continuation(present) != Continuation::Lossless
+        let may_have_lost = present.is_some_and(|present| {
+            !self.has_settled(present) && self.continuation(present) != Continuation::Lossless
         });
         if may_have_lost {
             return Footing::Doubtful;
@@ -205,8 +189,7 @@ impl Continuity {
     /// with.
     pub(super) fn has_settled(&self, present: Incarnation) -> bool {
         let moved_to = || self.database.as_ref()?.moved_to();
-        self.settled.is_none_or(|settled| settled.is_same(present))
-            || moved_to().is_some_and(|moved_to| moved_to.is_same(present))
+        self.settled.is_none_or(|settled| settled == present) || moved_to() == Some(present)
     }
 
     /// The present incarnation, unless the record is known to have it.
@@ -220,10 +203,10 @@ impl Continuity {
         self.accept(present);
     }
 
-    /// Settles `present`. This member is running, so it is a recent witness of the next change.
+    /// Settles `present`. This member is running, so it meets the next change with its last entry.
     pub(super) fn accept(&mut self, present: Incarnation) {
         self.settled = Some(present);
-        self.witness = Witness::Recent;
+        self.remembers_entry = true;
     }
 
     fn present(&self) -> Option<Incarnation> {

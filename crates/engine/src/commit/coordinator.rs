@@ -105,9 +105,7 @@ impl Coordinator for Standalone {
             return;
         }
 
-        // There is no other member, so all of them follow.
-        let is_followed_by_all = |_: &_| true;
-        if node.may_order(is_followed_by_all) && node.revoke_expired_leases() {
+        if node.may_order() && node.revoke_expired_leases() {
             while let Some(batch) = node.next_batch(node.shared.options.max_in_flight) {
                 node.append(batch);
             }

@@ -19,14 +19,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use basics::EngineError;
-use journal::{Journal, JournalError, Objects};
-use state::{Cluster, Command, Epoch, Level, Timeline};
+use journal::{Continuation, Journal, JournalError, Objects};
+use state::{Command, Epoch, Level, Timeline};
 
 use super::backlog::Batch;
 use super::continuity::{Doubt, Footing};
 use super::node::Node;
 use super::shared::Shared;
-use crate::incarnation::{self, Continuation, Incarnation};
+use crate::incarnation;
 use crate::level::{check_command, next_level};
 use crate::status::{Role, StopReason};
 
@@ -38,16 +38,14 @@ const DOUBT_POLL: Duration = Duration::from_millis(20);
 /// The pause after the database has failed to answer.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The steps of the commit loop that guard against a gap in the history. `is_followed_by_all` tells
-/// whether every other member of the cluster is connected to this one.
+/// The steps of the commit loop that guard against a gap in the history.
 impl Node {
     /// True if the leader may order commands. Otherwise it begins a timeline as soon as its
     /// pipeline has drained.
-    pub(crate) fn may_order(&mut self, is_followed_by_all: impl FnOnce(&Cluster) -> bool) -> bool {
+    pub(crate) fn may_order(&mut self) -> bool {
         let epoch = self.state().epoch();
         let revision = self.state().revision();
-        let is_followed_by_all = || is_followed_by_all(self.state().cluster());
-        let doubt = self.shared.continuity.lock().doubt(epoch, revision, is_followed_by_all);
+        let doubt = self.shared.continuity.lock().doubt(revision);
         let doubt = match doubt {
             None => return true,
             Some(Doubt::Pending) => return false,
@@ -121,28 +119,22 @@ impl Node {
     /// Lets appends reach the database's present incarnation, unless one in flight could give out a
     /// revision that is in doubt. Such an append cannot be taken back, so the member then stops,
     /// and begins a timeline after its next start.
-    pub(crate) fn admit_incarnation(&mut self, is_followed_by_all: impl FnOnce(&Cluster) -> bool) {
+    pub(crate) fn admit_incarnation(&mut self) {
         let shared = Arc::clone(&self.shared);
         let Some(database) = &shared.options.database else { return };
         let Some(present) = database.incarnation() else { return };
-        let is_present = |known: Option<Incarnation>| known.is_some_and(|it| it.is_same(present));
         let mut continuity = shared.continuity.lock();
         continuity.note_level(self.state().cluster().level());
-        if is_present(continuity.admitted) {
+        if continuity.admitted == Some(present) {
             return;
         }
 
         // Only the entries in flight matter here, because later ones pass the checks above. Claims
         // and timelines must get through in spite of a doubt, or nobody could ever end it.
-        let epoch = self.state().epoch();
-        let revision = self.state().revision();
-        let is_followed_by_all = || is_followed_by_all(self.state().cluster());
         let continuation = continuity.continuation(present);
         let is_harmless = !self.pipeline.may_change_keys()
             || continuation == Continuation::Lossless
-            || continuity.has_settled(present)
-            || (self.role == Role::Leader
-                && continuity.doubt(epoch, revision, is_followed_by_all).is_none());
+            || continuity.has_settled(present);
         if is_harmless || basics::planted("append-outlives-failover") {
             continuity.admitted = Some(present);
             return database.append_only_to(present);
@@ -150,7 +142,7 @@ impl Node {
 
         // The member stops only when the new incarnation is known to have its last entry. If that
         // entry is lost, the member must end as diverged instead, because it then saves its state.
-        if is_present(continuity.compared) && continuation == Continuation::Unproven {
+        if continuity.compared == Some(present) && continuation == Continuation::Unproven {
             drop(continuity);
             let why = "the journal's database has changed while an entry was on its way, and may \
                        have lost others";
@@ -236,15 +228,14 @@ async fn update_record(
     let is_settled = shared.continuity.lock().has_settled(present);
 
     if is_leader && is_settled {
-        // The leader has vouched on the assumption that the journal has its last entry. This
-        // request fails if it does not, so a false account is never recorded.
+        // The change was settled on the assumption that the journal has the leader's last entry.
+        // This request fails if it does not, so a false account is never recorded.
         journal.tail().await?;
         incarnation::record(objects, present).await?;
         tracing::info!(
             place = present.place,
             branch = present.branch,
             run = present.run,
-            replicated = present.is_replicated,
             "recorded the database's incarnation"
         );
         shared.continuity.lock().found_record(present);
@@ -257,7 +248,7 @@ async fn update_record(
         // its own last entry, and then looks whether a leader has accounted for the change.
         journal.tail().await?;
         shared.continuity.lock().compared = Some(present);
-        if incarnation::recorded(objects, present).await?.is_some_and(|it| it.is_same(present)) {
+        if incarnation::recorded(objects, present).await? == Some(present) {
             shared.continuity.lock().found_record(present);
         }
     }

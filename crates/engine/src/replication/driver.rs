@@ -14,7 +14,7 @@ use std::time::Duration;
 use basics::EngineError;
 use futures::future::OptionFuture;
 use journal::{Journal, JournalError, Record, Slot};
-use state::{AlarmAction, AlarmType, Cluster, Command, Entry, MemberId, Outcome};
+use state::{AlarmAction, AlarmType, Command, Entry, MemberId, Outcome};
 use storage::Spawner;
 use storage::entries::decode;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
@@ -124,7 +124,7 @@ impl Driver {
         node.shared.leases.restart(node.state().slot(), now);
         *handle.overview.lock() = driver.protocol.overview(now, node.state().slot());
         // No follower has connected yet.
-        node.admit_incarnation(|_| false);
+        node.admit_incarnation();
         (driver, handle)
     }
 
@@ -297,8 +297,7 @@ impl Driver {
         // A timeline goes before anything that takes a revision, and a revocation may take one.
         // They in turn go before the backlog, because they need an empty pipeline, which a busy
         // leader may never have by itself.
-        let is_followed_by_all = self.is_followed_by_all();
-        if !node.may_order(is_followed_by_all) || !node.revoke_expired_leases() {
+        if !node.may_order() || !node.revoke_expired_leases() {
             return;
         }
 
@@ -317,19 +316,6 @@ impl Driver {
             {
                 self.announcement(Stored::from(&append.record))();
             }
-        }
-    }
-
-    /// Returns a function that tells whether every other member that could append is connected to
-    /// this one. The gate rarely needs the answer, so the lock is taken only then.
-    fn is_followed_by_all(&self) -> impl FnOnce(&Cluster) -> bool + use<'_> {
-        // The protocol knows whose the connections are, so that a joiner or a second connection
-        // cannot stand in for a missing member. But it hears late that one has closed, which the
-        // count shows at once.
-        move |cluster| {
-            self.protocol.is_followed_by_all(cluster)
-                && !self.verdicts.has_silent_member(cluster)
-                && self.handle.has_followers(self.protocol.connected_members(cluster))
         }
     }
 
@@ -616,7 +602,7 @@ impl Coordinator for Driver {
     fn tick(&mut self, node: &mut Node) {
         self.take_verdicts(node);
         // Appends that wait for a changed database have no outcome, so only a tick can help them.
-        node.admit_incarnation(self.is_followed_by_all());
+        node.admit_incarnation();
         if node.stopped {
             return;
         }
@@ -677,7 +663,7 @@ impl Coordinator for Driver {
     fn end_rest(&mut self, node: &mut Node) {
         self.protocol.end_rest(node.shared.clock.monotonic());
         // The database may have changed meanwhile, and the next append should not wait for a tick.
-        node.admit_incarnation(self.is_followed_by_all());
+        node.admit_incarnation();
     }
 
     fn dispatch(&mut self, node: &mut Node) {

@@ -219,11 +219,6 @@ impl DriverHandle {
         Some(nonce)
     }
 
-    /// True if there are connections of at least `count` followers.
-    pub(super) fn has_followers(&self, count: usize) -> bool {
-        self.followers.lock().as_ref().map_or(0, broadcast::Sender::receiver_count) >= count
-    }
-
     /// Sends a request to the lease clock of the leader, which may be this member.
     pub(crate) async fn lease_request(
         &self,
@@ -247,7 +242,7 @@ impl DriverHandle {
     }
 
     /// Waits until every entry is published that the journal has now. This is for connections of
-    /// followers, without which a leader could not end a doubt by vouching.
+    /// followers, which must not wait for the end of a doubt.
     pub(super) async fn catch_up_with_journal(&self) -> Result<(), EngineError> {
         self.in_time(self.apply_to_end()).await
     }

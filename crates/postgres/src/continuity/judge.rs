@@ -4,7 +4,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use journal::{Continuation, Evidence};
+
 use super::registry::{ProcessId, Registration, Registry, Verdict};
+use super::standbys::{Replication, Standbys};
 use crate::lifetime::Lifetime;
 
 /// A server may lack this many of a process's last heartbeats, because an asynchronous standby is
@@ -14,17 +17,6 @@ pub(super) const TOLERATED_HEARTBEATS: usize = 2;
 /// For how long the other processes are waited for on a new lifetime. Each looks for a server about
 /// once a second. A shorter time would cause needless timelines, and never hide a loss.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-
-/// What is known about the way from an earlier lifetime to the present one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Continuation {
-    /// Nothing that was acknowledged has been lost.
-    Lossless,
-    /// The processes are still finding out.
-    Pending,
-    /// A loss cannot be ruled out.
-    Unproven,
-}
 
 /// What a server has of the things that this process has seen acknowledged.
 #[derive(Clone, Copy, Debug)]
@@ -55,27 +47,35 @@ pub(super) enum Step {
     Proceed,
 }
 
-/// The registry as the process has last read it on one lifetime.
+/// One lifetime as the process has last seen it.
 #[derive(Debug)]
 struct Look {
     lifetime: Lifetime,
     registry: Registry,
-    /// The server has shut down, and the registry has all that have registered until then.
+    standbys: Standbys,
+    /// The server has given way, and the registry has all that have registered until then.
     is_final: bool,
 }
 
 impl Look {
-    /// True if `registry` of the lifetime `present` has a row of each process that could append in
-    /// the lifetime of this look.
-    fn is_covered_by(&self, present: Lifetime, registry: &Registry) -> bool {
-        let is_restart =
-            (self.lifetime.tables, self.lifetime.timeline) == (present.tables, present.timeline);
+    /// True if the server of the `present` look has all that was acknowledged in this lifetime.
+    fn is_continued_by(&self, present: &Self) -> bool {
+        let is_restart = self.lifetime.is_restarted_as(present.lifetime);
+        let is_promotion = self.lifetime.is_promoted_to(present.lifetime);
+        if is_promotion && self.standbys.have_gone_over_to(&present.standbys) {
+            return true;
+        }
 
-        // A process whose rows were lost is missing from the registry, or seems to have left.
+        // Otherwise each process that could append has to answer for its own entries. One whose
+        // rows were lost is missing from the registry, or seems to have left.
+        let registry = &present.registry;
+        let have_all_come = registry.active().all(|(_, row)| row.lifetime == present.lifetime);
         let has_row = |(process, before): (&ProcessId, &Registration)| {
             registry.processes.get(process).is_some_and(|row| row.number >= before.number)
         };
-        (self.is_final || is_restart) && self.registry.processes.iter().all(has_row)
+        let knows_all_processes =
+            self.is_final || is_restart || (is_promotion && self.standbys.were_all_synchronous());
+        knows_all_processes && have_all_come && self.registry.processes.iter().all(has_row)
     }
 }
 
@@ -83,6 +83,8 @@ impl Look {
 #[derive(Debug)]
 pub(super) struct Judge {
     own: ProcessId,
+    /// The lifetime that the process has found at its start.
+    first: Option<Lifetime>,
     /// The lifetime that the process uses; `None` before its first connection.
     present: Option<Lifetime>,
     /// When it has begun to use that.
@@ -97,6 +99,7 @@ impl Judge {
     pub(super) const fn new(own: ProcessId) -> Self {
         Self {
             own,
+            first: None,
             present: None,
             arrived: Duration::ZERO,
             looks: Vec::new(),
@@ -125,6 +128,7 @@ impl Judge {
 
     /// From now on the process uses `found`, against which there was no refusal.
     pub(super) fn arrive(&mut self, found: Lifetime, now: Duration) {
+        self.first.get_or_insert(found);
         if self.present.replace(found) != Some(found) {
             self.arrived = now;
         }
@@ -138,34 +142,57 @@ impl Judge {
         }
     }
 
-    /// Takes in the `registry` of `lifetime`, read after this process has registered there.
-    pub(super) fn look(&mut self, lifetime: Lifetime, registry: Registry, now: Duration) -> Step {
+    /// Takes in the `registry` and the `replication` of `lifetime`, read after this process has
+    /// registered there.
+    pub(super) fn look(
+        &mut self,
+        lifetime: Lifetime,
+        registry: Registry,
+        replication: Replication,
+        now: Duration,
+    ) -> Step {
         if self.present != Some(lifetime) {
             return Step::Wait;
         }
 
-        let is_alone = registry.active().all(|(process, _)| process == self.own);
-        let step = if registry.verdicts.contains_key(&lifetime) {
-            Step::Proceed
-        } else if let Some(earlier) = self.lossless_since(lifetime, &registry) {
-            Step::Conclude(Verdict::Continues(earlier))
-        } else if is_alone || now >= self.arrived + PATIENCE {
-            Step::Conclude(Verdict::Unproven)
-        } else {
-            Step::Wait
-        };
-        self.looks.retain(|look| step != Step::Proceed && look.lifetime != lifetime);
-        self.looks.push(Look { lifetime, registry, is_final: false });
+        let previous = self.looks.iter().position(|look| look.lifetime == lifetime);
+        let mut standbys = previous.map(|at| self.looks.remove(at).standbys).unwrap_or_default();
+        standbys.observe(replication, now);
+        let look = Look { lifetime, registry, standbys, is_final: false };
+
+        let step = self.step_after(&look, now);
+        if step == Step::Proceed {
+            self.looks.clear();
+        }
+        self.looks.push(look);
         step
     }
 
+    fn step_after(&self, look: &Look, now: Duration) -> Step {
+        if look.registry.verdicts.contains_key(&look.lifetime) {
+            return Step::Proceed;
+        }
+        if let Some(earlier) = self.lossless_since(look) {
+            return Step::Conclude(Verdict::Continues(earlier));
+        }
+
+        // Further proof can come from another process, or from a standby that connects.
+        let is_alone = look.registry.active().all(|(process, _)| process == self.own);
+        let awaits_standby = self.looks.iter().any(|it| it.standbys.could_go_over());
+        if (!is_alone || awaits_standby) && now < self.arrived + PATIENCE {
+            return Step::Wait;
+        }
+        let has_started_since = self.first == Some(look.lifetime);
+        Step::Conclude(if has_started_since { Verdict::Unwitnessed } else { Verdict::Unproven })
+    }
+
     /// Takes in the registrations that the server of `lifetime` has announced since the last look,
-    /// and whether it has then shut down.
+    /// and whether it has then given way.
     pub(super) fn hear(
         &mut self,
         lifetime: Lifetime,
         announced: impl Iterator<Item = (ProcessId, u64)>,
-        is_shut_down: bool,
+        has_given_way: bool,
     ) {
         let Some(look) = self.looks.last_mut().filter(|look| look.lifetime == lifetime) else {
             return;
@@ -173,47 +200,62 @@ impl Judge {
         for (process, number) in announced {
             look.registry.add(process, Registration { number, lifetime, has_left: false });
         }
-        look.is_final = is_shut_down;
+        look.is_final = has_given_way;
     }
 
-    /// The lifetime that this process has come from, if all who could append there have either
-    /// come along or left before the change.
-    fn lossless_since(&self, present: Lifetime, registry: &Registry) -> Option<Lifetime> {
-        let have_all_come = registry.active().all(|(_, row)| row.lifetime == present);
-
+    /// The lifetime that this process has come from, if the server of the `present` look has all
+    /// that was acknowledged since.
+    fn lossless_since(&self, present: &Look) -> Option<Lifetime> {
         // A lifetime that has ended before its verdict is bridged.
-        let has_verdict = |look: &Look| registry.verdicts.contains_key(&look.lifetime);
-        let earlier = || self.looks.iter().filter(|look| look.lifetime != present);
-        let first = earlier().rfind(|look| has_verdict(look)).or_else(|| earlier().next())?;
-        let mut since = earlier().skip_while(|look| look.lifetime != first.lifetime);
-        let has_all_rows = since.all(|look| look.is_covered_by(present, registry));
+        let verdicts = &present.registry.verdicts;
+        let judged = self.looks.iter().rposition(|look| verdicts.contains_key(&look.lifetime));
+        let since = &self.looks[judged.unwrap_or(0)..];
+        let first = since.first()?;
+        let has_all = since.iter().all(|look| look.is_continued_by(present));
 
         // After a lifetime that this process has missed, a missing process is marked as left.
         let is_known = |lifetime: &Lifetime| {
             *lifetime == first.lifetime || first.registry.verdicts.contains_key(lifetime)
         };
-        let has_missed_none = registry.verdicts.keys().all(is_known);
+        let has_missed_none = verdicts.keys().all(is_known);
 
-        (have_all_come && has_all_rows && has_missed_none).then_some(first.lifetime)
+        (has_all && has_missed_none).then_some(first.lifetime)
     }
 
-    /// Whether `present` has all that was acknowledged in `earlier`.
+    /// Whether `present` has all that was acknowledged in `earlier`, for a store with `evidence`.
     pub(super) fn continuation(
         &self,
         earlier: Lifetime,
         present: Lifetime,
+        evidence: Evidence,
         now: Duration,
     ) -> Continuation {
-        if self.present != Some(present) {
-            return Continuation::Pending;
+        if !evidence.are_all_registered {
+            let is_proven = evidence.remembers_entry && earlier.is_restarted_as(present);
+            return if is_proven { Continuation::Lossless } else { Continuation::Unproven };
         }
 
-        let registry = self.looks.last().map(|look| &look.registry);
-        match registry.filter(|registry| registry.verdicts.contains_key(&present)) {
-            Some(registry) if registry.leads(earlier, present) => Continuation::Lossless,
-            // A database that takes no verdict must not hold the stores up for ever.
-            None if now < self.arrived + 2 * PATIENCE => Continuation::Pending,
-            _ => Continuation::Unproven,
+        // A database that takes no verdict must not hold the stores up for ever.
+        let is_patient = now < self.arrived + 2 * PATIENCE;
+        let look = self.looks.last().filter(|look| look.lifetime == present);
+        if self.present != Some(present) || (look.is_none() && is_patient) {
+            return Continuation::Pending;
+        }
+        let unread = Registry::default();
+        let registry = look.map_or(&unread, |look| &look.registry);
+
+        // No process lives through a reboot of all machines. The server has read its own log again,
+        // unless its files were put back, and a member would then miss its last entry.
+        let mut before_start = registry.chain(present).skip_while(|it| Some(*it) != self.first);
+        let is_reboot = evidence.remembers_entry
+            && before_start.any(|later| registry.has_only_restarts(earlier, later));
+
+        if is_reboot || registry.chain(present).any(|lifetime| lifetime == earlier) {
+            Continuation::Lossless
+        } else if is_patient && !registry.verdicts.contains_key(&present) {
+            Continuation::Pending
+        } else {
+            Continuation::Unproven
         }
     }
 }

@@ -12,7 +12,7 @@
 //! If no better server appears, the logs that have lost entries fail with `Diverged`, so that their
 //! members save their states. Whether to go on without those entries is the operator's decision.
 //!
-//! A process that starts has seen nothing. If it finds two primaries, `rivals` chooses.
+//! Among several servers that pass, `rivals` chooses the one that the other processes use.
 //!
 //! # Has the change lost anything?
 //!
@@ -30,15 +30,23 @@
 //!    after some seconds, the verdict is that nothing is proven.
 //! 5. A registration can be lost together with the entries behind it, so the verdict also needs the
 //!    old server's last registry, all of which the new server must have. That server announces
-//!    each registration, and a process has heard them all if it was listening until the server shut
-//!    down. After a crash or a cut nobody knows the end, and no promotion is called lossless. A
-//!    restart needs no such proof, because the server reads its own log again.
+//!    each registration, and a process has heard them all if it was listening until the server
+//!    *gave way*: it shut down, or was read-only when the process left it. A restart needs no such
+//!    proof, because the server reads its own log again. Nor does the promotion of a standby if all
+//!    standbys were synchronous.
+//! 6. If a process is missing, the other standbys can prove the same as it could (`standbys`).
+//!
+//! A setting alone proves nothing. Commits that wait for a standby, or for the copies of a storage
+//! service, still get lost when a replica in another region is promoted.
 //!
 //! Verdicts stay, and form a chain. A store that is loaded months later follows it back to the
 //! lifetime that it has last accounted for (`incarnation.rs` in the crate `engine`).
 //!
-//! One case escapes. After the shutdown that a process has heard, the old server runs again, and
-//! neither that process nor the standby reaches it until the promotion.
+//! Each case that escapes needs a change that no remaining process has seen:
+//!
+//! * The old primary takes writes again after it has given way, or changes its standbys.
+//! * It goes on with one synchronous standby, and only a process that has started since uses it.
+//! * A standby that was ahead of the promoted one is rewound, and follows it, before the verdict.
 //!
 //! `judge` decides all this without I/O, `rows` has the SQL, and `heartbeats.rs` beside this folder
 //! is the task that connects the two.
@@ -48,6 +56,7 @@ mod registry;
 mod rivals;
 mod rows;
 mod seen;
+mod standbys;
 #[cfg(test)]
 mod tests;
 
@@ -57,11 +66,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::try_join;
+use journal::{Continuation, Evidence};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-pub use self::judge::Continuation;
 use self::judge::{Holdings, Judge, Refusal, Step, TOLERATED_HEARTBEATS};
 use self::registry::{ProcessId, Verdict};
 pub(crate) use self::rivals::Choice;
@@ -72,6 +81,9 @@ use crate::failure::{Failure, FailureKind};
 use crate::lifetime::Lifetime;
 use crate::link::Link;
 use crate::query::SqlResult;
+
+/// How long a former server has to say that it is read-only, beyond the round trip.
+const LAST_WORD: Duration = Duration::from_millis(250);
 
 /// What one process knows about the history of its database. All its connections share it.
 pub(crate) struct Continuity {
@@ -90,8 +102,14 @@ pub(crate) struct Continuity {
 struct State {
     judge: Judge,
     logs: Vec<Followed>,
-    /// Since when servers have been refused, and none has been connected to.
-    refusing: Option<Instant>,
+    refusing: Option<Refusing>,
+}
+
+/// A time in which servers have been refused, and none has been connected to.
+struct Refusing {
+    since: Instant,
+    /// The last server that was refused, and the reason.
+    why: String,
 }
 
 struct Followed {
@@ -143,8 +161,18 @@ impl Continuity {
     }
 
     /// Whether `present` has all that was acknowledged in `earlier`.
-    pub(crate) fn continuation(&self, earlier: Lifetime, present: Lifetime) -> Continuation {
-        self.state.lock().judge.continuation(earlier, present, self.began.elapsed())
+    pub(crate) fn continuation(
+        &self,
+        earlier: Lifetime,
+        present: Lifetime,
+        evidence: Evidence,
+    ) -> Continuation {
+        self.state.lock().judge.continuation(earlier, present, evidence, self.began.elapsed())
+    }
+
+    /// Why a server was last refused, unless one has been connected to since.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        self.state.lock().refusing.as_ref().map(|refusing| refusing.why.clone())
     }
 
     /// Fails if the server of a new connection lacks what this process has seen. Asks it only if
@@ -170,7 +198,10 @@ impl Continuity {
             link.checked = Some(digest(&newest));
             return Ok(());
         };
-        if state.refusing.get_or_insert_with(Instant::now).elapsed() >= self.deadline {
+        let failure = refused(refusal);
+        let since = state.refusing.as_ref().map_or_else(Instant::now, |refusing| refusing.since);
+        state.refusing = Some(Refusing { since, why: format!("{} {failure}", link.host) });
+        if since.elapsed() >= self.deadline {
             for Followed { seen, .. } in &state.logs {
                 if let Some(entry) = *seen.newest.lock()
                     && shortened.iter().any(|log| **log == *seen.log)
@@ -182,21 +213,23 @@ impl Continuity {
                 }
             }
         }
-        Err(refused(refusal))
+        Err(failure)
     }
 
-    /// Chooses between two primaries that have passed the [check](Self::check), on an `earlier` and
-    /// a `later` timeline.
-    pub(crate) async fn choose(&self, earlier: &Link, later: &Link) -> SqlResult<Choice> {
-        // The later one has all that this process has seen on the other.
-        if self.present().is_some() {
-            return Ok(Choice::Later);
-        }
-
-        let clients = [earlier.client(), later.client()];
-        let asked = try_join(rows::read_use(&clients[0]), rows::read_use(&clients[1]));
-        let (earlier, later) = self.in_time(asked).await?;
-        Ok(rivals::choose(earlier, later))
+    /// Chooses between two servers that have passed the [check](Self::check), each given with its
+    /// lifetime.
+    pub(crate) async fn choose(
+        &self,
+        first: (&Link, Lifetime),
+        second: (&Link, Lifetime),
+    ) -> SqlResult<Choice> {
+        let clients = [first.0.client(), second.0.client()];
+        let asked = try_join(
+            rows::read_use(&clients[0], first.1, self.own),
+            rows::read_use(&clients[1], second.1, self.own),
+        );
+        let (first, second) = self.in_time(asked).await?;
+        Ok(rivals::choose(first, second, self.present()))
     }
 
     /// Makes the lifetime of a [checked](Self::check) link the present one, if `agrees` does.
@@ -227,7 +260,7 @@ impl Continuity {
     pub(crate) async fn register(&self, link: &Link) -> SqlResult<()> {
         let Some(lifetime) = link.lifetime else { return Ok(()) };
         let client = link.client();
-        unless_full(self.in_time(rows::register(&client, self.next_row(lifetime))).await)
+        unless_refused(self.in_time(rows::register(&client, self.next_row(lifetime))).await)
     }
 
     /// Registers the process, and has `link` hear of those that register later.
@@ -237,7 +270,16 @@ impl Continuity {
     }
 
     /// Takes in the last that the server has said on a `link` that has listened and looked.
-    pub(crate) fn hear_out(&self, link: &Link, lifetime: Lifetime) {
+    pub(crate) async fn hear_out(&self, link: &Link, lifetime: Lifetime) {
+        // The question goes first, so the registry is read when nobody can register any more.
+        let client = link.client();
+        let asked = try_join(rows::is_read_only(&client), rows::read(&client));
+        if !link.is_closed()
+            && let Ok(Ok((true, registry))) = timeout(LAST_WORD + link.distance(), asked).await
+        {
+            let rows = registry.processes.into_iter().map(|(process, row)| (process, row.number));
+            return self.state.lock().judge.hear(lifetime, rows, true);
+        }
         self.hear(link, lifetime, link.unasked.is_shut_down());
     }
 
@@ -251,17 +293,21 @@ impl Continuity {
     pub(crate) async fn look(&self, link: &Link, lifetime: Lifetime) -> SqlResult<bool> {
         let client = link.client();
         self.hear(link, lifetime, false);
-        let registry = self.in_time(rows::read(&client)).await?;
-        let step = self.state.lock().judge.look(lifetime, registry, self.began.elapsed());
+        let asked = try_join(rows::read(&client), rows::read_replication(&client));
+        let (registry, replication) = self.in_time(asked).await?;
+        let now = self.began.elapsed();
+        let step = self.state.lock().judge.look(lifetime, registry, replication, now);
         match step {
             Step::Wait => {}
             Step::Conclude(verdict) => {
-                unless_full(self.in_time(rows::conclude(&client, lifetime, verdict)).await)?;
+                unless_refused(self.in_time(rows::conclude(&client, lifetime, verdict)).await)?;
                 if matches!(verdict, Verdict::Continues(_)) {
                     tracing::info!("the database's server has changed, and has lost nothing");
                 }
             }
-            Step::Proceed => unless_full(self.in_time(rows::mark_left(&client, self.own)).await)?,
+            Step::Proceed => {
+                unless_refused(self.in_time(rows::mark_left(&client, self.own)).await)?
+            }
         }
         Ok(step == Step::Proceed)
     }
@@ -273,7 +319,7 @@ impl Continuity {
         let warnings = link.warnings();
         let committed = rows::heartbeat(&link.client(), row).await;
         if committed.is_err() || link.warnings() != warnings {
-            return unless_full(committed);
+            return unless_refused(committed);
         }
 
         let mut state = self.state.lock();
@@ -299,10 +345,14 @@ impl Continuity {
     }
 }
 
-/// A full database must still be connected to, so that it refuses appends in so many words. The
-/// next heartbeat that finds room registers the process.
-fn unless_full(written: SqlResult<()>) -> SqlResult<()> {
-    written.or_else(|failure| if failure.kind == FailureKind::Full { Ok(()) } else { Err(failure) })
+/// A full database must still be connected to, so that it refuses appends in so many words. One
+/// that has become read-only must still be listened to, because that is how a switchover begins.
+/// The next heartbeat that gets through registers the process.
+fn unless_refused(written: SqlResult<()>) -> SqlResult<()> {
+    match written {
+        Err(failure) if matches!(failure.kind, FailureKind::Full | FailureKind::ReadOnly) => Ok(()),
+        written => written,
+    }
 }
 
 fn refused(refusal: Refusal) -> Failure {

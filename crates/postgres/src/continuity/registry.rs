@@ -29,8 +29,10 @@ pub(super) struct Registration {
 pub(super) enum Verdict {
     /// It has everything that was acknowledged in this earlier lifetime.
     Continues(Lifetime),
-    /// A loss could not be ruled out.
+    /// A process that was running at the change could not rule a loss out.
     Unproven,
+    /// The process that has concluded had started after the change, and so could not tell.
+    Unwitnessed,
 }
 
 /// The rows of one server at one instant.
@@ -54,13 +56,19 @@ impl Registry {
         self.processes.iter().filter(|(_, row)| !row.has_left).map(|(id, row)| (*id, *row))
     }
 
-    /// True if the verdicts lead from `earlier` to `present` without a doubt.
-    pub(super) fn leads(&self, earlier: Lifetime, present: Lifetime) -> bool {
+    /// `present`, and then the lifetimes that lead to it without a doubt, the latest first.
+    pub(super) fn chain(&self, present: Lifetime) -> impl Iterator<Item = Lifetime> + '_ {
         let before = |lifetime: &Lifetime| match self.verdicts.get(lifetime)? {
             Verdict::Continues(before) => Some(*before),
-            Verdict::Unproven => None,
+            Verdict::Unproven | Verdict::Unwitnessed => None,
         };
-        let mut chain = std::iter::successors(Some(present), before).take(self.verdicts.len() + 1);
-        chain.any(|lifetime| lifetime == earlier)
+        std::iter::successors(Some(present), before).take(self.verdicts.len() + 1)
+    }
+
+    /// True if only restarts lead from `earlier` to `later`, and no process that was running has
+    /// doubted one of them.
+    pub(super) fn has_only_restarts(&self, earlier: Lifetime, later: Lifetime) -> bool {
+        let mut between = self.verdicts.iter().filter(|(it, _)| earlier < **it && **it <= later);
+        earlier.is_restarted_as(later) && between.all(|(_, verdict)| *verdict != Verdict::Unproven)
     }
 }

@@ -10,11 +10,14 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 
 use super::registry::{ProcessId, Registration, Registry, Verdict};
-use super::rivals::Use;
+use super::rivals::Rival;
 use super::seen::Entry;
+use super::standbys::{Replication, Sender};
 use crate::failure::{Failure, FailureKind};
+use crate::guarantee::standby_patterns;
 use crate::lifetime::Lifetime;
 use crate::query::{SqlResult, Value, column};
+use crate::survey::COPIERS;
 
 const LOG: &str = "\u{1}registry";
 
@@ -22,6 +25,9 @@ const LOG: &str = "\u{1}registry";
 const ACTIVE: i64 = 0;
 const LEFT: i64 = 1;
 const VERDICT: i64 = 2;
+
+/// The column `size` of a verdict that is [`Verdict::Unproven`]. Any other has 0.
+const DOUBTED: i64 = 1;
 
 /// Begins a statement that waits neither for the disk nor for a standby. Its commit has its place
 /// in the write-ahead log all the same, so whoever has a later commit has this one too.
@@ -38,6 +44,12 @@ const KEPT_FOR: u64 = 24 * 3600;
 const SHORTENED: &str = "SELECT g.log FROM unnest($1, $2, $3) AS g (log, slot, nonce) \
     JOIN meridian_log l ON l.log = g.log WHERE l.trim_to <= g.slot AND NOT EXISTS (SELECT FROM \
     meridian_journal j WHERE j.log = g.log AND j.slot = g.slot AND j.nonce = g.nonce)";
+
+/// The setting, and each physical standby in a row of its own. Every role may see these columns. A
+/// logical replica is connected to a database.
+const REPLICATION: &str = "SELECT current_setting('synchronous_standby_names'), pid, \
+    lower(r.application_name) FROM (SELECT) setting LEFT JOIN (pg_stat_replication r \
+    JOIN pg_stat_activity a USING (pid)) ON a.datid IS NULL ORDER BY pid";
 
 /// A row that a process is about to write.
 #[derive(Clone, Copy)]
@@ -117,10 +129,11 @@ pub(super) async fn conclude(
     let name = Value::Text(format!("lifetime.{tables}.{timeline}.{started}").into());
     let earlier = match verdict {
         Verdict::Continues(earlier) => encode(earlier),
-        Verdict::Unproven => Value::Bytes(Bytes::new()),
+        Verdict::Unproven | Verdict::Unwitnessed => Value::Bytes(Bytes::new()),
     };
+    let size = if verdict == Verdict::Unproven { DOUBTED } else { 0 };
     let statement = format!(
-        "{UNHURRIED} {INSERT} SELECT $1, $2, $3 || $4, {NOW}, 0, {VERDICT} FROM unhurried \
+        "{UNHURRIED} {INSERT} SELECT $1, $2, $3 || $4, {NOW}, {size}, {VERDICT} FROM unhurried \
          ON CONFLICT DO NOTHING"
     );
     run(client, &statement, [name, encode(lifetime), earlier]).await.map(drop)
@@ -145,8 +158,12 @@ fn add(registry: &mut Registry, row: &Row) -> SqlResult<()> {
 
     match column(row, 3)? {
         VERDICT => {
-            let continues = |(earlier, _)| Verdict::Continues(earlier);
-            registry.verdicts.insert(lifetime, decode(rest).map_or(Verdict::Unproven, continues));
+            let verdict = match decode(rest) {
+                Some((earlier, _)) => Verdict::Continues(earlier),
+                None if column::<i64>(row, 2)? == DOUBTED => Verdict::Unproven,
+                None => Verdict::Unwitnessed,
+            };
+            registry.verdicts.insert(lifetime, verdict);
         }
         kind => {
             let process = name.split('.').next().and_then(|id| id.parse().ok());
@@ -158,17 +175,51 @@ fn add(registry: &mut Registry, row: &Row) -> SqlResult<()> {
     Ok(())
 }
 
-pub(super) async fn read_use(client: &Client) -> SqlResult<Use> {
+/// Reads how the processes other than `own` use the server that has this `lifetime`.
+pub(super) async fn read_use(
+    client: &Client,
+    lifetime: Lifetime,
+    own: ProcessId,
+) -> SqlResult<Rival> {
     // `pg_locks` shows the key of an advisory lock in two halves.
-    let statement = "SELECT coalesce(bool_or(split_part(name, '.', 1) IN (SELECT CAST(\
-        (CAST(classid AS BIGINT) << 32) | CAST(objid AS BIGINT) AS TEXT) FROM pg_locks \
-        WHERE locktype = 'advisory' AND mode = 'ShareLock')), false), coalesce(max(started), 0) \
-        FROM meridian_object WHERE log = $1";
-    let rows = run(client, statement, []).await?;
+    let statement = format!(
+        "SELECT coalesce(bool_or(split_part(name, '.', 1) IN (SELECT CAST(\
+         (CAST(classid AS BIGINT) << 32) | CAST(objid AS BIGINT) AS TEXT) FROM pg_locks \
+         WHERE locktype = 'advisory' AND mode = 'ShareLock')), false), \
+         coalesce(max(started) FILTER (WHERE substr(upload, 1, 8) = substr($2, 1, 8)), 0) \
+         FROM meridian_object WHERE log = $1 AND name NOT LIKE '{}.%'",
+        own.0
+    );
+    let rows = run(client, &statement, [encode(lifetime)]).await?;
     let row = rows
         .first()
         .ok_or_else(|| Failure::new(FailureKind::Ambiguous, "the server sent no row"))?;
-    Ok(Use { is_current: column(row, 0)?, last: column(row, 1)? })
+    Ok(Rival { lifetime, is_in_use: column(row, 0)?, last_use: column(row, 1)? })
+}
+
+/// A role that may not see the standbys is taken to have none, which proves nothing.
+pub(super) async fn read_replication(client: &Client) -> SqlResult<Replication> {
+    let rows = match client.query_typed(REPLICATION, &[]).await.map_err(Failure::from) {
+        Err(failure) if failure.kind == FailureKind::Rights => Vec::new(),
+        rows => rows?,
+    };
+
+    let mut replication = Replication::default();
+    for row in &rows {
+        replication.synchronous = standby_patterns(column(row, 0)?).collect();
+        if let (Some(pid), Some(name)) = (column(row, 1)?, column::<Option<&str>>(row, 2)?)
+            && !COPIERS.contains(&name)
+        {
+            replication.connected.push(Sender { name: name.to_owned(), pid });
+        }
+    }
+    Ok(replication)
+}
+
+/// True if the server takes no writes from this session.
+pub(super) async fn is_read_only(client: &Client) -> SqlResult<bool> {
+    let question = "SELECT CAST(current_setting('transaction_read_only') AS BOOLEAN)";
+    column(&client.query_typed_one(question, &[]).await?, 0)
 }
 
 /// The logs that lack their entry among `newest`.

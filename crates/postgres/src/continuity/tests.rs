@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use journal::{Continuation, Evidence};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::judge::{Continuation, Holdings, Judge, PATIENCE, Refusal, Step};
+use super::judge::{Holdings, Judge, PATIENCE, Refusal, Step};
 use super::registry::{ProcessId, Registration, Registry, Verdict};
+use super::standbys::{Replication, Sender};
 use crate::lifetime::Lifetime;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -31,7 +33,19 @@ struct Process {
     heard: Option<Vec<(ProcessId, u64)>>,
     /// The lifetime whose shutdown is the last that it has heard.
     saw_end_of: Option<Lifetime>,
+    /// Since its last look, a process or a standby has come of which it has not heard.
+    is_outdated: bool,
 }
+
+struct Standby {
+    /// Commits may wait for it.
+    is_synchronous: bool,
+    is_connected: bool,
+    /// The commits that it has; `None` if it has to be rebuilt.
+    commits: Option<usize>,
+}
+
+const WITHOUT_DISK: Evidence = Evidence { remembers_entry: false, are_all_registered: true };
 
 impl Process {
     fn disconnect(&mut self, lifetime: Lifetime, is_shut_down: bool) {
@@ -50,6 +64,7 @@ struct World {
     processes: BTreeMap<ProcessId, Process>,
     /// The lifetime in which each entry was acknowledged.
     acknowledged: Vec<Lifetime>,
+    standbys: Vec<Standby>,
 }
 
 impl World {
@@ -60,6 +75,7 @@ impl World {
             now: Duration::ZERO,
             processes: BTreeMap::new(),
             acknowledged: Vec::new(),
+            standbys: Vec::new(),
         }
     }
 
@@ -90,6 +106,7 @@ impl World {
             is_connected: false,
             heard: None,
             saw_end_of: None,
+            is_outdated: false,
         };
         let process = self.processes.entry(id).or_insert_with(new);
         if process.is_connected {
@@ -106,6 +123,7 @@ impl World {
         let number = self.write_row(id);
         let listeners = self.processes.values_mut().filter_map(|it| it.heard.as_mut());
         listeners.for_each(|heard| heard.push((id, number)));
+        self.processes.values_mut().for_each(|it| it.is_outdated |= it.heard.is_none());
         Ok(())
     }
 
@@ -130,10 +148,13 @@ impl World {
     fn beat(&mut self, id: ProcessId) -> Result<Step, Refusal> {
         self.connect(id)?;
         let registry = self.registry();
-        let Process { judge, heard, saw_end_of, .. } = self.processes.get_mut(&id).unwrap();
+        let replication = self.replication();
+        let Process { judge, heard, saw_end_of, is_outdated, .. } =
+            self.processes.get_mut(&id).unwrap();
         *heard = Some(Vec::new());
         *saw_end_of = None;
-        let step = judge.look(self.lifetime, registry.clone(), self.now);
+        *is_outdated = false;
+        let step = judge.look(self.lifetime, registry.clone(), replication, self.now);
         match step {
             Step::Wait => {}
             Step::Conclude(verdict) => {
@@ -149,6 +170,39 @@ impl World {
             }
         }
         Ok(step)
+    }
+
+    fn replication(&self) -> Replication {
+        let numbers = |is_wanted: fn(&Standby) -> bool| {
+            (0..self.standbys.len()).filter(move |number| is_wanted(&self.standbys[*number]))
+        };
+        let sender = |number: usize| Sender { name: number.to_string(), pid: number as i32 };
+        Replication {
+            synchronous: numbers(|it| it.is_synchronous).map(|it| it.to_string()).collect(),
+            connected: numbers(|it| it.is_connected).map(sender).collect(),
+        }
+    }
+
+    /// Gives the whole log to the standbys that are connected.
+    fn replicate(&mut self) {
+        let connected = self.standbys.iter_mut().filter(|standby| standby.is_connected);
+        connected.for_each(|standby| standby.commits = Some(self.log.len()));
+    }
+
+    fn can_commit(&self) -> bool {
+        let mut synchronous = self.standbys.iter().filter(|it| it.is_synchronous).peekable();
+        synchronous.peek().is_none() || synchronous.any(|standby| standby.is_connected)
+    }
+
+    /// The standbys that are not ahead of the promoted one follow it.
+    fn promote(&mut self, number: usize) {
+        let kept = self.standbys[number].commits.take().unwrap();
+        let timeline = self.lifetime.timeline;
+        self.change(kept, timeline + u64::from(timeline != 0));
+        for standby in &mut self.standbys {
+            standby.commits = standby.commits.filter(|commits| *commits <= kept);
+            standby.is_connected = standby.commits.is_some();
+        }
     }
 
     fn kill(&mut self, id: ProcessId) {
@@ -167,12 +221,31 @@ impl World {
     }
 
     fn continuation(&self, id: ProcessId, earlier: Lifetime) -> Continuation {
-        self.processes[&id].judge.continuation(earlier, self.lifetime, self.now)
+        self.processes[&id].judge.continuation(earlier, self.lifetime, WITHOUT_DISK, self.now)
+    }
+
+    /// Panics if the process calls the way from one of `lifetimes` lossless that is not. Returns the
+    /// number of those that it calls so, and whether any entry is lost.
+    fn check(&self, id: ProcessId, lifetimes: &[Lifetime], seed: u64) -> (usize, bool) {
+        let is_lost = |entry: &usize| !self.log.contains(&Commit::Entry(*entry as u64));
+        let last_lost = (0..self.acknowledged.len()).rfind(is_lost);
+        let damaged = last_lost.map(|entry| self.acknowledged[entry].started);
+
+        let mut lossless = 0;
+        for earlier in lifetimes.iter().filter(|earlier| **earlier != self.lifetime) {
+            if self.processes.contains_key(&id)
+                && self.continuation(id, *earlier) == Continuation::Lossless
+            {
+                lossless += 1;
+                assert!(damaged.is_none_or(|damaged| damaged < earlier.started), "seed {seed}");
+            }
+        }
+        (lossless, damaged.is_some())
     }
 }
 
 /// Runs lines of the form `ACTION` or `ACTION -> RESULT`. Processes are letters, and `asks` is
-/// about the first lifetime.
+/// about the first lifetime. The standbys that the primary has are numbered from 0.
 fn run(script: &str) {
     let mut world = World::new();
     let first = world.lifetime;
@@ -190,6 +263,20 @@ fn run(script: &str) {
             }
             "beats" => found = world.beat(id).err().map(|it| format!("{it:?}")).unwrap_or_default(),
             "asks" => found = format!("{:?}", world.continuation(id, first)),
+            "asks with a disk" => {
+                let evidence = Evidence { remembers_entry: true, ..WITHOUT_DISK };
+                let judge = &world.processes[&id].judge;
+                found =
+                    format!("{:?}", judge.continuation(first, world.lifetime, evidence, world.now));
+            }
+            "is synchronous" | "is asynchronous" => {
+                let is_synchronous = verb == "is synchronous";
+                world.standbys.push(Standby { is_synchronous, is_connected: true, commits: None });
+            }
+            "loses the primary" => {
+                world.standbys[subject.parse::<usize>().unwrap()].is_connected = false
+            }
+            "takes over" => world.promote(subject.parse().unwrap()),
             "crashes" => world.crash(),
             "dies" => world.kill(id),
             "passes" => world.now += PATIENCE,
@@ -199,6 +286,7 @@ fn run(script: &str) {
             "returns" => world.change(usize::MAX, timeline - 1),
             _ => panic!("unknown action: {line}"),
         }
+        world.replicate();
         assert_eq!(found, expected, "{line}");
     }
 }
@@ -301,6 +389,101 @@ fn after_a_crash_only_a_restart_is_lossless() {
         standby is promoted
         a beats
         a asks -> Unproven
+    ");
+}
+
+#[test]
+fn after_a_crash_the_promotion_of_a_synchronous_standby_is_lossless_once_all_have_come() {
+    run("
+        0 is synchronous
+        a beats
+        b appends
+        primary crashes
+        0 takes over
+        a beats
+        a asks -> Pending
+        b beats
+        a beats
+        a asks -> Lossless
+    ");
+}
+
+#[test]
+fn a_synchronous_standby_at_home_says_nothing_of_a_replica_elsewhere() {
+    for writer in ["b beats", ""] {
+        run(&format!(
+            "
+            0 is synchronous
+            1 is asynchronous
+            {writer}
+            a beats
+            1 loses the primary
+            primary crashes
+            b appends
+            b dies
+            1 takes over
+            a beats
+            time passes
+            a beats
+            a asks with a disk -> Unproven
+        "
+        ));
+    }
+}
+
+#[test]
+fn a_standby_that_follows_the_promoted_one_answers_for_a_process_that_has_died() {
+    for (event, verdict) in [("", "Lossless"), ("0 loses the primary", "Unproven")] {
+        run(&format!(
+            "
+            0 is synchronous
+            1 is synchronous
+            b beats
+            a beats
+            {event}
+            b appends
+            b dies
+            primary crashes
+            0 takes over
+            a beats
+            a asks -> Pending
+            time passes
+            a beats
+            a asks -> {verdict}
+        "
+        ));
+    }
+}
+
+#[test]
+fn a_disk_answers_for_a_restart_unless_a_running_process_has_doubted_it() {
+    run("
+        a beats
+        a dies
+        primary restarts
+        b beats
+        b asks -> Pending
+        b asks with a disk -> Lossless
+        b dies
+        standby is promoted
+        c beats
+        time passes
+        c beats
+        c asks with a disk -> Unproven
+    ");
+    run("
+        a beats
+        b beats
+        b dies
+        primary restarts
+        a beats
+        a asks with a disk -> Pending
+        time passes
+        a beats
+        a asks with a disk -> Unproven
+        a dies
+        c beats
+        c asks with a disk -> Unproven
     ");
 }
 
@@ -418,19 +601,68 @@ fn no_random_history_calls_a_change_lossless_that_has_lost_an_entry() {
                 _ => world.beat(id).map(drop).unwrap_or(()),
             }
 
-            let is_lost = |entry: &usize| !world.log.contains(&Commit::Entry(*entry as u64));
-            let last_lost = (0..world.acknowledged.len()).rfind(is_lost);
-            let damaged = last_lost.map(|entry| world.acknowledged[entry].started);
-            losses += usize::from(damaged.is_some());
-            let asked = world.processes.keys().filter(|other| **other == id);
-            for (id, earlier) in asked.flat_map(|id| lifetimes.iter().map(|it| (*id, *it))) {
-                if earlier != world.lifetime
-                    && world.continuation(id, earlier) == Continuation::Lossless
-                {
-                    lossless += 1;
-                    assert!(damaged.is_none_or(|damaged| damaged < earlier.started), "seed {seed}");
+            let (called, has_loss) = world.check(id, &lifetimes, seed);
+            lossless += called;
+            losses += usize::from(has_loss);
+        }
+    }
+    assert!(lossless > 1000 && losses > 100, "{lossless} lossless, {losses} with a loss");
+}
+
+/// Up to three standbys, of which any are synchronous, lose their primary and are promoted after its
+/// crash. A fifth of the servers hide their timeline.
+#[test]
+fn no_random_failover_among_standbys_is_called_lossless_that_has_lost_an_entry() {
+    let mut lossless = 0;
+    let mut losses = 0;
+    for seed in 0..1500 {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let mut world = World::new();
+        world.lifetime.timeline = random.random_ratio(4, 5).into();
+        for _ in 0..random.random_range(1..=3) {
+            let is_synchronous = random.random_ratio(2, 3);
+            world.standbys.push(Standby { is_synchronous, is_connected: true, commits: Some(0) });
+        }
+
+        let mut running = [1, 2, 3];
+        let mut lifetimes = vec![world.lifetime];
+        for _ in 0..120 {
+            let which = random.random_range(0..running.len());
+            let id = ProcessId(running[which]);
+            let standby = random.random_range(0..world.standbys.len());
+            match random.random_range(0..30) {
+                0..=1 => {
+                    world.kill(id);
+                    running[which] += 3;
                 }
+                2..=5 => {
+                    world.now += PATIENCE;
+                    running
+                        .iter()
+                        .for_each(|id| world.beat(ProcessId(*id)).map(drop).unwrap_or(()));
+                }
+                6..=7 => world.standbys[standby].is_connected = false,
+                8..=10 if world.registry().verdicts.contains_key(&world.lifetime) => {
+                    world.standbys[standby].is_connected = true;
+                    world.processes.values_mut().for_each(|process| process.is_outdated = true);
+                }
+                11..=13 if let Some(commits) = world.standbys[standby].commits => {
+                    // The cases that `mod.rs` excludes.
+                    let is_unseen = world.processes.values().any(|process| process.is_outdated);
+                    if !is_unseen || commits == world.log.len() {
+                        world.crash();
+                        world.promote(standby);
+                        lifetimes.push(world.lifetime);
+                    }
+                }
+                14..=22 if world.can_commit() => world.append(id).unwrap_or(()),
+                _ => world.beat(id).map(drop).unwrap_or(()),
             }
+            world.replicate();
+
+            let (called, has_loss) = world.check(id, &lifetimes, seed);
+            lossless += called;
+            losses += usize::from(has_loss);
         }
     }
     assert!(lossless > 1000 && losses > 100, "{lossless} lossless, {losses} with a loss");

@@ -154,6 +154,13 @@ impl Pool {
         found.await?.iter().map(|row| column(row, 0)).collect()
     }
 
+    /// Why the pool does not use a server that answers, if that lacks what the process has seen and
+    /// no other has been connected to since.
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        self.lanes.database.continuity.refusal()
+    }
+
     /// Counts for the host's `/metrics`.
     #[must_use]
     pub fn stats(&self) -> PoolStats {

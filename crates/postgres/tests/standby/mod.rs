@@ -159,18 +159,26 @@ impl Pair {
         self.run("pg_ctl", &["-D", &self.data(1), "-w", "promote"]);
     }
 
+    #[allow(dead_code, reason = "shared with other tests")]
+    pub(crate) fn restart_primary(&self) {
+        self.run("pg_ctl", &["-D", &self.data(0), "-m", "fast", "-w", "stop"]);
+        self.launch(0);
+    }
+
     pub(crate) fn kill_primary(&self) {
         self.run("pg_ctl", &["-D", &self.data(0), "-m", "immediate", "-w", "stop"]);
     }
 
-    /// Receives the log from the standby under this name, until the connection is ended.
+    /// Receives the log from the primary (0) or the standby (1) under this name, until the
+    /// connection is ended.
     #[allow(dead_code, reason = "shared with other tests")]
-    pub(crate) fn follow_standby(&self, name: &str) -> std::process::Child {
-        let port = self.ports[1];
-        let server = format!("host=127.0.0.1 port={port} user=postgres application_name={name}");
-        let mut receiver = self.command("pg_receivewal", &["--no-loop", "-D", ".", "-d", &server]);
+    pub(crate) fn follow(&self, server: usize, name: &str) -> std::process::Child {
+        let port = self.ports[server];
+        let source = format!("host=127.0.0.1 port={port} user=postgres application_name={name}");
+        let mut receiver = self.command("pg_receivewal", &["--no-loop", "-D", ".", "-d", &source]);
         let receiver = receiver.stderr(Stdio::null()).spawn().expect("pg_receivewal");
-        self.until(1, "SELECT count(*) = 1 FROM pg_stat_replication");
+        let named = format!("application_name = '{name}'");
+        self.until(server, &format!("SELECT count(*) = 1 FROM pg_stat_replication WHERE {named}"));
         receiver
     }
 

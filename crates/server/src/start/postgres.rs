@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use config::Config;
-use engine::incarnation::Continuation;
 use engine::{Database, Incarnation};
+use journal::{Continuation, Evidence};
 use postgres_journal::{Address, Lifetime, PostgresJournal};
 
 use super::StartError;
@@ -53,25 +53,24 @@ struct Postgres(Arc<PostgresJournal>);
 
 impl Database for Postgres {
     fn incarnation(&self) -> Option<Incarnation> {
-        // In this order, a guarantee is never newer than the lifetime that it goes with.
-        let is_replicated = self.0.is_replicated();
         let Lifetime { tables, timeline, started } = self.0.lifetime()?;
-        Some(Incarnation { place: tables, branch: timeline, run: started, is_replicated })
+        Some(Incarnation { place: tables, branch: timeline, run: started })
     }
 
     fn append_only_to(&self, incarnation: Incarnation) {
         self.0.append_only_to(lifetime(incarnation));
     }
 
-    fn continuation(&self, earlier: Incarnation, present: Incarnation) -> Continuation {
-        match self.0.continuation(lifetime(earlier), lifetime(present)) {
-            postgres_journal::Continuation::Lossless => Continuation::Lossless,
-            postgres_journal::Continuation::Pending => Continuation::Pending,
-            postgres_journal::Continuation::Unproven => Continuation::Unproven,
-        }
+    fn continuation(
+        &self,
+        earlier: Incarnation,
+        present: Incarnation,
+        evidence: Evidence,
+    ) -> Continuation {
+        self.0.continuation(lifetime(earlier), lifetime(present), evidence)
     }
 }
 
-const fn lifetime(Incarnation { place, branch, run, .. }: Incarnation) -> Lifetime {
+const fn lifetime(Incarnation { place, branch, run }: Incarnation) -> Lifetime {
     Lifetime { tables: place, timeline: branch, started: run }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{Database, Incarnation};
 use futures::FutureExt;
-use journal::Object;
+use journal::{Continuation, Evidence, Object};
 use object_journal::service::{ErrorResponse, Response, Service};
 use object_journal::{Blob, Condition};
 use parking_lot::Mutex;
@@ -207,6 +207,21 @@ impl Database for Client {
 
     fn append_only_to(&self, incarnation: Incarnation) {
         *self.admitted.lock() = Some(incarnation);
+    }
+
+    /// The bucket keeps no registry of processes, so it can only tell a restart.
+    fn continuation(
+        &self,
+        earlier: Incarnation,
+        present: Incarnation,
+        evidence: Evidence,
+    ) -> Continuation {
+        let is_restart = (earlier.place, earlier.branch) == (present.place, present.branch);
+        if is_restart && evidence.remembers_entry {
+            Continuation::Lossless
+        } else {
+            Continuation::Unproven
+        }
     }
 }
 

@@ -5,16 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use engine::incarnation::Continuation;
-use engine::replication::Hello;
 use engine::timeline::RollbackError;
 use engine::{Database, EngineError, Incarnation, StopReason};
-use journal::Objects;
+use journal::{Continuation, Evidence, Objects};
 use parking_lot::Mutex;
 use state::{Entry, Epoch, Level, Revision, Slot, State, Timestamp};
 use storage::DiskPath;
 use storage::checkpoint::base::Bases;
-use tokio::sync::mpsc;
 
 use super::cluster::{TestMember, assert_agree};
 use super::repair::{Site, until, value};
@@ -113,6 +110,8 @@ struct Changing {
     present: Mutex<Incarnation>,
     admitted: Mutex<Incarnation>,
     account: Mutex<Option<Continuation>>,
+    /// What came with the last question about a change.
+    evidence: Mutex<Option<Evidence>>,
 }
 
 impl Database for Changing {
@@ -124,7 +123,15 @@ impl Database for Changing {
         *self.admitted.lock() = incarnation;
     }
 
-    fn continuation(&self, _: Incarnation, _: Incarnation) -> Continuation {
+    fn continuation(
+        &self,
+        earlier: Incarnation,
+        present: Incarnation,
+        evidence: Evidence,
+    ) -> Continuation {
+        if earlier != present {
+            *self.evidence.lock() = Some(evidence);
+        }
         self.account.lock().unwrap_or(Continuation::Unproven)
     }
 }
@@ -230,7 +237,7 @@ async fn a_member_without_a_disk_waits_for_the_account_of_the_database_and_goes_
 }
 
 #[tokio::test]
-async fn the_account_of_the_database_does_not_count_for_members_of_an_earlier_release() {
+async fn the_database_is_told_of_members_of_an_earlier_release() {
     let mut site = Site::new(1);
     let database = Arc::new(Changing::default());
     site.cluster.options.database = Some(database.clone());
@@ -240,66 +247,25 @@ async fn the_account_of_the_database_does_not_count_for_members_of_an_earlier_re
     wait_for_object(&site, "store.database.", true).await;
     held.stop().await;
 
-    *database.account.lock() = Some(Continuation::Lossless);
     database.present.lock().branch += 1;
     site.cluster.options.level = Level::NEWEST;
     let next = site.start(1).await.engine.commit(put("key", "")).await.unwrap().revision;
     assert!(next.0 > 1_000_000, "{next}");
+    assert!(!database.evidence.lock().unwrap().are_all_registered);
 }
 
 #[tokio::test]
-async fn a_leader_vouches_for_a_promotion_only_while_all_members_follow_it() {
-    let (_site, database, mut all) = on_database(2).await;
-    // This write passes through the follower's connection.
-    all[1].engine.commit(put("key", "")).await.unwrap();
-    database.present.lock().branch += 1;
-    assert_eq!(all[0].engine.commit(put("key", "")).await.unwrap().revision, Revision(6));
+async fn a_leader_that_all_members_follow_goes_by_the_account_of_the_database_too() {
+    for account in [Continuation::Lossless, Continuation::Unproven] {
+        let (_site, database, all) = on_database(2).await;
+        // This write passes through the follower's connection.
+        all[1].engine.commit(put("key", "")).await.unwrap();
 
-    // The missing member may have led in a history that the promoted database never saw.
-    all.pop().unwrap().kill().await;
-    for _ in 0..1_000 {
+        *database.account.lock() = Some(account);
         database.present.lock().branch += 1;
-        if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        let next = all[0].engine.commit(put("key", "")).await.unwrap().revision;
+        assert_eq!(next == Revision(6), account == Continuation::Lossless, "{account:?}: {next}");
     }
-    panic!("no timeline began");
-}
-
-#[tokio::test]
-async fn a_second_connection_does_not_stand_in_for_a_missing_member() {
-    let (_site, database, mut all) = on_database(3).await;
-    all[1].engine.commit(put("key", "")).await.unwrap();
-
-    let status = all[1].engine.status();
-    let hello = Hello {
-        member: all[1].member,
-        session: 1,
-        epoch: status.epoch,
-        applied: status.applied,
-        proof: None,
-        reach: None,
-        processes: None,
-    };
-    let (_to_leader, from_follower) = mpsc::channel(1);
-    let (to_follower, mut from_leader) = mpsc::channel(1);
-    let leader = all[0].engine.clone();
-    tokio::spawn(async move {
-        let heartbeat = Duration::from_millis(10);
-        leader.cluster().serve_follower(hello, heartbeat, from_follower, to_follower).await
-    });
-    from_leader.recv().await.expect("a heartbeat");
-
-    all.pop().unwrap().kill().await;
-    for _ in 0..1_000 {
-        database.present.lock().branch += 1;
-        if all[0].engine.commit(put("key", "")).await.unwrap().revision.0 > 1_000_000 {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    panic!("no timeline began");
 }
 
 #[tokio::test]
@@ -371,20 +337,17 @@ async fn an_entry_in_flight_is_not_admitted_to_a_database_in_doubt() {
 }
 
 #[tokio::test]
-async fn a_stopped_member_vouches_for_a_restart_but_not_for_a_promotion() {
-    let (site, database, mut all) = on_database(1).await;
-    database.present.lock().is_replicated = true;
-    wait_for_object(&site, "store.database.0.0.0.1", true).await;
-    all.remove(0).stop().await;
+async fn the_database_is_told_whether_a_member_that_starts_remembers_an_entry() {
+    for remembers_entry in [true, false] {
+        let (site, database, mut all) = on_database(1).await;
+        all.remove(0).stop().await;
+        if !remembers_entry {
+            std::fs::remove_dir_all(site.dir().join("1")).unwrap();
+        }
 
-    database.present.lock().run += 1;
-    let only = site.start(1).await;
-    assert_eq!(only.engine.commit(put("key", "")).await.unwrap().revision, Revision(5));
-    wait_for_object(&site, "store.database.0.0.0.", false).await;
-    only.stop().await;
-
-    // The promoted standby may not be the one that has confirmed the last commits.
-    database.present.lock().branch += 1;
-    let next = site.start(1).await.engine.commit(put("key", "")).await.unwrap();
-    assert!(next.revision.0 > 1_000_000);
+        database.present.lock().run += 1;
+        site.start(1).await.engine.commit(put("key", "")).await.unwrap();
+        let expected = Evidence { remembers_entry, are_all_registered: true };
+        assert_eq!(*database.evidence.lock(), Some(expected));
+    }
 }

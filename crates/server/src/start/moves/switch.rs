@@ -13,12 +13,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use config::Config;
-use engine::incarnation::Continuation;
 use engine::{Database, Incarnation, incarnation};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use journal::{
-    Append, Body, Journal, JournalError, Nonce, Object, Objects, Pieces, Record, Slot, Successor,
+    Append, Body, Continuation, Evidence, Journal, JournalError, Nonce, Object, Objects, Pieces,
+    Record, Slot, Successor,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -431,8 +431,14 @@ impl Database for Switch {
         }
     }
 
-    fn continuation(&self, earlier: Incarnation, present: Incarnation) -> Continuation {
-        self.database().map_or(Continuation::Unproven, |it| it.continuation(earlier, present))
+    fn continuation(
+        &self,
+        earlier: Incarnation,
+        present: Incarnation,
+        evidence: Evidence,
+    ) -> Continuation {
+        self.database()
+            .map_or(Continuation::Unproven, |it| it.continuation(earlier, present, evidence))
     }
 
     fn moved_to(&self) -> Option<Incarnation> {
