@@ -189,3 +189,55 @@ async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
     let member = start();
     assert_eq!(member.client().await.range(everything()).await.unwrap().count, 2);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_running_member_begins_a_timeline_after_a_crash_although_the_storage_keeps_copies() {
+    let pair = Pair::start();
+    let dir = tempfile::tempdir().unwrap();
+    let spec = MemberSpec::new(1);
+    let mut command = spec.command(&pair, dir.path());
+    command.arg(format!("--journal={}&durability=storage", pair.url()));
+    let member = Process::run(command, spec.clients);
+    member.says(&["recorded the database's incarnation"]);
+    member.client().await.put("kept", "1").await;
+
+    // The member cannot tell this from a cut, behind which another one has gone on.
+    pair.detach_standby();
+    pair.fail_over();
+    member.says(&["may have been lost", "promoted"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_repair_gives_an_emptied_database_the_cluster_id_that_came_from_a_file() {
+    let pair = Pair::start();
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second] = [MemberSpec::new(1), MemberSpec::new(2)];
+    let mut on_file = first.command(&pair, dir.path());
+    on_file.arg("--journal=file");
+    let member = Process::run(on_file, first.clients);
+    let cluster_id = member.client().await.put("kept", "1").await.header.unwrap().cluster_id;
+
+    let mut moving = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    moving.args(["move", "--to", &pair.url(), "--endpoints", &format!("http://{}", first.clients)]);
+    let moved = moving.output().unwrap();
+    assert!(moved.status.success(), "{moved:?}");
+    member.client().await.put("kept", "2").await;
+
+    // A repair from an empty directory changes nothing, but creates the tables.
+    pair.ask(0, "DROP SCHEMA public CASCADE; CREATE SCHEMA public");
+    let mut scratch = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    scratch
+        .args(["repair", "--journal", &pair.url(), "--data-dir"])
+        .arg(dir.path().join("scratch"));
+    scratch.output().unwrap();
+    blocking(move || member.ended()).await.said(DIVERGED.into(), &["lost entries"]);
+    first.repair(&pair, dir.path(), Some("--keep=member"));
+
+    let start = |spec: &MemberSpec| Process::run(spec.command(&pair, dir.path()), spec.clients);
+    for member in [start(&first), start(&second)] {
+        let header = member.client().await.range(everything()).await.unwrap().header.unwrap();
+        assert_eq!(header.cluster_id, cluster_id);
+    }
+}

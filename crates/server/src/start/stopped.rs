@@ -32,6 +32,8 @@ struct Around {
     /// The objects beside the journal.
     objects: Arc<dyn Objects>,
     store_id: Option<StoreId>,
+    /// The cluster id of a store that has moved, which need not follow from its token.
+    cluster_id: Option<u64>,
     archive_owner: Option<Owner>,
     unfinished_move: Option<String>,
     /// Keeps the member from starting.
@@ -74,7 +76,8 @@ impl StoppedMember<PlannedRepair> {
     /// As [`PlannedRepair::install`].
     #[boxed(local)]
     pub async fn install(self) -> Result<Installed<Begun>, StartError> {
-        let Around { objects, store_id, archive_owner, unfinished_move, lock: _held } = self.around;
+        let Around { objects, store_id, cluster_id, archive_owner, unfinished_move, lock: _held } =
+            self.around;
 
         // With its entries, the database may have lost the ids by which members and the archive
         // know the store. They go back before the timeline begins, because a finished repair cannot
@@ -84,6 +87,9 @@ impl StoppedMember<PlannedRepair> {
         };
         if let Some(id) = store_id {
             id.assign(&*objects).await.map_err(|error| not_begun(error.into()))?;
+        }
+        if let Some(id) = cluster_id {
+            moves::name_cluster(&*objects, id).await.map_err(|error| not_begun(error.into()))?;
         }
         if let Some(owner) = archive_owner {
             owner.return_to(&*objects).await.map_err(not_begun)?;
@@ -135,11 +141,12 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
 
     let objects = Arc::clone(&store.objects);
     let store_id = facts.record.store.as_ref().map(|store| store.id);
+    let cluster_id = facts.record.moves.as_ref().map(|moves| moves.cluster_id);
     let archive_owner = archive_owner(&data_dir, &facts.record).await;
     let unfinished_move = moves::unfinished_move(&*objects).await?;
     let repair = Repair::open(store, &data_dir.checkpoints()).await;
     let repair = repair.map_err(StartError::part)?;
-    let around = Around { objects, store_id, archive_owner, unfinished_move, lock };
+    let around = Around { objects, store_id, cluster_id, archive_owner, unfinished_move, lock };
     Ok(StoppedMember { repair, around })
 }
 

@@ -25,6 +25,18 @@ pub(super) fn cluster_id_among(names: &[String]) -> Option<u64> {
     names.iter().find_map(|name| u64::from_str_radix(name.strip_prefix(CLUSTER)?, 16).ok())
 }
 
+/// Has new members take this cluster id instead of the one that their flags derive, unless the
+/// journal names one already.
+pub(in crate::start) async fn name_cluster(
+    objects: &dyn Objects,
+    cluster_id: u64,
+) -> Result<(), JournalError> {
+    match cluster_id_among(&objects.names().await?) {
+        Some(_) => Ok(()),
+        None => write(objects, &cluster_name(cluster_id), Bytes::new()).await,
+    }
+}
+
 pub(crate) async fn read(objects: &dyn Objects, name: &str) -> Result<Option<Bytes>, JournalError> {
     let Some(pieces) = objects.get(name).await? else { return Ok(None) };
     let pieces: Vec<Bytes> = pieces.try_collect().await?;

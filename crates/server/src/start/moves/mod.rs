@@ -35,6 +35,7 @@ mod service;
 mod supplied;
 mod switch;
 
+pub(super) use self::marks::name_cluster;
 pub(crate) use self::marks::{
     read as read_object, release, unfinished_move, write as write_object,
 };
