@@ -72,7 +72,7 @@ pub(super) fn check_member(
             if is_served { Warning } else { Critical },
             Check::AccountWaiting,
             format!("Host {host} does not load it: {why}."),
-            "Fix what the reason names. Its data is whole, and it is loaded without a command.",
+            "Fix what the reason names. The account is then loaded without a command.",
         );
     }
 

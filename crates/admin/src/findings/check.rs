@@ -64,8 +64,10 @@ checks! {
         "The hosts do not write to the same archive."
         "Start every host with the same `--archive`."
     BackendOutage "backend-outage"
-        "One of several backends does not answer a host, so its accounts wait."
-        "Start the database, or fix what the error names. The accounts go on by themselves."
+        "One of several backends does not answer a host, or has gone back to an earlier state, so its \
+         accounts wait."
+        "Start the database, or fix what the error names. The accounts go on by themselves. If \
+         the later state is gone for good, restart the host and restore the accounts."
     MoveHeldUp "move-held-up"
         "A host cannot take an account or the catalogue to another backend."
         "Fix what the finding names. The host tries again by itself."

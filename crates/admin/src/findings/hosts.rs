@@ -121,13 +121,27 @@ fn check_ways(host: &str, bypassed: &[String], out: &mut Found) {
 
 fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
     for (backend, why) in &observation.outages {
-        out.about(Owner::Host(host), "").add(
-            Critical,
-            Check::BackendOutage,
-            format!("The backend {backend} does not answer it, so the accounts there wait: {why}."),
-            "Start that database, or fix what the error names. If only this host is cut off from \
-             it, `meridian host drain NAME` gives its accounts to the others.",
-        );
+        let (problem, remedy) = if observation.outdated_backends.contains(backend) {
+            (
+                format!(
+                    "The backend {backend} has gone back to an earlier state, so the accounts there wait: {why}."
+                ),
+                format!(
+                    "Bring back the database that has everything. If that is gone for good, restart \
+                     the host, and run `meridian account restore --all --backend {backend}`."
+                ),
+            )
+        } else {
+            (
+                format!(
+                    "The backend {backend} does not answer it, so the accounts there wait: {why}."
+                ),
+                "Start that database, or fix what the error names. If only this host is cut off \
+                 from it, `meridian host drain NAME` gives its accounts to the others."
+                    .to_owned(),
+            )
+        };
+        out.about(Owner::Host(host), "").add(Critical, Check::BackendOutage, problem, remedy);
     }
 
     if let Some((first, why)) = observation.moves.first_key_value() {

@@ -66,6 +66,9 @@ pub(crate) struct Observation {
     /// The backends that do not answer it, each with the reason.
     #[serde(default)]
     pub(crate) outages: BTreeMap<String, String>,
+    /// The names of those among them whose database answers, but lacks what the host has seen.
+    #[serde(default)]
+    pub(crate) outdated_backends: Vec<String>,
     /// What holds up each move that it has failed at, by the name of the store.
     #[serde(default)]
     pub(crate) moves: BTreeMap<String, String>,
@@ -188,12 +191,15 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         Some((name(job).unwrap_or_else(|| "the catalogue".to_owned()), job.obstacle.clone()?))
     });
     let visitors = certificates::of_visitors(&api.host).into_iter();
+    let backends = api.site.backends();
+    let is_outdated = |name: &String| backends.refusal(name).is_some();
     Ok(Observation {
         moves: moves.collect(),
         jobs: jobs::views(api.host.name(), &all),
         certificates: own_certificates.into_iter().map(Reported::from).collect(),
         visitors: visitors.map(|(account, finding)| (account, finding.into())).collect(),
-        outages: api.site.backends().outages(),
+        outages: backends.outages(),
+        outdated_backends: backends.outages().into_keys().filter(is_outdated).collect(),
         is_ready,
         journal_is_full,
         catalogue,

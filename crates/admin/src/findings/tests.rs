@@ -227,6 +227,19 @@ fn no_restart_of_a_silent_host_is_advised_while_the_database_is_full() {
 }
 
 #[test]
+fn a_backend_that_was_put_back_is_to_be_restored_and_not_started() {
+    let remedy = |outdated: &[&str]| {
+        let mut facts = service();
+        let h2 = observation(&mut facts, "h2");
+        h2.outages.insert("second".to_owned(), "db lacks entries".to_owned());
+        h2.outdated_backends = outdated.iter().map(ToString::to_string).collect();
+        conclude(&facts, None).findings.remove(0).common.remedy
+    };
+    assert!(remedy(&[]).starts_with("Start that database"));
+    assert!(remedy(&["second"]).contains("`meridian account restore --all --backend second`"));
+}
+
+#[test]
 fn a_database_that_is_away_is_one_finding() {
     let mut facts = service();
     for name in ["h1", "h2", "h3"] {

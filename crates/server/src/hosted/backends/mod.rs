@@ -289,6 +289,9 @@ impl Backends {
         let checked = timeout(CHECK_TIMEOUT, check).await;
         let checked = checked.unwrap_or_else(|_| Err(StartError::part(late())));
 
+        // Requests wait for a better server, so their own failure would be a mere time-out.
+        let checked = checked.map_err(|error| self.refusal(name).map_or(error, StartError::Flags));
+
         let outage = checked.as_ref().err().map(|error| Outage {
             is_refusal: matches!(error, StartError::Flags(_)),
             error: error.to_string(),
@@ -330,6 +333,12 @@ impl Backends {
     #[must_use]
     pub fn outages(&self) -> BTreeMap<String, String> {
         self.outages.borrow().clone()
+    }
+
+    /// Why this host does not use the database of a backend, if that answers and lacks something.
+    #[must_use]
+    pub fn refusal(&self, name: &str) -> Option<String> {
+        self.pool(name)?.refusal()
     }
 
     /// True if a backend answers that does not have the catalogue.
