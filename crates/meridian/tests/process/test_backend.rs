@@ -60,6 +60,11 @@ fn a_role_that_may_not_take_advisory_locks_fails() {
     let as_role = database.replacen("postgres@", &format!("{name}@"), 1);
     assert_eq!(trial_of(&as_role).1, Vec::<String>::new());
 
+    run(&database, "REVOKE ALL ON FUNCTION pg_current_wal_lsn FROM PUBLIC");
+    let (exit_code, _, document) = trial_of(&as_role);
+    assert_eq!(exit_code, 0);
+    assert!(document.to_string().contains("the timeline cannot be read"), "{document}");
+
     run(&database, "DELETE FROM meridian_object");
     run(&database, "REVOKE ALL ON FUNCTION pg_advisory_lock_shared(bigint) FROM PUBLIC");
     let (exit_code, failed, _) = trial_of(&as_role);

@@ -63,6 +63,9 @@ impl Trial<'_> {
         if let Some(guarantee) = &clients.guarantee {
             self.note("durability", Ok(guarantee.clone()))?;
         }
+        if let Some(rights) = scratch.rights().await {
+            self.note("rights", rights)?;
+        }
 
         self.note("race", checks::race(&clients).await)?;
         self.note("large-entry", checks::large_entry(&clients).await)?;

@@ -8,12 +8,14 @@ use cosmos_journal::{Charges, CosmosClient, Purpose};
 use journal::{FailureSignal, Journal, Objects};
 use object_journal::{Operation, Prefix};
 use postgres_journal::{Pool, PostgresJournal};
+use tokio::time::timeout;
 
 /// The clients that race. Each is what one member would have.
 const CLIENTS: usize = 3;
 
 /// Somebody is waiting for the result, so an absent server is reported soon.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+const RIGHTS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A journal with its objects.
 pub(super) trait Client: Journal + Objects {}
@@ -121,6 +123,19 @@ impl Scratch {
                 Ok(journal)
             }
         }
+    }
+
+    /// What the rights that the role can do without and lacks will cost. `None` for a backend
+    /// without such rights.
+    pub(super) async fn rights(&self) -> Option<Result<String, String>> {
+        let Backend::Postgres(address, _) = &self.backend else { return None };
+        let missing = timeout(RIGHTS_TIMEOUT, postgres_journal::missing_rights(address)).await;
+        Some(match missing {
+            Ok(Ok(missing)) if missing.is_empty() => Ok("the role lacks none".to_owned()),
+            Ok(Ok(missing)) => Ok(Vec::from_iter(missing.iter().map(text)).join("; ")),
+            Ok(Err(why)) => Err(text(why)),
+            Err(_) => Err(format!("no answer within {RIGHTS_TIMEOUT:?}")),
+        })
     }
 
     pub(super) async fn erase(&self) -> Result<(), String> {
