@@ -7,6 +7,7 @@ import signal
 from contextlib import suppress
 
 from .. import backups, clients, commands, copies, gateway, recovery, remedies
+from ..archive import Archive
 from ..bench import copy_folder
 from ..failure import Invariant, ViolationError, checking
 from ..site import ARCHIVE_IS_INCOMPLETE, SECONDS_FOR_THE_ARCHIVE, Preference, Site
@@ -17,6 +18,7 @@ from .action import Action, only_if
 
 NEW_NAME = "x1"
 EXIT_CODE_OF_AN_OUTDATED_STORE = 3
+BEHIND_ITS_ARCHIVE = "the store is behind its archive"
 QUESTION_ABOUT_A_DRILL = "may be that of a drill"
 
 
@@ -118,6 +120,9 @@ def start_drill(stage: Stage, words: list[str]) -> None:
         drill = stage.copy = copies.restore_beside(original, "drill", name, source)
 
     with checking(Invariant.COPY, "a drill is started"):
+        if is_rival and original.running and _is_overtaken(drill, source):
+            stage.discard_copy()
+            return
         copies.serve_restored(drill, source, source if with_archive else None)
         clients.verify_all(drill)
         if is_rival:
@@ -222,6 +227,15 @@ def misrestore(stage: Stage, _: list[str]) -> None:
 
 def misrestore_choices(stage: Stage) -> list[str]:
     return only_if(stage.original.is_succeeded and stage.original.overtaken_account)
+
+
+def _is_overtaken(drill: Site, archive: Archive) -> bool:
+    """Starts the drill, which is refused if the original has gone on since the restore."""
+    drill.archive = archive.seen_by_another_site()
+    refusal = drill.start(drill.nodes[0])
+    if refusal and BEHIND_ITS_ARCHIVE not in refusal:
+        raise ViolationError(Invariant.WORKS, f"the drill is refused: {refusal}")
+    return refusal is not None
 
 
 def _require_failed(site: Site, account: str) -> None:
