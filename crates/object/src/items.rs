@@ -32,8 +32,8 @@ pub(crate) fn key(name: &Name) -> String {
     format!("{}/{}", name.partition, name.id)
 }
 
-/// The beginnings of the names in a range of slots. Not every service can list from a given name on,
-/// so this is what spares a listing the earlier pages of the segment.
+/// The beginnings of the names in a range of slots. Not every service can list from a given name
+/// on, so this is what spares a listing the earlier pages of the segment.
 fn stems_of(range: &Range) -> Vec<String> {
     if range.from % Layout::SEGMENT_SLOTS < PAGE_SLOTS {
         return vec![String::new()];

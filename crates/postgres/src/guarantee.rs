@@ -88,6 +88,9 @@ pub(crate) struct Server {
 /// What `version()` contains in databases that only call themselves PostgreSQL.
 const COMPATIBLE: [&str; 6] = ["CockroachDB", "-YB-", "Yugabyte", "Spanner", "DSQL", "Materialize"];
 
+/// These programs copy the log as a standby does, but cannot be promoted.
+pub(crate) const COPIERS: [&str; 2] = ["pg_basebackup", "pg_receivewal"];
+
 /// An SQL condition that holds where [`dialect_of`] finds PostgreSQL itself.
 pub(crate) fn is_postgres() -> String {
     format!("version() LIKE 'PostgreSQL%' AND version() !~ '{}'", COMPATIBLE.join("|"))
@@ -280,7 +283,8 @@ pub(crate) async fn inspect_server(
     if let Some(name) = subscription? {
         let why = format!(
             "is a logical replica, not the primary: to switch over to it, make the primary \
-             read-only, wait until the replica has everything, and run DROP SUBSCRIPTION {name} there"
+             read-only, wait until the replica has everything, and run DROP SUBSCRIPTION {name} \
+             there"
         );
         return Err(Failure::new(FailureKind::ReadOnly, why));
     }

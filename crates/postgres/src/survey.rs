@@ -22,7 +22,7 @@ use tokio_postgres::Row;
 use crate::barrier::Identity;
 use crate::database::Database;
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::{named_standbys, needed_standbys};
+use crate::guarantee::{COPIERS, named_standbys, needed_standbys};
 use crate::lifetime::{self, Lifetime};
 use crate::link::{Link, Purpose};
 use crate::query::{SqlResult, column, query};
@@ -32,9 +32,6 @@ use crate::statements as sql;
 
 /// The time that one server has for its part of a survey.
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// These programs copy the log, and cannot be promoted.
-pub(crate) const COPIERS: [&str; 2] = ["pg_basebackup", "pg_receivewal"];
 
 /// All standbys of a primary, under one configuration.
 pub(crate) struct Survey {

@@ -64,8 +64,8 @@ checks! {
         "The hosts do not write to the same archive."
         "Start every host with the same `--archive`."
     BackendOutage "backend-outage"
-        "One of several backends does not answer a host, or has gone back to an earlier state, so its \
-         accounts wait."
+        "One of several backends does not answer a host, or has gone back to an earlier state, so \
+         its accounts wait."
         "Start the database, or fix what the error names. The accounts go on by themselves. If \
          the later state is gone for good, restart the host and restore the accounts."
     MoveHeldUp "move-held-up"

@@ -124,11 +124,13 @@ fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
         let (problem, remedy) = if observation.outdated_backends.contains(backend) {
             (
                 format!(
-                    "The backend {backend} has gone back to an earlier state, so the accounts there wait: {why}."
+                    "The backend {backend} has gone back to an earlier state, so the accounts \
+                     there wait: {why}."
                 ),
                 format!(
-                    "Bring back the database that has everything. If that is gone for good, restart \
-                     the host, and run `meridian account restore --all --backend {backend}`."
+                    "Bring back the database that has everything. If that is gone for good, \
+                     restart the host, and run `meridian account restore --all --backend \
+                     {backend}`."
                 ),
             )
         } else {

@@ -18,6 +18,10 @@ pub(super) const TOLERATED_HEARTBEATS: usize = 2;
 /// once a second. A shorter time would cause needless timelines, and never hide a loss.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
+/// For how long the other standbys are waited for. Each may have to be restarted before it follows.
+/// With a longer time, one that comes could be a new standby under the old name.
+const PATIENCE_FOR_STANDBYS: Duration = Duration::from_secs(15);
+
 /// What a server has of the things that this process has seen acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Holdings {
@@ -74,7 +78,7 @@ impl Look {
             registry.processes.get(process).is_some_and(|row| row.number >= before.number)
         };
         let knows_all_processes =
-            self.is_final || is_restart || (is_promotion && self.standbys.were_all_synchronous());
+            self.is_final || is_restart || (is_promotion && self.standbys.were_all_awaited());
         knows_all_processes && have_all_come && self.registry.processes.iter().all(has_row)
     }
 }
@@ -178,8 +182,15 @@ impl Judge {
 
         // Further proof can come from another process, or from a standby that connects.
         let is_alone = look.registry.active().all(|(process, _)| process == self.own);
-        let awaits_standby = self.looks.iter().any(|it| it.standbys.could_go_over());
-        if (!is_alone || awaits_standby) && now < self.arrived + PATIENCE {
+        let awaits_standby = self.looks.iter().any(|earlier| {
+            earlier.lifetime.is_promoted_to(look.lifetime) && earlier.standbys.could_go_over()
+        });
+        let patience = match (awaits_standby, is_alone) {
+            (true, _) => PATIENCE_FOR_STANDBYS,
+            (false, false) => PATIENCE,
+            (false, true) => Duration::ZERO,
+        };
+        if now < self.arrived + patience {
             return Step::Wait;
         }
         let has_started_since = self.first == Some(look.lifetime);
@@ -236,7 +247,7 @@ impl Judge {
         }
 
         // A database that takes no verdict must not hold the stores up for ever.
-        let is_patient = now < self.arrived + 2 * PATIENCE;
+        let is_patient = now < self.arrived + PATIENCE_FOR_STANDBYS + PATIENCE;
         let look = self.looks.last().filter(|look| look.lifetime == present);
         if self.present != Some(present) || (look.is_none() && is_patient) {
             return Continuation::Pending;

@@ -32,9 +32,9 @@
 //!    old server's last registry, all of which the new server must have. That server announces
 //!    each registration, and a process has heard them all if it was listening until the server
 //!    *gave way*: it shut down, or was read-only when the process left it. A restart needs no such
-//!    proof, because the server reads its own log again. Nor does the promotion of a standby if all
-//!    standbys were synchronous.
-//! 6. If a process is missing, the other standbys can prove the same as it could (`standbys`).
+//!    proof, because the server reads its own log again. Nor does a promotion if each commit
+//!    waited for all standbys.
+//! 6. Without such proof, the other standbys can show that nothing is lost (`standbys`).
 //!
 //! A setting alone proves nothing. Commits that wait for a standby, or for the copies of a storage
 //! service, still get lost when a replica in another region is promoted.
@@ -45,8 +45,7 @@
 //! Each case that escapes needs a change that no remaining process has seen:
 //!
 //! * The old primary takes writes again after it has given way, or changes its standbys.
-//! * It goes on with one synchronous standby, and only a process that has started since uses it.
-//! * A standby that was ahead of the promoted one is rewound, and follows it, before the verdict.
+//! * A standby that was ahead of the promoted one is rebuilt, and follows it, before the verdict.
 //!
 //! `judge` decides all this without I/O, `rows` has the SQL, and `heartbeats.rs` beside this folder
 //! is the task that connects the two.

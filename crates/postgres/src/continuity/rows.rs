@@ -14,10 +14,9 @@ use super::rivals::Rival;
 use super::seen::Entry;
 use super::standbys::{Replication, Sender};
 use crate::failure::{Failure, FailureKind};
-use crate::guarantee::standby_patterns;
+use crate::guarantee::{COPIERS, needed_standbys, standby_patterns};
 use crate::lifetime::Lifetime;
 use crate::query::{SqlResult, Value, column};
-use crate::survey::COPIERS;
 
 const LOG: &str = "\u{1}registry";
 
@@ -45,11 +44,11 @@ const SHORTENED: &str = "SELECT g.log FROM unnest($1, $2, $3) AS g (log, slot, n
     JOIN meridian_log l ON l.log = g.log WHERE l.trim_to <= g.slot AND NOT EXISTS (SELECT FROM \
     meridian_journal j WHERE j.log = g.log AND j.slot = g.slot AND j.nonce = g.nonce)";
 
-/// The setting, and each physical standby in a row of its own. Every role may see these columns. A
-/// logical replica is connected to a database.
+/// The setting, and each physical standby in a row of its own. Every role may see all but the
+/// state. A logical replica is connected to a database.
 const REPLICATION: &str = "SELECT current_setting('synchronous_standby_names'), pid, \
-    lower(r.application_name) FROM (SELECT) setting LEFT JOIN (pg_stat_replication r \
-    JOIN pg_stat_activity a USING (pid)) ON a.datid IS NULL ORDER BY pid";
+    lower(r.application_name), (r.state = 'streaming') IS TRUE FROM (SELECT) setting LEFT JOIN \
+    (pg_stat_replication r JOIN pg_stat_activity a USING (pid)) ON a.datid IS NULL ORDER BY pid";
 
 /// A row that a process is about to write.
 #[derive(Clone, Copy)]
@@ -207,10 +206,12 @@ pub(super) async fn read_replication(client: &Client) -> SqlResult<Replication> 
     let mut replication = Replication::default();
     for row in &rows {
         replication.synchronous = standby_patterns(column(row, 0)?).collect();
+        replication.needed = needed_standbys(column(row, 0)?);
         if let (Some(pid), Some(name)) = (column(row, 1)?, column::<Option<&str>>(row, 2)?)
             && !COPIERS.contains(&name)
         {
-            replication.connected.push(Sender { name: name.to_owned(), pid });
+            let is_streaming = column(row, 3)?;
+            replication.connected.push(Sender { name: name.to_owned(), pid, is_streaming });
         }
     }
     Ok(replication)

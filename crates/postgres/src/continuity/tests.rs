@@ -33,7 +33,7 @@ struct Process {
     heard: Option<Vec<(ProcessId, u64)>>,
     /// The lifetime whose shutdown is the last that it has heard.
     saw_end_of: Option<Lifetime>,
-    /// Since its last look, a process or a standby has come of which it has not heard.
+    /// Since its last look, a standby has connected.
     is_outdated: bool,
 }
 
@@ -123,7 +123,6 @@ impl World {
         let number = self.write_row(id);
         let listeners = self.processes.values_mut().filter_map(|it| it.heard.as_mut());
         listeners.for_each(|heard| heard.push((id, number)));
-        self.processes.values_mut().for_each(|it| it.is_outdated |= it.heard.is_none());
         Ok(())
     }
 
@@ -176,9 +175,14 @@ impl World {
         let numbers = |is_wanted: fn(&Standby) -> bool| {
             (0..self.standbys.len()).filter(move |number| is_wanted(&self.standbys[*number]))
         };
-        let sender = |number: usize| Sender { name: number.to_string(), pid: number as i32 };
+        let sender = |number: usize| Sender {
+            name: number.to_string(),
+            pid: number as i32,
+            is_streaming: false,
+        };
         Replication {
             synchronous: numbers(|it| it.is_synchronous).map(|it| it.to_string()).collect(),
+            needed: 1,
             connected: numbers(|it| it.is_connected).map(sender).collect(),
         }
     }
@@ -224,8 +228,8 @@ impl World {
         self.processes[&id].judge.continuation(earlier, self.lifetime, WITHOUT_DISK, self.now)
     }
 
-    /// Panics if the process calls the way from one of `lifetimes` lossless that is not. Returns the
-    /// number of those that it calls so, and whether any entry is lost.
+    /// Panics if the process calls the way from one of `lifetimes` lossless that is not. Returns
+    /// the number of those that it calls so, and whether any entry is lost.
     fn check(&self, id: ProcessId, lifetimes: &[Lifetime], seed: u64) -> (usize, bool) {
         let is_lost = |entry: &usize| !self.log.contains(&Commit::Entry(*entry as u64));
         let last_lost = (0..self.acknowledged.len()).rfind(is_lost);
@@ -410,11 +414,12 @@ fn after_a_crash_the_promotion_of_a_synchronous_standby_is_lossless_once_all_hav
 
 #[test]
 fn a_synchronous_standby_at_home_says_nothing_of_a_replica_elsewhere() {
-    for writer in ["b beats", ""] {
+    let kinds = ["synchronous", "asynchronous"];
+    for (kind, writer) in kinds.into_iter().flat_map(|kind| [(kind, "b beats"), (kind, "")]) {
         run(&format!(
             "
             0 is synchronous
-            1 is asynchronous
+            1 is {kind}
             {writer}
             a beats
             1 loses the primary
@@ -423,6 +428,8 @@ fn a_synchronous_standby_at_home_says_nothing_of_a_replica_elsewhere() {
             b dies
             1 takes over
             a beats
+            time passes
+            time passes
             time passes
             a beats
             a asks with a disk -> Unproven
@@ -447,6 +454,8 @@ fn a_standby_that_follows_the_promoted_one_answers_for_a_process_that_has_died()
             0 takes over
             a beats
             a asks -> Pending
+            time passes
+            time passes
             time passes
             a beats
             a asks -> {verdict}
@@ -609,8 +618,8 @@ fn no_random_history_calls_a_change_lossless_that_has_lost_an_entry() {
     assert!(lossless > 1000 && losses > 100, "{lossless} lossless, {losses} with a loss");
 }
 
-/// Up to three standbys, of which any are synchronous, lose their primary and are promoted after its
-/// crash. A fifth of the servers hide their timeline.
+/// Up to three standbys, of which any are synchronous, lose their primary and are promoted after
+/// its crash. A fifth of the servers hide their timeline.
 #[test]
 fn no_random_failover_among_standbys_is_called_lossless_that_has_lost_an_entry() {
     let mut lossless = 0;
@@ -647,8 +656,8 @@ fn no_random_failover_among_standbys_is_called_lossless_that_has_lost_an_entry()
                     world.processes.values_mut().for_each(|process| process.is_outdated = true);
                 }
                 11..=13 if let Some(commits) = world.standbys[standby].commits => {
-                    // The cases that `mod.rs` excludes.
-                    let is_unseen = world.processes.values().any(|process| process.is_outdated);
+                    // A case that `mod.rs` excludes.
+                    let is_unseen = world.processes.values().any(|it| it.is_outdated);
                     if !is_unseen || commits == world.log.len() {
                         world.crash();
                         world.promote(standby);

@@ -74,8 +74,9 @@ impl ArchiveRemedies {
                 let abandon = abandon(url, timelines);
                 format!(
                     "{refusal}, as after an old copy of a directory or database was put back, \
-                     or a restore was made before the last writes. {way_back}. If this store is the one that counts, give up \
-                     what it lacks with {abandon}, and start it again. {trial}"
+                     or a restore was made before the last writes. Stop any other store \
+                     that writes to this archive. {way_back}. If this store is the one that \
+                     counts, give up what it lacks with {abandon}, and start it again. {trial}"
                 )
             }
         }

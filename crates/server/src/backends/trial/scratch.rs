@@ -131,7 +131,9 @@ impl Scratch {
         let Backend::Postgres(address, _) = &self.backend else { return None };
         let missing = timeout(RIGHTS_TIMEOUT, postgres_journal::missing_rights(address)).await;
         Some(match missing {
-            Ok(Ok(missing)) if missing.is_empty() => Ok("the role lacks none".to_owned()),
+            Ok(Ok(missing)) if missing.is_empty() => {
+                Ok("the role has all optional rights".to_owned())
+            }
             Ok(Ok(missing)) => Ok(Vec::from_iter(missing.iter().map(text)).join("; ")),
             Ok(Err(why)) => Err(text(why)),
             Err(_) => Err(format!("no answer within {RIGHTS_TIMEOUT:?}")),
