@@ -104,14 +104,20 @@ async fn an_idle_account_is_no_longer_called_full_once_its_neighbour_has_made_ro
     let mut large = host.connect(&host.declare(with_memory("large", "32MiB")).await).await;
     let mut small = host.connect(&host.declare(quick("small")).await).await;
     let keys = fill(&mut large, 0).await;
-    fill(&mut small, 0).await;
+    let mut small_keys = fill(&mut small, 0).await;
 
     let is_called_full = async || {
         let diagnosis = host.call("GET", "/v1/diagnosis", Value::Null).await;
         let mut findings = diagnosis["findings"].as_array().unwrap().iter();
         findings.any(|it| it["check"] == "memory" && it["accounts"].to_string().contains("small"))
     };
-    soon(async { while !is_called_full().await {} }).await;
+    // Memory that the host has needed only for a moment may have become free since the refusal.
+    soon(async {
+        while !is_called_full().await {
+            small_keys += fill(&mut small, small_keys).await;
+        }
+    })
+    .await;
 
     // Each step is small enough for a full host.
     let counted = pb::RangeRequest { count_only: true, ..everything() };

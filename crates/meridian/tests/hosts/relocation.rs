@@ -75,6 +75,11 @@ async fn a_move_goes_on_after_a_crash_and_nobody_takes_its_target_meanwhile() {
 
     host.call("POST", "/v1/move", json!({ "to": bucket.journal("log") })).await;
     host.until("b-held", |it| it["warnings"].to_string().contains("its move is held up")).await;
+
+    // The other account's move may still be under way.
+    let moved =
+        async || host.call("GET", "/v1/backends", Value::Null).await["relocation"]["moved"].take();
+    soon(async { while moved().await == 0 {} }).await;
     says(&host, "host backends", "1 of 2 accounts");
     let new = with_key(&host, "c-new").await;
     assert!(move_to(&host, &bucket.journal("other")).unwrap_err().contains("is moving to"));
