@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use boxed::boxed;
 use engine::StoreId;
+use journal::stored::ARCHIVE_ENDS;
 use journal::{Objects, Slot};
 use state::Revision;
 
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::name::TimelineId;
-use crate::owner::{LOCAL_PREFIX, Owner};
+use crate::owner::Owner;
 use crate::store::{get, put};
 
 /// The last slot of each timeline, as a restore has found them.
@@ -54,7 +55,7 @@ impl Ends {
     /// # Errors
     /// `local` cannot be read.
     pub async fn read(local: &dyn Objects) -> Result<Self, Error> {
-        let text = get(local, &name()).await?.unwrap_or_default();
+        let text = get(local, ARCHIVE_ENDS).await?.unwrap_or_default();
         let parse = |line: &str| {
             let (timeline, slot) = line.split_once(' ')?;
             Some((TimelineId(timeline.parse().ok()?), Slot(slot.parse().ok()?)))
@@ -64,8 +65,8 @@ impl Ends {
 
     async fn write(&self, local: &dyn Objects) -> Result<(), Error> {
         let lines = self.0.iter().map(|(timeline, slot)| format!("{timeline} {}\n", slot.0));
-        local.delete(&name()).await?;
-        put(local, &name(), lines.collect::<String>().into()).await
+        local.delete(ARCHIVE_ENDS).await?;
+        put(local, ARCHIVE_ENDS, lines.collect::<String>().into()).await
     }
 }
 
@@ -94,8 +95,4 @@ impl Heritage {
         }
         self.ends.write(local).await
     }
-}
-
-fn name() -> String {
-    format!("{LOCAL_PREFIX}restored")
 }

@@ -13,21 +13,17 @@ use std::collections::BTreeSet;
 
 use boxed::boxed;
 use bytes::Bytes;
+use journal::stored::{ARCHIVE_OWNER, ARCHIVE_URL};
 use journal::{Object, Objects};
 
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::store::{Store, get, put};
 
-/// The beginning of the names of the objects beside a journal that bind it to its archive.
-pub const LOCAL_PREFIX: &str = "archive.";
 /// The name of the object with the id.
 const OWNER: &str = "owner";
 /// The beginning of the name of a second object, which has the id in its name.
 const LISTED: &str = "owner-";
-/// The beginning of the name of an object beside the journal, one for each archive that it has
-/// used.
-const BOUND: &str = "url-";
 
 /// The random id that a cluster shares with its archive and with the clusters that are restored
 /// from it.
@@ -75,14 +71,13 @@ impl Owner {
     /// # Errors
     /// `local` cannot be read or written.
     pub async fn return_to(&self, local: &dyn Objects) -> Result<(), Error> {
-        let bound = format!("{LOCAL_PREFIX}{BOUND}");
-        if local.list().await?.iter().any(|object| object.name.starts_with(&bound)) {
+        if local.list().await?.iter().any(|object| object.name.starts_with(ARCHIVE_URL)) {
             return Ok(());
         }
 
         // This replaces the random id that a refused start may have left, which no archive knows.
-        local.delete(&local_name()).await?;
-        put(local, &local_name(), self.0.clone()).await
+        local.delete(ARCHIVE_OWNER).await?;
+        put(local, ARCHIVE_OWNER, self.0.clone()).await
     }
 
     /// The id as one word, for a data directory.
@@ -154,7 +149,7 @@ impl Owner {
     /// # Errors
     /// `local` cannot be read.
     pub async fn known_to(local: &dyn Objects) -> Result<Option<Self>, Error> {
-        Ok(get(local, &local_name()).await?.map(Self))
+        Ok(get(local, ARCHIVE_OWNER).await?.map(Self))
     }
 
     /// The id of the cluster whose objects are `local`. It gets one if it has none.
@@ -165,7 +160,7 @@ impl Owner {
     pub async fn of_cluster(local: &dyn Objects) -> Result<Self, Error> {
         // Members that start together all offer an id. The first one stored counts for all of them.
         let random = format!("{:032x}\n", rand::random::<u128>()).into();
-        Ok(Self(get_or_put(local, &local_name(), &random).await?))
+        Ok(Self(get_or_put(local, ARCHIVE_OWNER, &random).await?))
     }
 
     /// Tests and claims an archive that the cluster has not used under this `url`. Later starts
@@ -199,9 +194,8 @@ pub async fn is_bound(local: &dyn Objects, url: &str) -> Result<bool, Error> {
 /// `local` cannot be read.
 #[boxed]
 pub async fn bound_urls(local: &dyn Objects) -> Result<Vec<String>, Error> {
-    let bound = format!("{LOCAL_PREFIX}{BOUND}");
     let mut urls = Vec::new();
-    for name in local.names().await?.iter().filter(|name| name.starts_with(&bound)) {
+    for name in local.names().await?.iter().filter(|name| name.starts_with(ARCHIVE_URL)) {
         urls.extend(get(local, name).await?.map(|url| String::from_utf8_lossy(&url).into_owned()));
     }
     Ok(urls)
@@ -217,14 +211,10 @@ pub async fn is_used(store: &Store) -> Result<bool, Error> {
     Ok(Owner::of(store).await?.is_some() || has_backup.await)
 }
 
-fn local_name() -> String {
-    format!("{LOCAL_PREFIX}{OWNER}")
-}
-
 /// The object beside the journal whose presence [`is_bound`] tests.
 #[must_use]
 pub fn bound_name(url: &str) -> String {
-    format!("{LOCAL_PREFIX}{BOUND}{:08x}", crc32c::crc32c(url.as_bytes()))
+    format!("{ARCHIVE_URL}{:08x}", crc32c::crc32c(url.as_bytes()))
 }
 
 async fn get_or_put(objects: &dyn Objects, name: &str, value: &Bytes) -> Result<Bytes, Error> {

@@ -59,7 +59,7 @@ pub struct Running<'a> {
 /// All that can be known of a member that does not run.
 pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
     // A running member makes this comparison itself, and stops if it fails.
-    let checkpoints = storage::DiskPath::real(config.data_dir.join("checkpoints"));
+    let checkpoints = storage::DiskPath::real(config.data_dir.join(journal::stored::CHECKPOINTS));
     let applied = storage::checkpoint::read_applied(&checkpoints);
     let (files, database, shown) = tokio::join!(
         timeout(TIMEOUT, files(Arc::new(config.clone()))),

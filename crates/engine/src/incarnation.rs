@@ -15,12 +15,13 @@
 use std::fmt;
 
 use futures::{StreamExt, stream};
+use journal::stored;
 use journal::{Continuation, Evidence, JournalError, Objects};
 use storage::entries::object_names;
 
 /// The beginning of the name of the object that records an incarnation. The name is all that it
 /// holds.
-const PREFIX: &str = "store.database.";
+const PREFIX: &str = stored::DATABASE;
 
 /// One life of the database that keeps a journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,7 +74,8 @@ impl Database for Incarnation {
 
 impl Incarnation {
     /// What has happened to the database on the way to `present`, in words for the log.
-    pub(crate) const fn change_to(self, present: Self) -> &'static str {
+    #[must_use]
+    pub const fn change_to(self, present: Self) -> &'static str {
         if self.place != present.place {
             "was copied or restored"
         } else if self.branch != present.branch {

@@ -10,12 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use journal::stored;
 use journal::{Journal, JournalError, Objects, Slot};
 use storage::OpenError;
 use storage::entries::tail;
 
 /// The object that holds the identity.
-const OBJECT: &str = "store.id";
+const OBJECT: &str = stored::STORE_ID;
 /// The attempts to read or write the object while the backend is unavailable, and the pause between
 /// them.
 const ATTEMPTS: u32 = 12;

@@ -50,6 +50,11 @@ pub trait Members: Send + Sync + 'static {
         catalogue: &'a Catalogue,
     ) -> BoxFuture<'a, Result<(), StartError>>;
 
+    /// See [`Backends::answer_others`](server::hosted::Backends::answer_others).
+    fn answer_others<'a>(&'a self, _backend: &'a str) -> BoxFuture<'a, ()> {
+        pending().boxed()
+    }
+
     /// See [`Backends::note_default`](server::hosted::Backends::note_default).
     fn note_default_backend(&self, _error: Option<String>) {}
 
@@ -105,6 +110,10 @@ impl Members for Site {
             drop(catalogue.subscribe().wait_for(|contents| contents.service.is_some()).await);
             self.backends().check(name).await
         })
+    }
+
+    fn answer_others<'a>(&'a self, backend: &'a str) -> BoxFuture<'a, ()> {
+        self.backends().answer_others(backend).boxed()
     }
 
     fn note_default_backend(&self, error: Option<String>) {

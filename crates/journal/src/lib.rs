@@ -15,6 +15,7 @@ mod objects;
 mod on_demand;
 mod pointers;
 pub mod remote;
+pub mod stored;
 
 pub use continuation::{Continuation, Evidence};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};

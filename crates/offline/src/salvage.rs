@@ -21,6 +21,7 @@ use encryption::Encryption;
 use engine::SystemClock;
 use engine::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
 use engine::recover;
+use journal::stored::CHECKPOINTS;
 use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
@@ -33,7 +34,6 @@ use storage::values::{DAMAGED, FailedReads, ValueFolder};
 use storage::{DiskPath, OpenError, REPLACE};
 
 use crate::data_dir::DataDir;
-use crate::data_dir::names::CHECKPOINTS;
 use crate::restore::StoreError;
 
 /// The keys that one entry deletes. So many keys of the greatest usual length still fit into it.

@@ -12,6 +12,7 @@ use std::path::Path;
 use boxed::boxed;
 use encryption::Encryption;
 use journal::remote::EntryId;
+use journal::stored;
 use journal::{Journal, JournalError};
 use offline::restore::StoreError;
 use offline::timeline::{Begun, OpenStore, SharedStore};
@@ -25,7 +26,7 @@ use crate::plan::{Content, Plan, Present, Revisions, Source, plan};
 use crate::targets::Cluster;
 
 /// The temporary folder for the database's state, among the member's checkpoints.
-const SCRATCH: &str = "repair";
+const SCRATCH: &str = stored::REPAIR;
 
 /// The state to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

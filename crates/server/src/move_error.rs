@@ -1,5 +1,6 @@
 //! The ways in which a move of the journal is refused, fails, or keeps a member from starting.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use journal::JournalError;
@@ -79,6 +80,24 @@ pub enum MoveError {
     // A member that starts finds that there has been a move.
     #[error("the store has moved to {place}: start again")]
     Moved { place: String },
+    #[error(
+        "the store has moved to {place}, and {} was copied since. If this process is meant to be a \
+         member of that store, give it that --journal. To try something beside the store, restore \
+         a backup instead",
+        data_dir.display()
+    )]
+    CopiedDirectory { data_dir: PathBuf, place: String },
+    #[error(
+        "the store has moved to {place}, and --journal may be a copy of the journal that it has \
+         left: the database {change}. If this process is meant to be a member of that store, give \
+         it that --journal. To try something beside the store, restore a backup instead"
+    )]
+    CopiedSeal { place: String, change: &'static str },
+    #[error(
+        "its journal is sealed with {place}, which is none of this host's backends: correct the \
+         file of --backends. In a copy of the service, restore the account"
+    )]
+    ForeignBackend { place: String },
     #[error("the store has the cluster id {0:x}: start again")]
     OtherClusterId(u64),
     #[error(

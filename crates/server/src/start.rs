@@ -150,7 +150,12 @@ async fn start_behind_lobby(
     };
     if knew_no_move {
         moves::forget_unless_member(&config.data_dir);
-        return Err(error);
+        return Err(match error {
+            MemberError::Refused(why) if settings.moved_from.is_none() => {
+                MemberError::Refused(moves::explain(&settings, why))
+            }
+            error => error,
+        });
     }
 
     // The journal that the store has moved to may have been given the address of the one that it

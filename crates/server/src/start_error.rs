@@ -33,6 +33,9 @@ pub enum StartError {
         data_dir.display()
     )]
     Redirected { cause: Box<Self>, flag: String, data_dir: PathBuf },
+    /// The journal of the flag does not have the store, and a copy does not follow its move.
+    #[error("{copy}. Its present --journal does not have the store: {cause}")]
+    NotRedirected { cause: Box<Self>, copy: MoveError },
     /// The archive cannot be used.
     #[error("--archive={address}: {cause}")]
     Archive { address: String, cause: String },
@@ -101,6 +104,11 @@ impl StartError {
             ),
             _ => false,
         }
+    }
+
+    /// True if the backend has no room for a write.
+    pub(crate) const fn is_full(&self) -> bool {
+        matches!(self, Self::Open(OpenError::Journal(JournalError::Full(_))))
     }
 
     /// True if a move has ended because this member does not lead, or no longer does.

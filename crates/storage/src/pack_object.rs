@@ -10,13 +10,14 @@ use bytes::Bytes;
 use compression::Compression;
 use encryption::{Encryption, WriteKey};
 use futures::{StreamExt, stream};
+use journal::stored;
 use journal::{JournalError, Objects};
 
 use crate::object_blocks::{BLOCK_PREFIX, ObjectBlocks, damaged, not_decrypted, write_block};
 
 /// A member that finds a pack or a shared checkpoint damaged stores an empty object with this after
 /// its name. The leader would otherwise rely on it until it next reads it.
-pub const REPORTED: &str = ".damaged";
+pub const REPORTED: &str = stored::DAMAGE_REPORT;
 
 /// No block of a checkpoint is longer.
 pub(crate) const MAX_CONTENT: usize = 1 << 30;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use journal::stored::KEY_REPORT;
 use journal::{JournalError, Objects};
 
 use super::report::{Peer, Report};
@@ -123,11 +124,11 @@ async fn fetch(objects: &dyn Objects, name: &str) -> Result<Option<Report>, Jour
 }
 
 fn name(member: u64, version: u64) -> String {
-    format!("keys.{member:016x}.{version}")
+    format!("{KEY_REPORT}{member:016x}.{version}")
 }
 
 fn parse_name(name: &str) -> Option<ReportName> {
-    let (member, version) = name.strip_prefix("keys.")?.split_once('.')?;
+    let (member, version) = name.strip_prefix(KEY_REPORT)?.split_once('.')?;
     Some(ReportName {
         member: u64::from_str_radix(member, 16).ok()?,
         version: version.parse().ok()?,

@@ -22,6 +22,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use journal::stored;
 use journal::{Journal, JournalError, Objects};
 use state::{Cluster, Level, MemberId};
 
@@ -31,7 +32,7 @@ use super::options::{ClusterOptions, ConnectError, PeerConnection, Peers};
 use super::process::Process;
 
 /// The beginning of the name of a process's object.
-const PREFIX: &str = "store.peer.";
+const PREFIX: &str = stored::PEER;
 /// With more such objects than this, they are those of starts that have failed.
 const MAX_LEFT_OVER: usize = 16;
 /// The pause before a full backend is offered the object again.

@@ -61,6 +61,9 @@ pub struct Joining {
     /// The owner knows that a better placed member runs, so a process that takes over leaves out
     /// its claim while it joins.
     pub defers: bool,
+    /// The operator has named a journal that the store has left. A copy has the same settings, so
+    /// the process takes the place of a member only after a call has shown that it is gone.
+    pub is_redirected: bool,
 }
 
 /// The attributes that a member publishes when it starts.

@@ -258,20 +258,31 @@ impl<'a> Seat<'a> {
         Ok(holders)
     }
 
-    /// The member itself, if only the data directory says that this process is that member. The
-    /// directory may have moved to a new pod, or it may be a copy from a member that still runs.
+    /// The member itself, if only the data directory says that this process is that member, or the
+    /// operator has not named its journal. The directory may have moved to a new pod, or it may be
+    /// a copy from a member that still runs.
     fn possible_original(
         &self,
         cluster: &Cluster,
         id: MemberId,
     ) -> Result<Option<MemberId>, OpenError> {
-        let local = &self.options.local;
+        let ClusterOptions { local, joining, .. } = self.options;
         let Some(member) = cluster.members().get(&id) else { return Ok(None) };
         let is_recognized = member.name == local.name || shares_url(local, &member.peer_urls);
-        if is_recognized || cluster.level() < Presence::LEVEL {
+        let has_other_process = ![0, joining.process.id()].contains(&member.start.process);
+        let is_doubted = !is_recognized || (joining.is_redirected && has_other_process);
+        if !is_doubted || cluster.level() < Presence::LEVEL {
             return Ok(None);
         }
 
+        if self.is_running(id) && is_recognized {
+            return Err(OpenError::Entry(format!(
+                "member {:x} ({}) is running in the journal to which the store has moved, so this \
+                 process is a copy of it. To replace that member, stop it first. To try something \
+                 beside the store, restore a backup instead",
+                id.0, member.name
+            )));
+        }
         if self.is_running(id) {
             return Err(OpenError::Entry(format!(
                 "--data-dir belongs to member {:x} ({}), which is running, and this one is called \

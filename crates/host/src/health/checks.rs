@@ -8,19 +8,30 @@ use std::future::pending;
 use account::AccountId;
 use account::place::DEFAULT;
 use engine::replication::Role;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
-use crate::detector::times::{BEAT, LONGEST_WAIT};
+use crate::detector::times::{BEAT, LONGEST_WAIT, SLOW_BEAT};
 use crate::detector::{Condition, Observation, Resource};
 
 /// Runs one series of checks for each resource.
 pub(crate) async fn keep_checking(context: &Context) -> Infallible {
     let named = context.named_backends().map(Resource::Backend);
     let resources = named.chain([Resource::backend(DEFAULT), Resource::Disk]);
-    join_all(resources.map(|resource| keep_checking_one(context, resource))).await;
+    let checking = join_all(resources.map(|resource| keep_checking_one(context, resource)));
+    let answering = join_all(context.named_backends().map(|name| keep_answering(context, name)));
+    join(checking, answering).await;
     pending().await
+}
+
+/// This is no part of a check, because it needs the catalogue, whose outage must not count as that
+/// of the backend.
+async fn keep_answering(context: &Context, backend: String) -> Infallible {
+    loop {
+        context.parts.members.answer_others(&backend).await;
+        sleep(SLOW_BEAT).await;
+    }
 }
 
 async fn keep_checking_one(context: &Context, resource: Resource) -> Infallible {

@@ -67,6 +67,7 @@ use writer::{Writer, WriterParts};
 use crate::failure::FailureSignal;
 use crate::on_demand::OnDemand;
 use crate::remote::{Known, Observed};
+use crate::stored;
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The smallest segment: the header and one page of frames.
@@ -478,7 +479,7 @@ fn unavailable(dir: &Path, error: &std::io::Error) -> JournalError {
 /// # Errors
 /// [`JournalError::Occupied`].
 pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
-    let member = dir.join("member");
+    let member = dir.join(stored::ETCD_MEMBER);
     if !disk.exists(&member.join("snap")) && !disk.exists(&member.join("wal")) {
         return Ok(());
     }
@@ -510,7 +511,7 @@ pub fn refuse_mixed(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
 }
 
 fn lock(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>, JournalError> {
-    let path = dir.join("LOCK");
+    let path = dir.join(stored::JOURNAL_LOCK);
     match disk.lock(&path).map_err(|error| unavailable(&path, &error))? {
         Lock::Ours(guard) => Ok(guard),
         Lock::Theirs(holder) => Err(JournalError::Occupied(format!(

@@ -27,13 +27,14 @@ use std::sync::Arc;
 use super::disk::DiskFile;
 use super::frame::{u32_at, u64_at};
 use crate::Slot;
+use crate::stored;
 
 /// The size of the header page, which is never rewritten, and the offset of the first frame.
 pub(crate) const HEADER: u64 = 4096;
 
 const MAGIC: &[u8; 8] = b"MERIDJNL";
 const VERSION: u32 = 1;
-const SUFFIX: &str = ".journal";
+const SUFFIX: &str = stored::SEGMENT;
 
 /// The approximate distance in bytes between index entries.
 const INDEX_STEP: u64 = 64 << 10;

@@ -19,9 +19,10 @@ use super::segment::{self, HEADER, Header, Segment};
 use crate::JournalError;
 use crate::failure::FailureSignal;
 use crate::on_demand::OnDemand;
+use crate::stored;
 
 /// The name of a spare until it becomes a segment.
-pub(crate) const SPARE: &str = "spare.tmp";
+pub(crate) const SPARE: &str = stored::SPARE_SEGMENT;
 
 /// How much is written at a time.
 const FILL: usize = 256 << 10;

@@ -68,6 +68,23 @@ impl Bucket {
         copy
     }
 
+    /// Copies the objects below one prefix to another.
+    pub(crate) fn copy_prefix(&self, from: &str, to: &str) {
+        let objects = &mut self.contents.lock().objects;
+        for (key, body) in objects.clone() {
+            let below = key.strip_prefix(&format!("{from}/"));
+            objects.extend(below.map(|below| (format!("{to}/{below}"), body)));
+        }
+    }
+
+    /// Replaces the objects whose keys contain `part` by those of `other`.
+    pub(crate) fn take(&self, part: &str, other: &Self) {
+        let mut taken = other.contents.lock().objects.clone();
+        taken.retain(|key, _| key.contains(part));
+        self.tamper(part, |_, _| false);
+        self.contents.lock().objects.extend(taken);
+    }
+
     /// Holds all requests, or lets them go on.
     pub(crate) fn set_silent(&self, is_silent: bool) {
         self.is_silent.send_replace(is_silent);

@@ -1,6 +1,7 @@
 //! A service with several backends: where accounts go, their moves, and the outage of one.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -10,8 +11,8 @@ use super::diagnosis::fetch;
 use super::support::{Host, REGION, Setup, get};
 use super::writer::Writer;
 use crate::flags::bucket::Bucket;
-use crate::process::running::Process;
-use crate::support::{eventually, soon};
+use crate::process::running::{Process, run};
+use crate::support::{eventually, everything, soon};
 
 /// The backends `default`, `east` and `west`.
 struct Backends {
@@ -204,6 +205,55 @@ async fn a_copy_of_the_catalogue_does_not_get_the_backends_of_the_original() {
     let replaces = format!(", replaces: '{home}'");
     backends.declare(&replaces, &replaces);
     copy.start();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_at_the_same_address_gets_no_backend_while_the_original_runs() {
+    let backends = Backends::start("", "").await;
+    // This text means another folder for each process, as a path does in another container.
+    let flags = [REGION, &backends.flag(), "--data-dir=/proc/self/cwd/data"];
+    let original = Host::start(&flags);
+    let shop = original.declare(json!({ "name": "shop", "backend": "east" })).await;
+    original.connect(&shop).await.put("key", "value").await;
+
+    let copy = Setup::new(&flags);
+    let original = original.stop("TERM");
+    let copied = Command::new("cp").arg("-a").args([original.data_dir(), copy.data_dir()]).status();
+    assert!(copied.unwrap().success());
+    let original = original.start();
+    original.connect(&shop).await.put("key", "later").await;
+    run(copy.command()).said(1, &["is in use by a running host that has another catalogue"]);
+
+    // Without the original, the copy is a service that was recovered.
+    drop(original);
+    let recovered = copy.start();
+    assert_eq!(get(&mut recovered.connect(&shop).await, "key").await.as_deref(), Some("later"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_seal_takes_an_account_only_to_a_backend_of_its_own_service() {
+    let backends = Backends::start("", "").await;
+    let default = &backends.buckets[0];
+    let host = backends.host("one", &[]);
+    let shop = host.create("shop").await;
+    host.connect(&shop).await.put("key", "value").await;
+    let catalogue = default.copy().await;
+    says(&host, "account set shop backend=east", "1 changed");
+    arrived(&host, "shop", "east").await;
+
+    // The copy has the catalogue from before the move, and the account's journal from after it.
+    let copy = default.copy().await;
+    copy.take("catalogue/", &catalogue);
+    let rehearsal = Host::start_on(&copy, &["--name=one", REGION]);
+    let is_refused = |shop: &Value| shop.to_string().contains("none of this host's backends");
+    tokio::select! {
+        _ = rehearsal.until("shop", is_refused) => {}
+        () = async {
+            let read = rehearsal.connect(&shop).await.range(everything()).await;
+            assert!(read.is_err(), "the copy serves the original's account");
+            std::future::pending().await
+        } => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

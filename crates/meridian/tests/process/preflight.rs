@@ -102,7 +102,7 @@ fn refusals_with_a_file_journal_are_foreseen() {
     for folder in ["etcd/member/wal", "restoring", "backups"] {
         fs::create_dir_all(root.join(folder)).unwrap();
     }
-    fs::write(root.join("restoring").join(offline::data_dir::names::RESTORING), "").unwrap();
+    fs::write(root.join("restoring").join(journal::stored::RESTORING), "").unwrap();
     let occupant = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = occupant.local_addr().unwrap();
     let archive = format!("--archive=file://{}/backups", root.display());

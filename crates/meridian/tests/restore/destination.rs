@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use journal::stored::RESTORING;
 use meridian::cli::{Invocation, from_process};
-use offline::data_dir::names::RESTORING;
 use offline::restore::Destination;
 use server::start::start;
 

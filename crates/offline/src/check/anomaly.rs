@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use journal::file::{Disk, ReadOnlyDisk};
+use journal::stored::{self, IN_DIRECTORY, Place};
 use storage::checkpoint;
 
 use super::Report;
-use crate::data_dir::names;
 use crate::restore::StoreError;
 
 /// The severity of an anomaly.
@@ -90,13 +90,6 @@ impl fmt::Display for Anomaly {
     }
 }
 
-/// True for a name that belongs in a data directory.
-fn is_known(name: &str) -> bool {
-    names::OF_MEMBER.contains(&name)
-        || [names::MEMBER, names::ETCD_ORIGINAL, "lost+found"].contains(&name)
-        || name.ends_with(names::SEGMENT)
-}
-
 /// Adds a note for each temporary or unknown file.
 pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), StoreError> {
     let failed = |error| StoreError::io(dir, &error);
@@ -104,10 +97,11 @@ pub(super) fn unexpected_files(dir: &Path, report: &mut Report) -> Result<(), St
     found.sort_unstable();
     for name in found {
         let note = |what: &str| Anomaly::new(Severity::Note, &dir.join(&name), what);
-        if names::TEMPORARY.contains(&name.as_str()) {
+        let place = stored::find(IN_DIRECTORY, &name).map(|it| it.place);
+        if place == Some(Place::Scratch) {
             let note = note("a file that was being prepared");
             report.findings.push(note.means("nothing: the next start removes or replaces it"));
-        } else if !is_known(&name) {
+        } else if place.is_none() && name != "lost+found" {
             report.findings.push(note("not a file of Meridian").means("nothing: it is left alone"));
         }
     }

@@ -18,11 +18,11 @@ pub use anomaly::{Anomaly, Severity};
 use boxed::boxed;
 use encryption::Encryption;
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
+use journal::stored::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
 use journal::{Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision};
 use storage::DiskPath;
 
-use crate::data_dir::names::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
 use crate::data_dir::{DataDir, Part, Record};
 use crate::restore::StoreError;
 

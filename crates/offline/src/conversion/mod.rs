@@ -23,11 +23,11 @@ use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
 use journal::file::{RealDisk, refuse_mixed};
+use journal::stored::{CONVERTING, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL};
 pub use revert::{Revert, Reverted};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
-use crate::data_dir::names::{CONVERTING, ETCD_ORIGINAL as ORIGINAL, MEMBER};
 use crate::data_dir::{DataDir, Etcd, Refusal};
 use crate::restore::{Destination, Member, StoreError};
 

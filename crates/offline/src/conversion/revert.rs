@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 use boxed::boxed;
 use encryption::Encryption;
 use etcd_db::Export;
+use journal::stored::{
+    self, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL, Place, REVERTED as ASIDE, REVERTING,
+};
 use state::{Revision, State};
 
 use super::{Conversion, exchange, sync};
 use crate::data_dir::DataDir;
-use crate::data_dir::names::{
-    ETCD_ORIGINAL as ORIGINAL, MEMBER, OF_MEMBER, REVERTED as ASIDE, REVERTING, SEGMENT,
-};
 use crate::restore::{Directory, Member, Progress, StoreError};
 
 /// The result of a [`Revert`].
@@ -205,18 +205,18 @@ fn replace_database(
 /// Moves Meridian's files into a folder of their own, and returns it.
 fn move_aside(dir: &Path) -> io::Result<PathBuf> {
     let collected = dir.join(REVERTING);
-    let mut names = Vec::new();
+    let mut found = Vec::new();
     for file in fs::read_dir(dir)? {
-        names.extend(file?.file_name().into_string().ok().filter(|it| it.ends_with(SEGMENT)));
+        found.extend(file?.file_name().into_string().ok());
     }
     // The identity goes last, because no conversion begins in a directory that has one.
-    names.extend(OF_MEMBER.map(str::to_owned));
+    let names = [Place::Scratch, Place::Member].map(|it| stored::select(&[it], &found, |_| true));
 
     // Since the exchange, this is the file that keeps etcd out.
     if dir.join(ORIGINAL).is_file() {
         fs::rename(dir.join(ORIGINAL), collected.join(MEMBER))?;
     }
-    for name in names.iter().filter(|name| dir.join(name).exists()) {
+    for name in names.iter().flatten() {
         fs::rename(dir.join(name), collected.join(name))?;
     }
     sync(dir)?;

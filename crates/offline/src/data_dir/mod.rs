@@ -10,7 +10,6 @@
 //! 3. The caller acts, and has the [`DataDir`] write the [`Record`].
 
 mod decision;
-pub mod names;
 mod record;
 mod refusal;
 mod survey;
@@ -25,6 +24,7 @@ use std::path::{Path, PathBuf};
 use engine::StoreId;
 use journal::FolderObjects;
 use journal::file::{Disk, ReadOnlyDisk, RealDisk};
+use journal::stored::{self, IN_DIRECTORY, OnMove, Place};
 
 pub use self::decision::{
     Archive, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide,
@@ -66,13 +66,13 @@ impl DataDir {
     /// The folder of the checkpoints and value files.
     #[must_use]
     pub fn checkpoints(&self) -> PathBuf {
-        self.path.join(names::CHECKPOINTS)
+        self.path.join(stored::CHECKPOINTS)
     }
 
     /// The objects that bind a file journal to its archive; `None` if it has never had one.
     #[must_use]
     pub fn archive_objects(&self) -> Option<FolderObjects> {
-        let folder = self.path.join(names::ARCHIVE);
+        let folder = self.path.join(stored::ARCHIVE);
         folder.exists().then(|| FolderObjects::at(folder))
     }
 
@@ -81,12 +81,12 @@ impl DataDir {
     /// # Errors
     /// If it cannot be created.
     pub fn create_archive_objects(&self) -> Result<FolderObjects, journal::JournalError> {
-        FolderObjects::open(&self.path, names::ARCHIVE)
+        FolderObjects::open(&self.path, stored::ARCHIVE)
     }
 
     /// The folders in which `meridian revert` has left the files of earlier conversions.
     pub fn reverted(&self) -> impl Iterator<Item = Self> {
-        let folders = self.names().into_iter().filter(|name| name.starts_with(names::REVERTED));
+        let folders = self.names().into_iter().filter(|name| name.starts_with(stored::REVERTED));
         folders.map(|name| Self::at(&self.path.join(name)))
     }
 
@@ -94,19 +94,43 @@ impl DataDir {
     /// a move that did not finish.
     #[must_use]
     pub fn has_segments(&self) -> bool {
-        self.names().iter().any(|name| name.ends_with(names::SEGMENT))
+        self.names().iter().any(|name| name.ends_with(stored::SEGMENT))
     }
 
     /// True if a start has succeeded in it. It reads no file.
     #[must_use]
     pub fn has_role(&self) -> bool {
-        !matches!(self.path.join(names::IDENTITY).try_exists(), Ok(false))
+        !matches!(self.path.join(stored::IDENTITY).try_exists(), Ok(false))
+    }
+
+    /// A text that stays when the directory is renamed or mounted elsewhere, and that a copy of its
+    /// files lacks: the time of its creation, or its inode if the file system does not tell that.
+    /// A copy of the whole volume has the same.
+    #[must_use]
+    pub fn fingerprint(&self) -> Option<String> {
+        // The standard library gives no time of creation in a static program.
+        #[cfg(target_os = "linux")]
+        {
+            use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+            if let Ok(found) = statx(CWD, &self.path, AtFlags::empty(), StatxFlags::BTIME)
+                && found.stx_mask & StatxFlags::BTIME.bits() != 0
+            {
+                return Some(format!("{}.{:09}", found.stx_btime.tv_sec, found.stx_btime.tv_nsec));
+            }
+        }
+        Some(fs::metadata(&self.path).ok()?.ino().to_string())
+    }
+
+    /// True if `moves` were recorded in another directory, of which this one is a copy.
+    #[must_use]
+    pub fn has_copied(&self, moves: &Moves) -> bool {
+        moves.seen_by.is_some() && moves.seen_by != self.fingerprint()
     }
 
     /// True if a restore into it is running or was interrupted.
     #[must_use]
     pub fn is_restoring(&self) -> bool {
-        self.path.join(names::RESTORING).exists()
+        self.path.join(stored::RESTORING).exists()
     }
 
     fn names(&self) -> Vec<String> {
@@ -118,12 +142,12 @@ impl DataDir {
     /// # Errors
     /// If one of its files cannot be read.
     pub fn record(&self) -> Result<Record, StoreError> {
-        let role = self.read(names::IDENTITY)?.map(|text| Role::parse(&text)).transpose();
-        let store = self.read(names::STORE)?;
+        let role = self.read(stored::IDENTITY)?.map(|text| Role::parse(&text)).transpose();
+        let store = self.read(stored::STORE)?;
         let store = store.map(|text| KnownStore::parse(&text).ok_or(Part::Store)).transpose();
-        let moves = self.read(names::MOVED)?;
+        let moves = self.read(stored::MOVED)?;
         let moves = moves.map(|text| Moves::parse(&text).ok_or(Part::Moves)).transpose();
-        let archive = self.read(names::LAST_ARCHIVE)?.map(|url| url.trim_end().to_owned());
+        let archive = self.read(stored::LAST_ARCHIVE)?.map(|url| url.trim_end().to_owned());
 
         let damaged = role.as_ref().err().or(store.as_ref().err()).or(moves.as_ref().err());
         Ok(Record {
@@ -147,7 +171,7 @@ impl DataDir {
     /// # Errors
     /// If it is damaged. The survey explains a directory that cannot be read.
     pub fn moves(&self) -> Result<Option<Moves>, StoreError> {
-        let Ok(Some(text)) = self.read(names::MOVED) else { return Ok(None) };
+        let Ok(Some(text)) = self.read(stored::MOVED) else { return Ok(None) };
         Moves::parse(&text).map(Some).ok_or_else(|| self.explain(&Refusal::Damaged(Part::Moves)))
     }
 
@@ -166,8 +190,8 @@ impl DataDir {
     /// If that cannot be written.
     pub fn set_role(&self, role: &Role) -> Result<(), StoreError> {
         // An earlier release may have written the same in other words.
-        if self.read(names::IDENTITY)?.is_none_or(|text| Role::parse(&text).as_ref() != Ok(role)) {
-            self.write(names::IDENTITY, &role.text())?;
+        if self.read(stored::IDENTITY)?.is_none_or(|text| Role::parse(&text).as_ref() != Ok(role)) {
+            self.write(stored::IDENTITY, &role.text())?;
         }
         if !self.is_cache {
             self.keep_etcd_out();
@@ -180,7 +204,7 @@ impl DataDir {
     /// # Errors
     /// If that cannot be written.
     pub fn set_store(&self, store: &KnownStore) -> Result<(), StoreError> {
-        self.write(names::STORE, &store.text())
+        self.write(stored::STORE, &store.text())
     }
 
     /// Records [`Record::moves`].
@@ -189,8 +213,8 @@ impl DataDir {
     /// If that cannot be written.
     pub fn set_moves(&self, moves: Option<&Moves>) -> Result<(), StoreError> {
         match moves {
-            Some(moves) => self.write(names::MOVED, &moves.text()),
-            None => remove(&self.path.join(names::MOVED)),
+            Some(moves) => self.write(stored::MOVED, &moves.text()),
+            None => remove(&self.path.join(stored::MOVED)),
         }
     }
 
@@ -199,7 +223,7 @@ impl DataDir {
     /// # Errors
     /// If that cannot be written.
     pub fn set_archive(&self, url: &str) -> Result<(), StoreError> {
-        self.write(names::LAST_ARCHIVE, &format!("{url}\n"))
+        self.write(stored::LAST_ARCHIVE, &format!("{url}\n"))
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), StoreError> {
@@ -226,7 +250,7 @@ impl DataDir {
     /// Puts a file where etcd wants its folder, without which it would serve an empty store. A
     /// failure is only logged, because a restart must not need a free block.
     fn keep_etcd_out(&self) {
-        let guard = self.path.join(names::MEMBER);
+        let guard = self.path.join(stored::ETCD_MEMBER);
         // This removes only an empty folder. One with etcd's data is refused before.
         drop(fs::remove_dir(&guard));
         if guard.exists() {
@@ -257,7 +281,7 @@ impl DataDir {
 
         match role {
             Role::Shared(_) => self.remove_segments()?,
-            _ => remove(&self.checkpoints().join("applied"))?,
+            _ => remove_all(&self.checkpoints(), &[Place::Checkpoints], OnMove::GoesWithShared)?,
         }
         self.set_role(&role)
     }
@@ -267,9 +291,7 @@ impl DataDir {
     /// # Errors
     /// If one of its files stays.
     pub fn remove_segments(&self) -> Result<(), StoreError> {
-        let mut found = RealDisk.list(&self.path).map_err(|error| unusable(&self.path, &error))?;
-        found.retain(|name| name.ends_with(names::SEGMENT) || name == names::SPARE_SEGMENT);
-        found.iter().try_for_each(|name| remove(&self.path.join(name)))
+        remove_all(&self.path, IN_DIRECTORY, OnMove::GoesWithFile)
     }
 
     /// Creates the directory unless it exists, and restricts access to its owner, as etcd does.
@@ -292,7 +314,7 @@ impl DataDir {
     /// # Errors
     /// If another process has the directory.
     pub fn lock(&self) -> Result<File, StoreError> {
-        let path = self.path.join(names::LOCK);
+        let path = self.path.join(stored::LOCK);
         let mut options = File::options();
         options.create(true).truncate(false).write(true);
         let file = options.open(&path).map_err(|error| unusable(&path, &error))?;
@@ -311,7 +333,7 @@ impl DataDir {
     #[must_use]
     pub fn may_be_in_use(&self) -> bool {
         let locks =
-            [names::LOCK, names::JOURNAL_LOCK].map(|name| fs::metadata(self.path.join(name)));
+            [stored::LOCK, stored::JOURNAL_LOCK].map(|name| fs::metadata(self.path.join(name)));
         locks.iter().flatten().any(|lock| {
             // A line names the file as `MAJOR:MINOR:INODE`. On btrfs and overlayfs the device is
             // not the one that `stat` reports.
@@ -319,6 +341,16 @@ impl DataDir {
             fs::read_to_string("/proc/locks").ok().is_none_or(|locks| locks.contains(&inode))
         })
     }
+}
+
+/// Removes the files of `folder` to which a move does `what`.
+fn remove_all(folder: &Path, places: &[Place], what: OnMove) -> Result<(), StoreError> {
+    let found = match RealDisk.list(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        found => found.map_err(|error| unusable(folder, &error))?,
+    };
+    let names = stored::select(places, &found, |it| it.on_move == what);
+    names.iter().try_for_each(|name| remove(&folder.join(name)))
 }
 
 fn remove(file: &Path) -> Result<(), StoreError> {

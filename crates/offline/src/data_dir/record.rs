@@ -1,5 +1,8 @@
 //! What a data directory knows of its store, and the text of the files that hold it. No other
 //! module reads or writes that text.
+//!
+//! Earlier releases write a file anew without the lines that they do not know, so each part of the
+//! record has a file of its own.
 
 use config::Identity;
 use engine::StoreId;
@@ -79,6 +82,9 @@ pub struct Moves {
     pub journal: Option<String>,
     /// The earlier journals, without their parameters.
     pub former: Vec<String>,
+    /// The [fingerprint](super::DataDir::fingerprint) of the directory that has seen the move.
+    /// Earlier releases record none.
+    pub seen_by: Option<String>,
 }
 
 fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
@@ -176,6 +182,7 @@ impl Moves {
             cluster_id: number(text, "cluster ")?,
             journal: field(text, "journal ").map(str::to_owned),
             former: former.map(str::to_owned).collect(),
+            seen_by: field(text, "seen-by ").map(str::to_owned),
         })
     }
 
@@ -183,6 +190,7 @@ impl Moves {
         let mut text = format!("cluster {:016x}\n", self.cluster_id);
         text.extend(self.journal.iter().map(|journal| format!("journal {journal}\n")));
         text.extend(self.former.iter().map(|former| format!("former {former}\n")));
+        text.extend(self.seen_by.iter().map(|directory| format!("seen-by {directory}\n")));
         text
     }
 }

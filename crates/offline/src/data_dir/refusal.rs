@@ -2,10 +2,11 @@
 //! settings.
 
 use journal::file::{RealDisk, refuse_etcd};
+use journal::stored;
 
+use super::DataDir;
 use super::decision::{Etcd, Refusal};
 use super::record::Part;
-use super::{DataDir, names};
 use crate::error::StoreError;
 
 impl DataDir {
@@ -53,7 +54,7 @@ impl DataDir {
                 "this host has had the archive {url:?}, and this start has none: give its \
                  --archive again. To give the archive up, delete {dir}/{}; the backups in it then \
                  stay until you delete them, also those of accounts that are erased",
-                names::LAST_ARCHIVE
+                stored::LAST_ARCHIVE
             ),
             Refusal::OtherCluster { found, wanted } => format!(
                 "{dir} belongs to cluster {found:x}, and --initial-cluster-token means cluster \
@@ -97,16 +98,16 @@ impl DataDir {
     fn explain_damage(&self, part: Part) -> String {
         let (name, remedy) = match part {
             Part::Ids => (
-                names::IDENTITY,
+                stored::IDENTITY,
                 "expected the lines 'member HEX' and 'cluster HEX' and a matching checksum; \
                  restore it, or take the ids from the log of an earlier start",
             ),
             Part::Host => {
-                (names::IDENTITY, "check --service and --journal, delete the file and start again")
+                (stored::IDENTITY, "check --service and --journal, delete the file and start again")
             }
-            Part::Store => (names::STORE, "delete it and start again"),
+            Part::Store => (stored::STORE, "delete it and start again"),
             Part::Moves => {
-                (names::MOVED, "delete it, and start with the --journal that the store has now")
+                (stored::MOVED, "delete it, and start with the --journal that the store has now")
             }
         };
         format!("{} is damaged: {remedy}", self.path.join(name).display())
@@ -127,7 +128,7 @@ impl DataDir {
                 "{dir}/{} is left from a conversion that did not finish, and etcd's files are \
                  gone. Put the folder `member` back, or empty the directory to begin with a new \
                  store",
-                names::CONVERTING
+                stored::CONVERTING
             ),
             Etcd::None | Etcd::Database | Etcd::Remains | Etcd::HalfConverted => {
                 match refuse_etcd(&RealDisk, &self.path) {

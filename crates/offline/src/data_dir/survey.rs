@@ -5,8 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::decision::{Archive, Etcd, Facts, Files, Intent, decide};
-use super::{DataDir, Record, names};
+use super::{DataDir, Record};
 use crate::error::StoreError;
+
+use journal::stored;
 
 impl DataDir {
     /// What the directory holds. Nothing is known yet of the journal and the archive.
@@ -41,7 +43,7 @@ impl DataDir {
         }
         let has_checkpoints =
             fs::read_dir(self.checkpoints()).is_ok_and(|mut it| it.next().is_some());
-        if has_checkpoints || self.path.join(names::MEMBER).is_file() {
+        if has_checkpoints || self.path.join(stored::ETCD_MEMBER).is_file() {
             Files::Remains
         } else {
             Files::None
@@ -50,14 +52,14 @@ impl DataDir {
 
     fn etcd(&self) -> Etcd {
         let has = |name: &str| self.path.join(name).exists();
-        let member = self.path.join(names::MEMBER);
+        let member = self.path.join(stored::ETCD_MEMBER);
         if has("snap/db") && !self.has_role() {
             Etcd::MemberFolder
-        } else if member.is_dir() && has(names::REVERTING) {
+        } else if member.is_dir() && has(stored::REVERTING) {
             Etcd::HalfReverted
         } else if member.join("snap/db").exists() {
             Etcd::Database
-        } else if has(names::CONVERTING) {
+        } else if has(stored::CONVERTING) {
             // Only the exchange of names shows that the new files are complete, and that etcd has
             // not run since.
             if member.is_file() { Etcd::HalfConverted } else { Etcd::LostInConversion }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
 use journal::file::{Disk, RealDisk};
+use journal::stored::{self, DOWNLOADS, IN_DIRECTORY, OnRestore, RESTORING};
 use journal::{FileJournal, FileOptions, FolderObjects, JournalError};
 use state::{Slot, State};
 use storage::DiskPath;
@@ -17,10 +18,7 @@ use storage::checkpoint::{self, ParallelWriter, Saved};
 
 use super::StoreError;
 use crate::data_dir::DataDir;
-use crate::data_dir::names::{self, RESTORING};
 
-/// The folder for objects from an archive. It survives an interruption.
-const DOWNLOADS: &str = "downloads";
 const RESTORING_TEXT: &str = "a restore into this directory is under way, or was interrupted\n";
 /// A file system creates this in an empty volume.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -177,7 +175,7 @@ impl Drop for Destination {
 
 /// Fails if another restore holds the directory's lock.
 fn refuse_running(dir: &Path) -> Result<(), StoreError> {
-    let Ok(lock) = File::open(dir.join(names::JOURNAL_LOCK)) else { return Ok(()) };
+    let Ok(lock) = File::open(dir.join(stored::JOURNAL_LOCK)) else { return Ok(()) };
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
         return Err(StoreError(format!("another restore into {} is under way", dir.display())));
     }
@@ -221,16 +219,12 @@ fn make(dir: &Path) -> io::Result<bool> {
 fn clear(dir: &Path) -> io::Result<()> {
     for name in contents(dir)? {
         let path = dir.join(&name);
-        match name.as_str() {
-            RESTORING => {}
-            // Succeeds only if the folder is empty.
-            DOWNLOADS => drop(fs::remove_dir(path)),
-            names::CHECKPOINTS | names::ARCHIVE => fs::remove_dir_all(path)?,
-            names::JOURNAL_LOCK | names::MEMBER | names::IDENTITY => fs::remove_file(path)?,
-            name if name.ends_with(names::SEGMENT) || names::TEMPORARY.contains(&name) => {
-                fs::remove_file(path)?;
-            }
-            name => {
+        match stored::find(IN_DIRECTORY, &name).map(|it| it.on_restore) {
+            // This succeeds only for a folder that is empty.
+            Some(OnRestore::Kept | OnRestore::Written) => drop(fs::remove_dir(path)),
+            Some(OnRestore::Removed) if path.is_dir() => fs::remove_dir_all(path)?,
+            Some(OnRestore::Removed) => fs::remove_file(path)?,
+            Some(OnRestore::Refused) | None => {
                 let what = format!("it holds {name}, which no restore has written");
                 return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, what));
             }

@@ -16,6 +16,7 @@ use encryption::Encryption;
 use engine::StoreId;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
+use journal::stored::{self, IN_BACKEND, OnRestore};
 use journal::{Append, Journal, JournalError, Nonce, Object, Objects, Pieces, Slot};
 use state::{Digest, Entry, State};
 use storage::DiskPath;
@@ -35,6 +36,9 @@ pub struct EmptyJournal {
     objects: Arc<dyn Objects>,
     encryption: Encryption,
     tail: Slot,
+    /// The objects of an earlier store or an interrupted restore. They are listed before the
+    /// journal is reserved, so that none is of a restore which has come later.
+    left_over: Vec<String>,
 }
 
 impl EmptyJournal {
@@ -60,7 +64,17 @@ impl EmptyJournal {
                 Err(error) => return Err(failed(error)),
             }
         }
-        Ok(Self { journal, objects, encryption, tail })
+
+        let names = objects.names().await.map_err(failed)?;
+        let those = |what| stored::select(IN_BACKEND, &names, |it| it.on_restore == what);
+        if !those(OnRestore::Refused).is_empty() {
+            return Err(StoreError(
+                "the journal is the target of a move that has not finished: restore into another \
+                 database or prefix"
+                    .to_owned(),
+            ));
+        }
+        Ok(Self { journal, objects, encryption, tail, left_over: those(OnRestore::Removed) })
     }
 
     /// Keeps members from starting until [`ReservedJournal::fill`] has succeeded.
@@ -68,21 +82,24 @@ impl EmptyJournal {
     /// # Errors
     /// A member has started since the check, or the journal is unavailable.
     pub async fn reserve(self) -> Result<ReservedJournal, StoreError> {
-        let Self { journal, objects, encryption, tail: placeholder } = self;
+        let Self { journal, objects, encryption, tail: placeholder, left_over } = self;
 
         // The slot decides between this restore and a member that starts at the same moment.
         let nonce = Nonce(rand::random());
         let mut attempts = 1..ATTEMPTS;
         loop {
             match journal.append(placeholder, nonce, Bytes::from_static(RESTORING)).await {
-                Append::Committed => {
-                    return Ok(ReservedJournal { journal, objects, encryption, placeholder });
-                }
+                Append::Committed => break,
                 Append::Lost => return Err(in_use()),
                 Append::Unknown(_) if attempts.next().is_some() => tokio::time::sleep(PAUSE).await,
                 Append::Unknown(error) | Append::Refused(error) => return Err(failed(error)),
             }
         }
+
+        for name in left_over {
+            objects.delete(&name).await.map_err(failed)?;
+        }
+        Ok(ReservedJournal { journal, objects, encryption, placeholder })
     }
 }
 

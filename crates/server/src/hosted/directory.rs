@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 
 use config::{Config, JournalPlace};
 use journal::file::lacks_descriptors;
+use journal::stored;
 use offline::data_dir::{DataDir, Intent, Role, Service, Start, decide, unusable};
 
 use super::tenant::StoreName;
 use crate::start::StartError;
 
 const ACCOUNTS: &str = "accounts";
-/// The ending of a folder that is being removed.
-const REMOVED: &str = "removed";
 
 /// The locked data directory of a host.
 pub(super) struct HostDirectory {
@@ -102,7 +101,7 @@ impl HostDirectory {
     /// Removes what a crash during [`remove`] has left.
     fn finish_removals(&self) {
         for path in entries(&self.path).chain(entries(&self.path.join(ACCOUNTS))) {
-            if path.extension().is_some_and(|ending| ending == REMOVED) && is_store_folder(&path) {
+            if path.to_string_lossy().ends_with(stored::REMOVED) && is_store_folder(&path) {
                 drop(fs::remove_dir_all(path));
             }
         }
@@ -137,7 +136,7 @@ pub fn is_foreign(config: &Config) -> bool {
 /// # Errors
 /// If the disk refuses.
 pub fn remove(folder: &Path) -> Result<(), StartError> {
-    let removed = folder.with_extension(REMOVED);
+    let removed = stored::beside(folder, stored::REMOVED);
     let unless_missing = |result: io::Result<()>| match result {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(unusable(folder, &error).into())

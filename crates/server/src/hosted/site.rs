@@ -14,6 +14,7 @@ use encryption::{Encryption, unblock};
 use engine::{JournalContents, Readers};
 use futures::FutureExt;
 use journal::file::{Disk, RealDisk, Reserve};
+use journal::stored;
 use journal::{FailureSignal, StoreFailure};
 use object_journal::Prefix;
 use offline::data_dir::DataDir;
@@ -41,7 +42,7 @@ use crate::start::{
 };
 
 /// The file in the folder of a member whose last start has found that the database lost entries.
-const DIVERGED: &str = "DIVERGED";
+const DIVERGED: &str = stored::DIVERGED;
 
 /// What the members of one host share. Cheap to clone. It must outlive its members, whose commit
 /// loops run on its threads.
@@ -243,8 +244,15 @@ impl Site {
             data_dir.set_moves(None).map_err(StartError::from)?;
         }
 
+        let after_moves = match tenant.store {
+            StoreName::Catalogue => after_moves,
+            StoreName::Account(_) => moves::after_any_moves,
+        };
         let mut config = after_moves(&listed)?;
         let (member, its_moves) = loop {
+            if tenant.store != StoreName::Catalogue && config.moved_from.is_some() {
+                self.0.backends.reach_journal(tenant.store, &config.journal).await?;
+            }
             let error = match self.assemble_in_folder(tenant, &config).await {
                 Ok(assembled) => break assembled,
                 Err(error) => error,
@@ -256,12 +264,13 @@ impl Site {
             data_dir.adapt_to_moves().map_err(StartError::from)?;
         };
 
+        if tenant.store == StoreName::Catalogue {
+            self.0.backends.follow(Weak::clone(&its_moves));
+            self.0.backends.refuse_copy().await?;
+        }
         let mut moves = self.0.moves.lock();
         moves.retain(|_, moves| moves.strong_count() > 0);
-        moves.insert(tenant.store, Weak::clone(&its_moves));
-        if tenant.store == StoreName::Catalogue {
-            self.0.backends.follow(its_moves);
-        }
+        moves.insert(tenant.store, its_moves);
         Ok(member)
     }
 

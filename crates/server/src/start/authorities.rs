@@ -12,12 +12,13 @@ use std::collections::BTreeSet;
 
 use config::{Config, InitialClusterState};
 use engine::replication::Listing;
+use journal::stored;
 use journal::{JournalError, Objects};
 
 use super::{StartError, cluster, moves};
 
 /// The object beside the journal, with one fingerprint on each line.
-pub(super) const OBJECT: &str = "store.authorities";
+pub(super) const OBJECT: &str = stored::AUTHORITIES;
 
 /// The fingerprints of some CAs.
 #[derive(Debug, Default, PartialEq, Eq)]

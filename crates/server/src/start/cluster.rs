@@ -69,6 +69,7 @@ pub(super) fn options(
         retire_after: config.membership.retire_after,
         takes_over: false,
         defers: false,
+        is_redirected: config.moved_from.is_some(),
     };
     if let Some(tenancy) = tenancy {
         tenancy.adjust_joining(&mut joining);

@@ -9,7 +9,8 @@ use config::{Config, JournalPlace};
 use encryption::Encryption;
 use engine::incarnation::Database;
 use engine::{JournalContents, StoreId, SystemClock};
-use journal::{Journal, MemoryJournal, MemoryObjects, Objects};
+use journal::stored::{self, IN_BACKEND, OnRepair, Recorded};
+use journal::{Journal, JournalError, MemoryJournal, MemoryObjects, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Intent, Record, decide};
 use offline::timeline::{Begun, SharedStore};
@@ -37,7 +38,36 @@ struct Around {
     archive_owner: Option<Owner>,
     unfinished_move: Option<String>,
     /// Keeps the member from starting.
-    lock: File,
+    _lock: File,
+}
+
+impl Around {
+    async fn give_back(&self, what: Recorded) -> Result<(), backup::Error> {
+        let objects = &*self.objects;
+        match what {
+            Recorded::StoreId => {
+                let Some(id) = self.store_id else { return Ok(()) };
+                Ok(id.assign(objects).await.map(drop)?)
+            }
+            Recorded::ClusterId => {
+                let Some(id) = self.cluster_id else { return Ok(()) };
+                Ok(moves::name_cluster(objects, id).await?)
+            }
+            Recorded::ArchiveOwner => {
+                let Some(owner) = &self.archive_owner else { return Ok(()) };
+                owner.return_to(objects).await
+            }
+        }
+    }
+
+    /// Removes the objects that are no longer true once the timeline has begun.
+    async fn remove_outdated(&self) -> Result<(), JournalError> {
+        let names = self.objects.names().await?;
+        for name in stored::select(IN_BACKEND, &names, |it| it.on_repair == OnRepair::Removed) {
+            self.objects.delete(&name).await?;
+        }
+        Ok(())
+    }
 }
 
 impl StoppedMember {
@@ -76,8 +106,7 @@ impl StoppedMember<PlannedRepair> {
     /// As [`PlannedRepair::install`].
     #[boxed(local)]
     pub async fn install(self) -> Result<Installed<Begun>, StartError> {
-        let Around { objects, store_id, cluster_id, archive_owner, unfinished_move, lock: _held } =
-            self.around;
+        let around = self.around;
 
         // With its entries, the database may have lost the ids by which members and the archive
         // know the store. They go back before the timeline begins, because a finished repair cannot
@@ -85,25 +114,19 @@ impl StoppedMember<PlannedRepair> {
         let not_begun = |error: backup::Error| {
             StartError::part(format!("no timeline has begun: {error}; run the command again"))
         };
-        if let Some(id) = store_id {
-            id.assign(&*objects).await.map_err(|error| not_begun(error.into()))?;
-        }
-        if let Some(id) = cluster_id {
-            moves::name_cluster(&*objects, id).await.map_err(|error| not_begun(error.into()))?;
-        }
-        if let Some(owner) = archive_owner {
-            owner.return_to(&*objects).await.map_err(not_begun)?;
+        for row in stored::TABLE {
+            if let OnRepair::GivenBack(what) = row.on_repair {
+                around.give_back(what).await.map_err(not_begun)?;
+            }
         }
         let repaired = self.repair.install().await?;
 
-        if unfinished_move.is_some() {
-            moves::release(&*objects).await.map_err(|error| {
-                StartError::part(format!(
-                    "the timeline has begun, but members cannot start yet: {error}; run the \
-                     command again with --keep=database"
-                ))
-            })?;
-        }
+        around.remove_outdated().await.map_err(|error| {
+            StartError::part(format!(
+                "the timeline has begun, but members cannot start yet: {error}; run the command \
+                 again with --keep=database"
+            ))
+        })?;
         Ok(repaired)
     }
 }
@@ -146,7 +169,8 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     let unfinished_move = moves::unfinished_move(&*objects).await?;
     let repair = Repair::open(store, &data_dir.checkpoints()).await;
     let repair = repair.map_err(StartError::part)?;
-    let around = Around { objects, store_id, cluster_id, archive_owner, unfinished_move, lock };
+    let around =
+        Around { objects, store_id, cluster_id, archive_owner, unfinished_move, _lock: lock };
     Ok(StoppedMember { repair, around })
 }
 

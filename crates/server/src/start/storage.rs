@@ -104,7 +104,7 @@ impl<'a> Storage<'a> {
 
         let switch = Switch::wrap(&mut opened, config, context, directory.lock.take());
         let lock = switch.lock();
-        directory.facts.journal = survey_journal(config, &opened, &switch).await?;
+        directory.facts.journal = survey_journal(config, hosting, &opened, &switch).await?;
         let start = directory.decide()?;
 
         let shared = opened.objects.clone().map(|it| ConfirmedStore::new(&directory.facts, it));
@@ -252,11 +252,12 @@ impl<'a> Storage<'a> {
 /// What a shared journal holds; `None` for a file.
 async fn survey_journal(
     config: &Config,
+    hosting: Option<&Hosting>,
     opened: &Opened,
     switch: &Switch,
 ) -> Result<Option<JournalContents>, MemberError> {
     // The journal may have moved, and must then not be taken for a store of its own.
-    let arrival = moves::check_arrival(switch, config);
+    let arrival = moves::check_arrival(switch, config, hosting.map(Hosting::tenancy));
     let read = |objects| JournalContents::of(&*opened.journal, objects);
     let contents = OptionFuture::from(opened.objects.as_deref().map(read));
     let (arrival, contents) = join(arrival, contents).await;

@@ -9,12 +9,13 @@ use std::io::{self, Write};
 
 use journal::file::{Access, is_full};
 use journal::remote::EntryId;
+use journal::stored;
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
 
 use crate::disk_path::DiskPath;
 
-pub(super) const NAME: &str = "applied";
+pub(super) const NAME: &str = stored::APPLIED;
 
 /// The file `applied`. The mutex serializes writes and holds the recorded slot.
 pub(crate) struct AppliedFile {
@@ -80,11 +81,6 @@ fn overwrite(folder: &DiskPath, entry: EntryId) -> io::Result<()> {
     cursor.write_all(text.as_bytes())?;
     cursor.file.truncate(cursor.position)?;
     cursor.file.sync_all()
-}
-
-/// Forgets the recorded entry.
-pub(super) fn remove(folder: &DiskPath) -> io::Result<()> {
-    folder.join(NAME).remove_if_present()
 }
 
 /// The recorded entry. A damaged file is ignored with a warning, because it holds no user data.

@@ -179,7 +179,7 @@ pub async fn discard_local(
 ///
 /// The folder is not synced in between, so a power loss can still leave one. That loses nothing:
 /// these files are removed because the cluster has the state, and the next start fetches it.
-pub(super) fn clear(folder: &DiskPath, reserve: &Reserve) -> io::Result<()> {
+fn clear(folder: &DiskPath, reserve: &Reserve) -> io::Result<()> {
     let listing = file::list(folder)?;
     listing
         .checkpoints

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use encryption::CheckpointSealer;
 use journal::file::{DiskFile, Purpose, Reserve};
+use journal::stored::{self, Name, Place};
 use state::{DamagedValue, Slot};
 
-use super::applied;
 use super::parity::Parity;
 use crate::disk_path::DiskPath;
 use crate::error::OpenError;
@@ -26,16 +26,16 @@ use crate::values;
 pub(super) const MAGIC: [u8; 8] = *b"MRDNCKP1";
 /// The first block is the encryption header, and the others are encrypted.
 pub(super) const ENCRYPTED_MAGIC: [u8; 8] = *b"MRDNCKP2";
-pub(super) const SUFFIX: &str = ".checkpoint";
+pub(super) const SUFFIX: &str = stored::CHECKPOINT;
 /// The extension of the files with spare copies of values.
 pub const SPARE: &str = "spare";
 /// The subfolder for the state of a member whose journal has lost entries.
-pub const PRESERVED: &str = "lost";
+pub const PRESERVED: &str = stored::PRESERVED;
 /// The file that names the newest timeline that the member has reached.
-pub(super) const TIMELINE: &str = "timeline";
+pub(super) const TIMELINE: &str = stored::TIMELINE;
 /// The file in which the compactor notes the times of revisions.
-pub const REVISION_TIMES: &str = "revision-times";
-const UNFINISHED: &str = ".unfinished";
+pub const REVISION_TIMES: &str = stored::REVISION_TIMES;
+const UNFINISHED: &str = stored::UNFINISHED;
 /// Written between two syncs, so that the page cache never holds a burst that stalls the journal.
 const SYNC_EVERY: usize = 4 << 20;
 
@@ -245,14 +245,7 @@ pub fn list(folder: &DiskPath) -> io::Result<Listing> {
             listing.values.push(path);
         } else if let Some(owner) = companion::owner(&path) {
             listing.with_parity.extend(slot_of(&owner).map(|_| owner));
-        } else if !path.ends_with(values::DAMAGED)
-            && !path.ends_with(values::AWAITED)
-            && !path.ends_with(applied::NAME)
-            && !path.ends_with(PRESERVED)
-            && !path.ends_with(TIMELINE)
-            && !path.ends_with(REVISION_TIMES)
-            && path.extension().is_none_or(|end| end != SPARE)
-        {
+        } else if !has_fixed_name(&path) && path.extension().is_none_or(|end| end != SPARE) {
             listing.foreign.push(path);
         }
     }
@@ -292,6 +285,12 @@ pub fn remove_before(folder: &DiskPath, slot: Slot, reserve: &Reserve) -> io::Re
         }
     }
     Ok(())
+}
+
+/// True for a file or folder among the checkpoints of which there is only one.
+fn has_fixed_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    stored::find(&[Place::Checkpoints], &name).is_some_and(|it| matches!(it.name, Name::Is(_)))
 }
 
 /// The name of the checkpoint at `slot`, both as a file and as an object.

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use futures::{StreamExt, TryStreamExt, future, stream};
+use journal::stored;
 use journal::{JournalError, Objects, Slot};
 
 use super::collecting::{Collector, Manifests};
@@ -25,8 +26,8 @@ pub(super) const KEPT: usize = 2;
 /// The packs that are looked for side by side.
 const CONCURRENT_LOOKS: usize = 8;
 
-const PACK: &str = ".pack";
-const NOTICE: &str = ".sharing";
+const PACK: &str = stored::PACK;
+const NOTICE: &str = stored::SHARING;
 
 /// A name for a pack that comes with the checkpoint at `slot`.
 pub(super) fn new_name(slot: Slot) -> String {

@@ -6,18 +6,17 @@
 //! like a new member.
 
 use futures::{StreamExt, stream};
-use journal::file::Reserve;
+use journal::stored::{self, OnRepair, Place, Stored};
 use journal::{JournalError, Objects};
 use state::Revision;
 
 use super::file::TIMELINE;
-use super::{applied, fetching};
 use crate::disk_path::DiskPath;
 use crate::entries::object_names;
 use crate::error::OpenError;
 
 /// The beginning of a notice's name, which is all that it holds.
-const NOTICE: &str = "store.timeline.";
+const NOTICE: &str = stored::REPAIR_NOTICE;
 
 /// Leaves the notice of a timeline whose entry is committed. Before that, it would make members
 /// give up the files that a second attempt at the repair needs.
@@ -59,8 +58,12 @@ pub fn obey(folder: &DiskPath, first: Revision) -> Result<(), OpenError> {
     // The record of the last applied entry goes too. It names an entry of the lost history, for
     // which recovery would refuse the journal again.
     let remove = || {
-        fetching::clear(folder, &Reserve::default())?;
-        applied::remove(folder)?;
+        let name_of = |path: DiskPath| Some(path.file_name()?.to_str()?.to_owned());
+        let found = Vec::from_iter(folder.list()?.into_iter().filter_map(name_of));
+        let is_lost = |row: &Stored| row.on_repair == OnRepair::Removed;
+        for name in stored::select(&[Place::Checkpoints], &found, is_lost) {
+            folder.join(name).remove_if_present()?;
+        }
         folder.sync_dir()
     };
 

@@ -9,6 +9,7 @@ use std::io;
 
 use encryption::Encryption;
 use journal::file::Reserve;
+use journal::stored;
 use journal::{Journal, Slot};
 use state::Checkpoint;
 
@@ -18,7 +19,7 @@ use crate::disk_path::DiskPath;
 use crate::error::OpenError;
 
 /// The subfolder in which the checkpoint waits.
-const WAITING: &str = "salvaged";
+const WAITING: &str = stored::SALVAGED;
 
 /// The first step, after which the replacement is decided. The journal must end with the
 /// checkpoint's slot, and that entry must begin a segment.

@@ -25,6 +25,7 @@ use futures::channel::mpsc;
 use futures::executor::block_on;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use journal::file::Access;
+use journal::stored;
 use journal::{Journal, JournalError, Objects, Pieces, Slot};
 use state::{Checkpoint, Revision};
 
@@ -39,7 +40,7 @@ use crate::object_blocks::write_block;
 /// Bytes of a file that are in memory at a time.
 const PIECE: usize = 256 << 10;
 /// The beginning of the name of a timeline's [base](super::base). Its first revision follows.
-const BASE: &str = "store.base.";
+const BASE: &str = stored::BASE;
 
 /// Shares the full checkpoint at `slot` in `folder`.
 pub(super) fn share_file(

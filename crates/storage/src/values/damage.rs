@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use journal::file::Access;
+use journal::stored;
 use parking_lot::Mutex;
 use state::{DamagedValue, KvRef, Value};
 use tokio::sync::Notify;
@@ -13,7 +14,7 @@ use super::format;
 use crate::disk_path::DiskPath;
 
 /// The file that lists the value files with failed reads, for the next start.
-pub const DAMAGED: &str = "damaged";
+pub const DAMAGED: &str = stored::DAMAGED;
 
 /// What a member knows about damage to its values. Counts cover the time since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -20,12 +20,13 @@
 use std::path::Path;
 
 use encryption::ValueCipher;
+use journal::stored;
 
 use crate::disk_path::DiskPath;
 
 const MAGIC: &[u8; 8] = b"MRDNVAL1";
 const SECOND_COPY: &[u8; 8] = b"MRDNVAL2";
-const SUFFIX: &str = ".values";
+const SUFFIX: &str = stored::VALUES;
 /// The bytes that contain the longest possible header.
 pub(super) const MAX_START: usize = 132 << 10;
 pub(super) const TRAILER: usize = 4;

@@ -55,7 +55,7 @@ pub use format::{encryption_header, header_in_companion, id_of, path_of};
 pub use machine::container_memory_limit;
 pub use mover::{MoveResult, Mover};
 pub use options::ValueOptions;
-pub(crate) use place::{AWAITED, Place};
+pub(crate) use place::Place;
 pub use plan::{Pressure, ValueStatus, keys_may_grow};
 pub use scratch::Scratch;
 pub use shares::MemoryShares;

@@ -7,11 +7,12 @@
 use std::{fmt, io};
 
 use journal::file::Access;
+use journal::stored;
 
 use crate::disk_path::DiskPath;
 
 /// The name of the list in a member's folder.
-pub(crate) const AWAITED: &str = "awaited";
+pub(super) const AWAITED: &str = stored::AWAITED;
 
 /// The bytes of a pack from which one value file is made.
 #[derive(Clone, Debug, PartialEq, Eq)]

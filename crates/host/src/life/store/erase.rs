@@ -9,6 +9,7 @@ use backup::{Binding, Store};
 use config::ArchiveUrl;
 use encryption::Encryption;
 use journal::FolderObjects;
+use journal::stored::{self, OnErasure};
 use server::archive::BACKUP;
 use server::hosted::{Site, StoreName, cannot_erase};
 use server::member::MemberError;
@@ -16,8 +17,6 @@ use server::start::StartError;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-
-use super::stopped::{REPLACED, WORK};
 
 /// How long an erasure waits for a host that has just started to learn whether the archive is its
 /// own.
@@ -33,8 +32,10 @@ pub(crate) async fn erase(site: &Site, store: StoreName) -> Result<(), MemberErr
     site.remove_folder(store).await?;
 
     let folder = site.store_config(store).data_dir;
-    let remove_others =
-        move || [WORK, REPLACED].iter().try_for_each(|it| remove_tree(&folder.with_extension(it)));
+    let remove_others = move || {
+        let mut others = stored::TABLE.iter().filter(|it| it.on_erasure == OnErasure::Separately);
+        others.try_for_each(|it| remove_tree(&stored::beside(&folder, it.name.text())))
+    };
     spawn_blocking(remove_others).await.map_err(|error| cannot_erase("its folders", error))??;
 
     if basics::planted("erasure-skips-archive") {

@@ -13,6 +13,7 @@ use backup::owner::Owner;
 use backup::{Catalog, Heritage, Restored, Selection, Target};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
+use journal::stored;
 use offline::data_dir::DataDir;
 use offline::restore::{Directory, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
@@ -22,7 +23,7 @@ use recovery::{Content, Difference, Plan, Present, Revisions, Source, WRONG_CLOC
 use server::hosted::{is_foreign, remove_store_folder};
 use state::{Checkpoint, Revision, State, Timestamp};
 
-use super::stopped::{HistoryError, Progress, REPLACED, StoppedStore};
+use super::stopped::{HistoryError, Progress, StoppedStore};
 
 /// Whether a restore looks at what the journal still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -337,7 +338,7 @@ impl StoppedStore {
             return remove_store_folder(folder).map_err(HistoryError::failed);
         }
 
-        let aside = folder.with_extension(REPLACED);
+        let aside = stored::beside(folder, stored::REPLACED);
         remove_store_folder(&aside).map_err(HistoryError::failed)?;
         fs::rename(folder, &aside).map_err(|error| {
             HistoryError::Failed(format!("cannot move {} aside: {error}", folder.display()))

@@ -10,16 +10,12 @@ use boxed::boxed;
 use config::Config;
 use encryption::Encryption;
 use engine::SystemClock;
+use journal::stored;
 use offline::restore::{Destination, EmptyJournal, StoreError};
 use recovery::targets::{Directory, Journal};
 use recovery::{Installed, Plan, install};
 use server::hosted::{Keys, Site, StoreName, remove_store_folder};
 use state::Revision;
-
-/// The ending of the folder for temporary files, beside the store's own.
-pub(super) const WORK: &str = "work";
-/// The ending of a file journal's folder that a restore has put aside.
-pub(super) const REPLACED: &str = "replaced";
 
 /// Receives the bytes of a step that are done, and their total.
 pub(crate) type Progress<'a> = &'a mut dyn FnMut(u64, u64);
@@ -172,7 +168,7 @@ impl StoppedStore {
 
     /// The path for temporary files, cleared of those of an interrupted attempt.
     pub(super) fn work_folder(&self) -> Result<PathBuf, HistoryError> {
-        let folder = self.config.data_dir.with_extension(WORK);
+        let folder = stored::beside(&self.config.data_dir, stored::WORK);
         remove_store_folder(&folder).map_err(HistoryError::failed)?;
         Ok(folder)
     }

@@ -27,6 +27,7 @@ use self::choice::Users;
 use self::pool::Pool;
 use super::disk::{Disk, is_full, lacks_descriptors};
 use crate::Slot;
+use crate::stored;
 
 /// The reason why a member cannot create the files that more data would need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +74,7 @@ impl fmt::Debug for Reserve {
 
 impl Reserve {
     /// The name of the reserve's folder in a data directory.
-    pub const FOLDER: &str = "reserve";
+    pub const FOLDER: &str = stored::RESERVE;
     /// The largest entry that the journal writes into the reserve.
     pub const MAX_ENTRY_BYTES: usize = JOURNAL_PIECE as usize / 4;
 

@@ -1,6 +1,8 @@
 //! The backends of a service as one host knows them: their addresses, and whether they answer.
-//! `ownership` decides whether it may use a named one.
+//! `ownership` decides whether it may use a named one, with the help of `application`.
 
+mod application;
+mod notes;
 mod ownership;
 
 use std::collections::BTreeMap;
@@ -14,9 +16,10 @@ use journal::file::Footprint;
 use observe::store::StoreMetrics;
 use parking_lot::Mutex;
 use postgres_journal::Pool;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::timeout;
 
+use self::application::Admission;
 use super::tenant::{self, StoreName};
 use crate::start::journal::{Context, Opened};
 use crate::start::moves::Moves;
@@ -88,6 +91,8 @@ pub struct Backends {
     /// By the name of a backend, the home and the id of the database with which it was last
     /// checked.
     confirmed: Mutex<BTreeMap<String, (String, String)>>,
+    /// By the name of a backend, how its running hosts have answered this one, once they have.
+    admissions: BTreeMap<String, OnceCell<Admission>>,
     /// The journals by which the named backends are checked.
     own_journals: Mutex<BTreeMap<String, Opened>>,
     /// The backends that fail their check, each with the reason.
@@ -124,6 +129,7 @@ impl Backends {
         let backends = Self {
             template: template.clone(),
             service: service.to_owned(),
+            admissions: declared.named.keys().map(|name| (name.clone(), OnceCell::new())).collect(),
             declared,
             connections: Arc::new(Connections::new(buckets)),
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),
@@ -272,22 +278,22 @@ impl Backends {
     pub async fn check(&self, name: &str) -> Result<(), StartError> {
         let check = async {
             let address = self.reach(name).await?;
-            // A journal that has failed is not kept, because it may never answer again.
-            let kept = self.own_journals.lock().remove(name);
+            let kept = self.own_journals.lock().get(name).cloned();
             let opened = match kept {
                 Some(opened) => opened,
                 None => self.open_own_journal(&address).await?,
             };
             opened.journal.ping().await?;
-            if let Some(objects) = &opened.objects {
-                self.vouch(name, &**objects).await;
-            }
             self.own_journals.lock().insert(name.to_owned(), opened);
             Ok(())
         };
         let late = || format!("no answer within {CHECK_TIMEOUT:?}; the host's log may say why");
         let checked = timeout(CHECK_TIMEOUT, check).await;
         let checked = checked.unwrap_or_else(|_| Err(StartError::part(late())));
+        if checked.is_err() {
+            // A journal that has failed may never answer again.
+            self.own_journals.lock().remove(name);
+        }
 
         // Requests wait for a better server, so their own failure would be a mere time-out.
         let checked = checked.map_err(|error| self.refusal(name).map_or(error, StartError::Flags));

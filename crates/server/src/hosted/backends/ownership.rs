@@ -2,7 +2,8 @@
 //!
 //! **The backend notes the address of the catalogue.** A copy of the catalogue has the same
 //! accounts, and its hosts may well be given the same file of `--backends`. They would write to the
-//! journals of the original. The address is the one thing that a copy cannot share.
+//! journals of the original. In another container a copy can have the same address too, so a host
+//! also asks those that already use the backend (`application.rs`).
 //!
 //! **The catalogue notes an id that is in the backend.** Otherwise a mistyped address would lead to
 //! another database, and the accounts that are made there would be lost when it is corrected.
@@ -13,24 +14,25 @@
 //! records the address. Without such a host, only the operator can tell.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use config::backends::JournalAddress;
+use config::JournalPlace;
+use config::backends::{DEFAULT_BACKEND, JournalAddress};
 use futures::future::try_join_all;
-use futures::{StreamExt, stream};
-use journal::{JournalError, Objects};
+use journal::Objects;
+use journal::stored;
 use tokio::time::timeout;
 
-use super::{Backends, CHECK_TIMEOUT, Database};
-use crate::start::StartError;
-use crate::start::moves::{read_object, write_object};
+use super::application::{self, Admission};
+use super::notes::{create, read, write};
+use super::{Backends, CHECK_TIMEOUT, Database, NEXT_BACKEND};
+use crate::hosted::tenant::StoreName;
+use crate::start::{MoveError, StartError};
 
 /// The objects with the address of the catalogue, and with the id of the database.
-const HOME: &str = "service.catalogue";
-const ID: &str = "service.database";
+const HOME: &str = stored::CATALOGUE;
+const ID: &str = stored::BACKEND_ID;
 /// The object with an address that a host asks to have recorded.
-const ASKED: &str = "service.address";
-const VOUCH_TIMEOUT: Duration = Duration::from_secs(2);
+const ASKED: &str = stored::NEW_ADDRESS;
 
 impl Backends {
     /// The address of a backend that this service may use.
@@ -54,21 +56,45 @@ impl Backends {
         Ok(address)
     }
 
-    /// Records the address that another host has left in the database of a backend. Call it only
-    /// when [`Backends::reach`] has accepted that database. A failure leaves that host waiting.
-    pub(super) async fn vouch(&self, name: &str, objects: &dyn Objects) {
-        let Some(locator) = self.locator.get().filter(|it| it.has_unknown_address(name)) else {
-            return;
+    /// Checks that `journal`, to which a seal leads, is that of `store` in a backend that this
+    /// service may use. A seal in a copy leads to a backend of the original.
+    pub(in crate::hosted) async fn reach_journal(
+        &self,
+        store: StoreName,
+        journal: &JournalPlace,
+    ) -> Result<(), StartError> {
+        let (token, place) = (store.token(&self.service), journal.to_string());
+        let has_it = |name: &&str| {
+            self.address(name).is_ok_and(|it| it.of_store(&token).place().to_string() == place)
         };
-        let record = async {
-            let Some(address) = read(objects, ASKED).await? else { return Ok(()) };
-            locator.add_address(name, &self.address(name)?.to_string(), &address).await
-        };
-
-        // While the catalogue is unavailable, this backend must not count as such.
-        if let Ok(Err(error)) = timeout(VOUCH_TIMEOUT, record).await {
-            tracing::debug!(backend = name, %error, "cannot record another address of a backend");
+        let named = self.declared.named.keys().map(String::as_str);
+        match named.chain([DEFAULT_BACKEND, NEXT_BACKEND]).find(has_it) {
+            Some(name) => self.reach(name).await.map(drop),
+            None => Err(MoveError::ForeignBackend { place }.into()),
         }
+    }
+
+    /// Answers what other hosts have asked in a named backend, if this host uses it. Call it every
+    /// second. A failure leaves them to ask again.
+    pub async fn answer_others(&self, name: &str) {
+        let objects = self.own_journals.lock().get(name).and_then(|it| it.objects.clone());
+        let Some(objects) = objects else { return };
+        let answer = async {
+            application::answer(&*objects, self.catalogue_objects()).await?;
+            self.vouch(name, &*objects).await
+        };
+        if let Ok(Err(error)) = timeout(CHECK_TIMEOUT, answer).await {
+            tracing::debug!(backend = name, %error, "cannot answer another host in a backend");
+        }
+    }
+
+    /// Records the address that another host has left in the database of a backend.
+    async fn vouch(&self, name: &str, objects: &dyn Objects) -> Result<(), StartError> {
+        let Some(locator) = self.locator.get().filter(|it| it.has_unknown_address(name)) else {
+            return Ok(());
+        };
+        let Some(address) = read(objects, ASKED).await? else { return Ok(()) };
+        locator.add_address(name, &self.address(name)?.to_string(), &address).await
     }
 
     /// Has the catalogue take the database that this host has under `name` in place of the one that
@@ -111,6 +137,39 @@ impl Backends {
         try_join_all(self.declared.named.keys().map(look)).await.map(drop)
     }
 
+    /// Refuses a start with a named backend that answers, and that the running hosts of another
+    /// catalogue use. The catalogue's member must have started.
+    pub(in crate::hosted) async fn refuse_copy(&self) -> Result<(), StartError> {
+        let apply = async |name: &String| {
+            let applied = async { self.apply(name, &*self.objects_of(name).await?).await };
+            match timeout(CHECK_TIMEOUT, applied).await {
+                Ok(Ok(admission)) => check_admission(name, admission),
+                _ => Ok(()),
+            }
+        };
+        let undecided = self.admissions.iter().filter(|(_, known)| !known.initialized());
+        try_join_all(undecided.map(|(name, _)| apply(name))).await.map(drop)
+    }
+
+    /// Asks the hosts that use a backend. Their answer stands for as long as this process lives, so
+    /// a copy does not get the backend when the original stops, and cannot turn that out.
+    async fn apply(&self, name: &str, objects: &dyn Objects) -> Result<Admission, StartError> {
+        let ask = async || {
+            if !objects.holds(HOME).await? {
+                return Ok(Admission::Granted);
+            }
+            application::apply(objects, self.catalogue_objects().await?.as_deref()).await
+        };
+        self.admissions[name].get_or_try_init(ask).await.copied()
+    }
+
+    /// The objects beside the catalogue; `None` if it is on files.
+    async fn catalogue_objects(&self) -> Result<Option<Arc<dyn Objects>>, StartError> {
+        let moves = self.default.lock().moves.upgrade();
+        let moves = moves.ok_or_else(|| StartError::part("the catalogue is not loaded"))?;
+        Ok(moves.objects().await?)
+    }
+
     async fn bind(
         &self,
         name: &str,
@@ -121,6 +180,7 @@ impl Backends {
         if let Some(found) = read(objects, HOME).await? {
             self.check_home(name, &found)?;
         }
+        check_admission(name, self.apply(name, objects).await?)?;
         self.check_home(name, &write(objects, HOME, home.clone()).await?)?;
 
         let id = match read(objects, ID).await? {
@@ -193,6 +253,18 @@ impl Backends {
     }
 }
 
+fn check_admission(name: &str, admission: Admission) -> Result<(), StartError> {
+    match admission {
+        Admission::Granted => Ok(()),
+        Admission::Refused => Err(StartError::Flags(format!(
+            "the backend {name} is in use by a running host that has another catalogue, so one of \
+             the two is a copy. A copy of a service needs databases of its own in the file of \
+             --backends. Only if this catalogue is to replace the other, stop all hosts of that \
+             one, and start this host again"
+        ))),
+    }
+}
+
 fn unknown_address(name: &str, address: &str, recorded: &Database) -> StartError {
     StartError::Flags(format!(
         "the backend {name} was at {}, and {address} may be a copy of it that lacks later writes. \
@@ -202,35 +274,4 @@ fn unknown_address(name: &str, address: &str, recorded: &Database) -> StartError
          `meridian host backends --adopt {name}`",
         recorded.addresses.join(" and ")
     ))
-}
-
-async fn read(objects: &dyn Objects, name: &str) -> Result<Option<String>, StartError> {
-    Ok(read_object(objects, name).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-}
-
-/// Gives an object this content. Returns what it has, which differs if another host has come first.
-async fn write(objects: &dyn Objects, name: &str, text: String) -> Result<String, StartError> {
-    let written = write_object(objects, name, text.clone().into()).await;
-    outcome(objects, name, text, written).await
-}
-
-/// As [`write()`], but never replaces a content.
-async fn create(objects: &dyn Objects, name: &str, text: String) -> Result<String, StartError> {
-    let written = objects.put(name, stream::iter([Ok(text.clone().into())]).boxed()).await;
-    outcome(objects, name, text, written).await
-}
-
-async fn outcome(
-    objects: &dyn Objects,
-    name: &str,
-    text: String,
-    written: Result<(), JournalError>,
-) -> Result<String, StartError> {
-    match written {
-        Ok(()) => Ok(text),
-        Err(error @ JournalError::Occupied(_)) => {
-            read(objects, name).await?.ok_or_else(|| error.into())
-        }
-        Err(error) => Err(error.into()),
-    }
 }

@@ -12,6 +12,7 @@ use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
+use super::marks;
 use crate::start::journal::{Context, Opened, file_from};
 use crate::start::{MoveError, StartError, backend};
 
@@ -45,6 +46,21 @@ impl Backend {
 
     pub(super) fn objects(&self) -> Option<&Arc<dyn Objects>> {
         self.opened.objects.as_ref()
+    }
+
+    /// The content of [`marks::ORIGIN`]; `None` unless this is a bucket.
+    pub(super) fn origin(&self) -> Option<String> {
+        let JournalPlace::Bucket(bucket) = &self.place else { return None };
+        let parameters = ["account", "endpoint"].map(|it| bucket.parameter(it).unwrap_or_default());
+        Some(format!("{bucket} {}", parameters.join(" ")))
+    }
+
+    /// Lets members start on a target whose copy is complete.
+    pub(super) async fn release(&self) -> Result<(), StartError> {
+        match self.objects() {
+            Some(objects) => Ok(marks::release(&**objects).await?),
+            None => Ok(()),
+        }
     }
 }
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use backup::owner::LOCAL_PREFIX;
 use bytes::Bytes;
 use config::JournalPlace;
 use engine::replication::Role;
 use engine::{StoreId, incarnation};
 use futures::future::join_all;
+use journal::stored::{IN_BACKEND, Place};
 use journal::{JournalError, Objects, Slot};
 use observe::jobs::Unit;
 use peers::progress::{Caller, FetchError, MOVE_PATH, fetch_page};
@@ -238,6 +238,9 @@ impl Move<'_> {
     /// Has every member that runs prove that it reaches the target.
     async fn have_members_prepare(&self) -> Result<(), StartError> {
         let Some(objects) = self.source.objects() else { return Ok(()) };
+        if let Some(origin) = self.source.origin() {
+            marks::write(&**objects, marks::ORIGIN, origin.into()).await?;
+        }
         marks::write(&**objects, marks::NEXT, self.address.to_owned().into()).await?;
 
         let answers = self.ask_members(PREPARE_TIMEOUT).await;
@@ -336,10 +339,11 @@ impl Move<'_> {
 
         let data_dir = self.member.storage.switch.opener.data_dir();
         match (self.source.objects(), target.objects(), data_dir.archive_objects()) {
-            (Some(from), Some(to), _) => marks::carry(&**from, &**to, "").await?,
-            (None, Some(to), Some(from)) => marks::carry(&from, &**to, LOCAL_PREFIX).await?,
+            (Some(from), Some(to), _) => marks::carry(&**from, &**to, IN_BACKEND).await?,
+            (None, Some(to), Some(from)) => marks::carry(&from, &**to, &[Place::Binding]).await?,
             (Some(from), None, _) if self.member.storage.held.is_some() => {
-                marks::carry(&**from, &data_dir.create_archive_objects()?, LOCAL_PREFIX).await?;
+                marks::carry(&**from, &data_dir.create_archive_objects()?, &[Place::Binding])
+                    .await?;
             }
             _ => {}
         }

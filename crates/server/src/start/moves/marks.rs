@@ -2,20 +2,20 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use journal::stored::{self, OnMove, Place};
 use journal::{JournalError, Objects};
 
 /// Beside the old journal while a move is prepared: the target's address. Members take it from
 /// here, and not from a peer's request, because only who may write the journal may choose it.
-pub(super) const NEXT: &str = "store.next";
+pub(super) const NEXT: &str = stored::MOVE_TARGET;
 /// Beside the target until its copy is complete: the old journal, for people. No member starts on a
 /// journal that has it.
-pub(super) const PREVIOUS: &str = "store.previous";
+pub(super) const PREVIOUS: &str = stored::MOVE_SOURCE;
+/// Beside an old journal in a bucket: its own address. The incarnation of a bucket is its name,
+/// which a copy at another endpoint has too.
+pub(super) const ORIGIN: &str = stored::MOVE_ORIGIN;
 /// The beginning of a name that ends with the store's cluster id.
-const CLUSTER: &str = "store.cluster.";
-/// The objects that belong to the store, and not to one database: the binding of its archive, the
-/// members' reports about their keys, the notice of its last repair, and the CAs of its peers.
-const CARRIED: [&str; 4] =
-    [backup::owner::LOCAL_PREFIX, "keys.", "store.timeline.", "store.authorities"];
+const CLUSTER: &str = stored::CLUSTER_ID;
 
 pub(super) fn cluster_name(cluster_id: u64) -> String {
     format!("{CLUSTER}{cluster_id:x}")
@@ -64,17 +64,14 @@ pub(crate) async fn write(
     objects.put(name, stream::iter([Ok(content)]).boxed()).await
 }
 
-/// Copies the objects that belong to the store and begin with `only`.
+/// Copies the objects of `places` that belong to the store, and not to one database.
 pub(super) async fn carry(
     from: &dyn Objects,
     to: &dyn Objects,
-    only: &str,
+    places: &[Place],
 ) -> Result<(), JournalError> {
-    for name in from.names().await? {
-        if CARRIED.iter().any(|prefix| name.starts_with(prefix))
-            && name.starts_with(only)
-            && let Some(content) = read(from, &name).await?
-        {
+    for name in stored::select(places, &from.names().await?, |it| it.on_move == OnMove::Carried) {
+        if let Some(content) = read(from, &name).await? {
             write(to, &name, content).await?;
         }
     }
@@ -87,6 +84,6 @@ pub(crate) async fn unfinished_move(objects: &dyn Objects) -> Result<Option<Stri
 }
 
 /// Lets members start on the target of a move.
-pub(crate) async fn release(objects: &dyn Objects) -> Result<(), JournalError> {
+pub(super) async fn release(objects: &dyn Objects) -> Result<(), JournalError> {
     objects.delete(PREVIOUS).await
 }

@@ -1,4 +1,4 @@
-//! What every member does about a move: at its start, when the leader asks, and after the seal.
+//! What every member does about a move: when the leader asks, and after the seal.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -56,59 +56,6 @@ pub(super) struct MovingMember {
     pub(super) settled: watch::Sender<JournalPlace>,
 }
 
-/// Looks whether the journal of a starting member is still, or already, the store's. If the data
-/// directory has to note something, it does that and fails, and the start begins again.
-pub(in crate::start) async fn check_arrival(
-    switch: &Switch,
-    config: &Config,
-) -> Result<(), StartError> {
-    let dir = &config.data_dir;
-    let backend = switch.current()?;
-    let names = async {
-        match backend.objects() {
-            Some(objects) => storage::entries::object_names(&**objects).await,
-            None => Ok(Vec::new()),
-        }
-    };
-    // The switch follows a seal when it is asked for the tail.
-    let (tail, names) = futures::future::join(storage::entries::tail(switch), names).await;
-    tail?;
-
-    let next = switch.current()?;
-    if !Arc::ptr_eq(&next, &backend) {
-        let ids = switch.opener.data_dir().record()?.ids().unwrap_or(config.identity);
-        release(&next).await?;
-        record::note_move(dir, ids.cluster_id, &config.journal, &next.address)?;
-        return Err(MoveError::Moved { place: next.place.to_string() }.into());
-    }
-
-    let names = names?;
-    if let Some(objects) = backend.objects()
-        && names.iter().any(|name| name == marks::PREVIOUS)
-        && let Some(previous) = marks::unfinished_move(&**objects).await?
-    {
-        return Err(MoveError::Unfinished { previous: previous.to_string() }.into());
-    }
-
-    // A directory that has its ids is compared with the store's identity.
-    if let Some(cluster_id) = marks::cluster_id_among(&names)
-        && cluster_id != config.identity.cluster_id
-        && !switch.opener.data_dir().has_role()
-    {
-        record::note_cluster_id(dir, cluster_id)?;
-        return Err(MoveError::OtherClusterId(cluster_id).into());
-    }
-    Ok(())
-}
-
-/// Lets members start on a target whose copy is complete.
-async fn release(backend: &Backend) -> Result<(), StartError> {
-    match backend.objects() {
-        Some(objects) => Ok(marks::release(&**objects).await?),
-        None => Ok(()),
-    }
-}
-
 impl MovingMember {
     /// This member's settings for the journal `place`.
     pub(super) fn config_for(&self, place: &JournalPlace) -> Result<Config, StartError> {
@@ -164,7 +111,7 @@ impl MovingMember {
 
             // A standalone member would serve stale reads beside a second one, so others are let in
             // only now. The record follows, because a start obeys it without looking at the seal.
-            release(backend).await?;
+            backend.release().await?;
             let cluster_id = self.identity.cluster_id;
             record::note_move(&config.data_dir, cluster_id, &previous, &backend.address)?;
             let data_dir = self.storage.switch.opener.data_dir();

@@ -22,9 +22,11 @@
 //! | `marks.rs` | the objects by which members know of a move |
 //! | `leading.rs` | the leader's steps up to the seal |
 //! | `member.rs` | what every member does after it |
+//! | `arrival.rs` | decides whether a starting process follows a seal |
 //! | `record.rs` | starts a member where its data directory knows the store to have gone |
 //! | `supplied.rs` | lets the simulation run all this on its own databases |
 
+mod arrival;
 mod backend;
 mod leading;
 mod marks;
@@ -35,13 +37,12 @@ mod service;
 mod supplied;
 mod switch;
 
+pub(super) use self::arrival::check_arrival;
 pub(super) use self::marks::name_cluster;
-pub(crate) use self::marks::{
-    read as read_object, release, unfinished_move, write as write_object,
-};
-pub(super) use self::member::{Movable, check_arrival};
+pub(crate) use self::marks::{read as read_object, unfinished_move, write as write_object};
+pub(super) use self::member::Movable;
 pub use self::record::after_moves;
-pub(crate) use self::record::explain;
+pub(crate) use self::record::{after_any_moves, explain};
 pub(super) use self::record::{back_at_flag, forget_unless_member, note_return};
 pub(crate) use self::service::Moves;
 pub use self::supplied::SuppliedJournal;

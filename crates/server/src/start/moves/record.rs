@@ -6,15 +6,43 @@ use std::path::Path;
 use config::{Config, InitialMember, JournalPlace};
 use offline::data_dir::{DataDir, Moves};
 
-use crate::start::StartError;
+use crate::start::{MoveError, StartError};
 
 /// The settings with the journal and the cluster id that the store has now. A `--journal` that the
 /// store has never had is taken as it is, because a database can change its address.
 ///
+/// A copy of the directory is not sent on, because whoever tries something on it has not named the
+/// journal of the original.
+///
 /// # Errors
-/// If the record in the data directory is damaged.
+/// If the record in the data directory is damaged, or that is a copy which has no journal of its
+/// own to go by.
 pub fn after_moves(config: &Config) -> Result<Config, StartError> {
+    let data_dir = DataDir::at(&config.data_dir);
+    let Some(moves) = data_dir.moves()? else { return Ok(config.clone()) };
+    let moved = after(&moves, config)?;
+    if moved.moved_from.is_none() || !moved.journal.is_shared() || !data_dir.has_copied(&moves) {
+        return Ok(moved);
+    }
+
+    // The store may have been given the address of the journal that it has left.
+    if config.journal.is_shared() {
+        return with_journal(config, config.journal.clone(), moves.cluster_id);
+    }
+    Err(copied_directory(config, &moved.journal).into())
+}
+
+/// As [`after_moves`], also for a copy. The caller must know that it may use the resulting journal.
+pub(crate) fn after_any_moves(config: &Config) -> Result<Config, StartError> {
     let Some(moves) = DataDir::at(&config.data_dir).moves()? else { return Ok(config.clone()) };
+    after(&moves, config)
+}
+
+fn copied_directory(config: &Config, place: &JournalPlace) -> MoveError {
+    MoveError::CopiedDirectory { data_dir: config.data_dir.clone(), place: place.to_string() }
+}
+
+fn after(moves: &Moves, config: &Config) -> Result<Config, StartError> {
     match &moves.journal {
         Some(address) if moves.former.contains(&config.journal.to_string()) => {
             let place = JournalPlace::parse(address).map_err(StartError::flags)?;
@@ -66,6 +94,7 @@ pub(super) fn note_move(
         cluster_id,
         journal: Some(address.to_owned()),
         former,
+        seen_by: data_dir.fingerprint(),
     }))?)
 }
 
@@ -98,13 +127,20 @@ pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
     Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
 }
 
-/// Adds to the error of a start why it has used another journal than `--journal`.
+/// Adds to the error of a start why it has used another journal than `--journal`, or why not.
 pub(crate) fn explain(config: &Config, why: StartError) -> StartError {
-    match (&config.moved_from, &why) {
-        (Some(flag), StartError::Journal { .. }) => StartError::Redirected {
+    if !matches!(why, StartError::Journal { .. } | StartError::Directory { .. }) {
+        return why;
+    }
+    match (&config.moved_from, &why, after_any_moves(config)) {
+        (Some(flag), StartError::Journal { .. }, _) => StartError::Redirected {
             cause: Box::new(why),
             flag: flag.to_string(),
             data_dir: config.data_dir.clone(),
+        },
+        (None, _, Ok(moved)) if moved.moved_from.is_some() => StartError::NotRedirected {
+            cause: Box::new(why),
+            copy: copied_directory(config, &moved.journal),
         },
         _ => why,
     }

@@ -6,6 +6,7 @@ use config::JournalPlace;
 use config::backends::JournalAddress;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use journal::{JournalError, Objects};
 use parking_lot::Mutex;
 use peers::{Dialer, KnownStore};
 use services::{MoveSteps, Mover, Services};
@@ -74,6 +75,13 @@ impl Moves {
             "" => Some(JournalAddress::of(config)),
             address => JournalAddress::parse("", address).ok(),
         }
+    }
+
+    /// The objects beside the journal in which the store is now. `None` if that is a file.
+    pub(crate) async fn objects(&self) -> Result<Option<Arc<dyn Objects>>, JournalError> {
+        let switch = &self.member.storage.switch;
+        switch.follow_if_sealed().await?;
+        Ok(switch.current()?.objects().cloned())
     }
 
     /// The last journal to which all of the member and its data directory have been adapted.

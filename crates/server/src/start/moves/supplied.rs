@@ -44,7 +44,7 @@ impl SuppliedJournal {
         let mut opened = backend::open(&config, context.clone()).await?;
         let switch = Switch::wrap(&mut opened, &config, context, Some(unlocked));
         let lock = switch.lock();
-        check_arrival(&switch, &config).await?;
+        check_arrival(&switch, &config, None).await?;
         Ok(Self { switch, config, lock })
     }
 
