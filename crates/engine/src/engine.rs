@@ -332,6 +332,12 @@ impl Engine {
         self.shared.inbox.close();
     }
 
+    /// True while the journal may have lost entries, and no timeline has accounted for that.
+    #[must_use]
+    pub fn is_in_doubt(&self) -> bool {
+        self.shared.is_in_doubt()
+    }
+
     /// True once the engine refuses new requests.
     #[must_use]
     pub fn stopping(&self) -> bool {

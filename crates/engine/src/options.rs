@@ -165,6 +165,10 @@ impl Options {
 pub trait StartCheck: std::fmt::Debug + Send + Sync {
     /// An error ends the start, which has appended nothing by then.
     fn check<'a>(&'a self, recovered: &'a View) -> BoxFuture<'a, Result<(), OpenError>>;
+
+    /// The same test for a leader that is about to begin a timeline because the database may have
+    /// lost entries. True if the owner knows where they are, and the member then stops.
+    fn finds_lost_entries<'a>(&'a self, present: &'a View) -> BoxFuture<'a, bool>;
 }
 
 /// The modes of `--auto-compaction-mode`.

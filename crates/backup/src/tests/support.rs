@@ -498,6 +498,14 @@ impl StartCheck for Check {
         }
         .boxed()
     }
+
+    fn finds_lost_entries<'a>(&'a self, present: &'a View) -> BoxFuture<'a, bool> {
+        async move {
+            let Ok(catalog) = self.binding.catalog().await else { return false };
+            self.binding.check_loss(&catalog, &self.journal_alone, present).await.unwrap()
+        }
+        .boxed()
+    }
 }
 
 impl std::fmt::Debug for Check {

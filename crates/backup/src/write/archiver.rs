@@ -378,6 +378,11 @@ impl Archiver {
         drop(view);
         let lineage = Lineage::find(&catalog, &*context.journal, position).await?;
         context.date_lag(&catalog, &lineage).await;
+
+        // The engine is about to stop for this. After a new timeline, no start would be refused.
+        if context.engine.is_in_doubt() && context.binding.lacks_own_entries(&catalog, &lineage) {
+            return Err(Error::Unavailable("it has entries that the journal has lost".to_owned()));
+        }
         Ok((catalog, lineage))
     }
 

@@ -12,6 +12,7 @@ use super::lineage::{Lineage, Position};
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::heritage::Ends;
+use crate::name::TimelineId;
 use crate::owner::Owner;
 use crate::store::Store;
 
@@ -116,6 +117,32 @@ impl Binding {
         }
         self.pass(catalog, &lineage);
         Ok(None)
+    }
+
+    /// Compares a running store whose database may have lost entries with `catalog`. If that has
+    /// them, the result is true, and the process is refused from then on.
+    ///
+    /// # Errors
+    /// If the journal cannot be read.
+    #[boxed]
+    pub async fn check_loss(
+        &self,
+        catalog: &Catalog,
+        journal: &dyn Journal,
+        present: &View,
+    ) -> Result<bool, Error> {
+        let position = self.position(present.revision(), present.compact_revision());
+        let lineage = Lineage::find(catalog, journal, position).await?;
+        let refusal = Refusal::behind(catalog, &lineage, present.revision());
+        let refusal = refusal.filter(|_| self.lacks_own_entries(catalog, &lineage));
+        Ok(refusal.map(|refusal| self.clearance.decide(Some(refusal))).is_some())
+    }
+
+    /// True if the archive has entries that this very store has lost. Those of a drill do not
+    /// count, which must not stop the original.
+    pub(super) fn lacks_own_entries(&self, catalog: &Catalog, lineage: &Lineage) -> bool {
+        let is_own = |id: &TimelineId| catalog.succession().may_be_of(*id, self.store.writer());
+        lineage.missing.iter().any(is_own)
     }
 
     /// Records that the store is not behind its archive.

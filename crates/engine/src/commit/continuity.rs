@@ -27,8 +27,11 @@ const ACCOUNTED_FROM: Level = Level::INTRODUCTIONS;
 
 /// Why the leader must not give out a revision.
 pub(super) enum Doubt {
-    /// The database is still finding out whether it has lost anything.
+    /// The database is still finding out whether it has lost anything, or the archive whether it
+    /// has that.
     Pending,
+    /// Entries are lost, and the archive has them. Only the operator may give them up.
+    Outdated,
     /// Entries may be lost, for this reason, so a timeline must begin.
     Loss(String),
 }
@@ -39,6 +42,13 @@ pub(super) enum Footing {
     /// It is, in this incarnation of the database, if that tells one.
     Sound(Option<Incarnation>),
     Doubtful,
+}
+
+/// The search in the archive for what one incarnation may have lost.
+#[derive(Clone, Copy)]
+pub(super) struct Search {
+    pub(super) incarnation: Incarnation,
+    pub(super) has_found_entries: bool,
 }
 
 /// Compares the database's present incarnation, and the archive's revision, with what the store has
@@ -55,6 +65,8 @@ pub(crate) struct Continuity {
     pub(super) admitted: Option<Incarnation>,
     /// The newest incarnation that is known to have the member's last entry.
     pub(super) compared: Option<Incarnation>,
+    /// The newest incarnation that the archive was compared with, and whether it has more.
+    pub(super) searched: Option<Search>,
     /// This member was running in the settled incarnation, or has its last entry on disk.
     remembers_entry: bool,
     /// The archive has a history up to this revision. A store below it has gone back.
@@ -80,6 +92,7 @@ impl Continuity {
             recorded,
             admitted: None,
             compared: None,
+            searched: None,
             remembers_entry,
             archived: Revision::default(),
             raised: None,
@@ -95,7 +108,7 @@ impl Continuity {
     }
 
     /// What keeps the leader from giving out the revision after `revision`.
-    pub(super) fn doubt(&mut self, revision: Revision) -> Option<Doubt> {
+    pub(super) fn doubt(&mut self, revision: Revision, has_archive: bool) -> Option<Doubt> {
         if revision < self.archived {
             let why = format!("the archive has revision {}, beyond the store's", self.archived);
             return Some(Doubt::Loss(why));
@@ -109,6 +122,12 @@ impl Continuity {
             match self.continuation(present) {
                 Continuation::Lossless => {}
                 Continuation::Pending => return Some(Doubt::Pending),
+                Continuation::Unproven if has_archive && self.needs_search(present) => {
+                    return Some(Doubt::Pending);
+                }
+                Continuation::Unproven if self.searched.is_some_and(|it| it.has_found_entries) => {
+                    return Some(Doubt::Outdated);
+                }
                 Continuation::Unproven => {
                     let change = settled.change_to(present);
                     return Some(Doubt::Loss(format!("the journal's database {change}")));
@@ -118,6 +137,12 @@ impl Continuity {
 
         self.accept(present);
         None
+    }
+
+    /// True if `present` may have lost entries, and the archive has yet to be searched for them.
+    pub(super) fn needs_search(&self, present: Incarnation) -> bool {
+        self.searched.is_none_or(|search| search.incarnation != present)
+            && self.continuation(present) == Continuation::Unproven
     }
 
     /// The database's own account of the way from the settled incarnation to `present`.

@@ -4,8 +4,8 @@
 //! the whole argument). A doubt must be caught at four places:
 //!
 //! * Before commands are ordered. The leader passes [`Node::may_order`], and in doubt first begins
-//!   a timeline, which costs clients one list and is safe whether or not anything was lost. A
-//!   detached member just waits.
+//!   a timeline, which costs clients one list and is safe whether or not anything was lost. If the
+//!   archive has what was lost, it stops instead. A detached member just waits.
 //! * Between ordering and storing. The database may change while an entry is on its way, and a
 //!   retry would deliver it to the new one. So appends reach only the incarnation that
 //!   [`Node::admit_incarnation`] has admitted.
@@ -23,10 +23,10 @@ use journal::{Continuation, Journal, JournalError, Objects};
 use state::{Command, Epoch, Level, Timeline};
 
 use super::backlog::Batch;
-use super::continuity::{Doubt, Footing};
+use super::continuity::{Doubt, Footing, Search};
 use super::node::Node;
 use super::shared::Shared;
-use crate::incarnation;
+use crate::incarnation::{self, Incarnation};
 use crate::level::{check_command, next_level};
 use crate::status::{Role, StopReason};
 
@@ -45,11 +45,18 @@ impl Node {
     pub(crate) fn may_order(&mut self) -> bool {
         let epoch = self.state().epoch();
         let revision = self.state().revision();
-        let doubt = self.shared.continuity.lock().doubt(revision);
+        let has_archive = self.shared.options.start_check.is_some();
+        let doubt = self.shared.continuity.lock().doubt(revision, has_archive);
         let doubt = match doubt {
             None => return true,
             Some(Doubt::Pending) => return false,
             Some(Doubt::Loss(why)) => why,
+            Some(Doubt::Outdated) => {
+                let why = "the journal's database has lost entries that the archive has";
+                let error = self.stop(StopReason::Overtaken, why.to_owned());
+                self.abort(&error);
+                return false;
+            }
         };
 
         // Nobody knows how far the lost history went, so the first revision comes from the clock.
@@ -182,6 +189,11 @@ impl Shared {
         }
     }
 
+    /// See [`Engine::is_in_doubt`](crate::Engine::is_in_doubt).
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.footing() == Footing::Doubtful
+    }
+
     fn footing(&self) -> Footing {
         let footing = self.continuity.lock().footing(|| self.view().revision());
 
@@ -250,7 +262,21 @@ async fn update_record(
         shared.continuity.lock().compared = Some(present);
         if incarnation::recorded(objects, present).await? == Some(present) {
             shared.continuity.lock().found_record(present);
+        } else if is_leader {
+            search_archive(shared, present).await;
         }
     }
     Ok(())
+}
+
+/// Has the owner look for the entries that `present` may have lost, unless that is done.
+async fn search_archive(shared: &Shared, present: Incarnation) {
+    let Some(check) = &shared.options.start_check else { return };
+    if !shared.continuity.lock().needs_search(present) {
+        return;
+    }
+
+    let has_found_entries = check.finds_lost_entries(&shared.view()).await;
+    shared.continuity.lock().searched = Some(Search { incarnation: present, has_found_entries });
+    shared.inbox.wake();
 }

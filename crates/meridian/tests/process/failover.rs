@@ -9,7 +9,7 @@ use server::member::DIVERGED;
 
 use super::running::{Process, free_address, meridian, run};
 use super::standby::Pair;
-use crate::support::everything;
+use crate::support::{eventually, everything};
 
 /// The name and addresses of a member, stable across restarts.
 struct MemberSpec {
@@ -240,4 +240,44 @@ async fn a_repair_gives_an_emptied_database_the_cluster_id_that_came_from_a_file
         let header = member.client().await.range(everything()).await.unwrap().header.unwrap();
         assert_eq!(header.cluster_id, cluster_id);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_running_member_does_not_give_up_the_writes_that_only_the_archive_has() {
+    let pair = Pair::start();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("archive")).unwrap();
+    let archive = format!("file://{}", dir.path().join("archive").display());
+    let [near, far] = [MemberSpec::new(1), MemberSpec::new(2)];
+    let command = |spec: &MemberSpec| {
+        let mut command = spec.command(&pair, dir.path());
+        command.arg(format!("--archive={archive}"));
+        command
+    };
+    let survivor = Process::run(command(&far), far.clients);
+    survivor.client().await.put("kept", "1").await;
+    survivor.says(&["started a new timeline in the archive"]);
+    let leader = Process::run(command(&near), near.clients);
+
+    // The far member is cut off together with the standby, and knows nothing of the last write.
+    survivor.signal("STOP");
+    pair.detach_standby();
+    leader.says(&["this member is the leader"]);
+    leader.client().await.put("archived", "1").await;
+    let listing = || {
+        let mut list = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        let list = list.args(["backup", "list", &format!("{archive}/etcd-cluster.backup")]);
+        String::from_utf8_lossy(&list.output().unwrap().stdout).into_owned()
+    };
+    eventually("the archive has the write", || listing().contains("to 3")).await;
+    pair.kill_primary();
+    drop(leader);
+    pair.promote();
+    survivor.signal("CONT");
+
+    let words = ["the store is behind its archive", "meridian restore", "backup abandon"];
+    blocking(move || survivor.ended()).await.said(DIVERGED.into(), &words);
+    let again = command(&far);
+    blocking(move || run(again)).await.said(DIVERGED.into(), &words);
 }

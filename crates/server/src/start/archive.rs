@@ -203,6 +203,11 @@ struct ArchiveCheck {
 }
 
 impl ArchiveCheck {
+    async fn list_in_time(&self) -> Result<Catalog, Error> {
+        let late = |_| Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}"));
+        tokio::time::timeout(LOOKUP_TIMEOUT, self.list()).await.map_err(late)?
+    }
+
     async fn list(&self) -> Result<Catalog, Error> {
         if !self.is_folder {
             return self.binding.catalog().await;
@@ -230,10 +235,8 @@ impl StartCheck for ArchiveCheck {
             }
             let Some(journal) = self.journal.upgrade() else { return Ok(()) };
 
-            let late = |_| Error::Unavailable(format!("no response within {LOOKUP_TIMEOUT:?}"));
             let lookup = async {
-                let catalog = tokio::time::timeout(LOOKUP_TIMEOUT, self.list()).await;
-                match catalog.map_err(late)? {
+                match self.list_in_time().await {
                     Ok(catalog) => self.binding.check_start(&catalog, &*journal, recovered).await,
                     Err(error) => {
                         let refusal = self.binding.check_foreign(&error, recovered.revision());
@@ -253,6 +256,20 @@ impl StartCheck for ArchiveCheck {
                 ),
             }
             Ok(())
+        }
+        .boxed()
+    }
+
+    fn finds_lost_entries<'a>(&'a self, present: &'a View) -> BoxFuture<'a, bool> {
+        async move {
+            let Some(journal) = self.journal.upgrade() else { return false };
+            let lookup = async {
+                self.binding.check_loss(&self.list_in_time().await?, &*journal, present).await
+            };
+            lookup.await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot tell whether the archive has entries that are lost");
+                false
+            })
         }
         .boxed()
     }
