@@ -15,6 +15,8 @@ release=${MERIDIAN:-$PWD/target/release/meridian}
 images=$PWD/target/ci/images
 old=${OLD_MERIDIAN:-$PWD/target/ci/$last_release/meridian}
 older=$PWD/target/ci/$level_5_release/meridian
+# The user `postgres` must be able to read it, which it may not in a home directory.
+newest_postgres=/opt/meridian-postgresql-18
 
 # --- installing and building
 
@@ -74,6 +76,12 @@ install_deploy_tools() {
   deploy/azure/check/models.sh
   deploy/azure/bicep.sh --version
   conformance/alerts/install.sh
+}
+
+# Debian has only one major version. This needs micromamba.
+install_newest_postgres() {
+  [[ -x $newest_postgres/bin/postgres ]] ||
+    micromamba create --quiet --yes --prefix "$newest_postgres" --channel conda-forge postgresql=18
 }
 
 # --- linters
@@ -138,6 +146,7 @@ browser() { MERIDIAN=$1 dashboard/run test "${@:2}"; }
 # The gate plays a few short scripts. `operator-scripts` plays them all.
 gate_scripts=(conformance/operator/scripts/{old-directory-put-back,repair-of-torn-database,drill-of-a-service,second-conversion,flag-outdated-after-move})
 operate() { conformance/operator/run --meridian "$debug" --no-shrink "$@"; }
+fail_over() { conformance/operator/run-failovers --meridian "$@"; }
 
 # It takes the time that the other lanes leave.
 simulate() { nice -n 19 target/debug/sim --from "$GATE_SEED" "$@"; }

@@ -39,7 +39,7 @@ class Postgres:
     """A throwaway server on loopback, which ends when `owner` closes."""
 
     def __init__(self, owner: ExitStack, patience: Patience) -> None:
-        self._programs = _find_programs()
+        self._programs = find_programs()
         self._port = ports.reserve(owner)
         self._numbers = itertools.count(1)
 
@@ -51,7 +51,7 @@ class Postgres:
 
         data = folder / "data"
         initdb = self._programs / "initdb"
-        _run([*launcher, initdb, "-D", data, "-U", USER, "-A", "trust", "--no-sync"])
+        run([*launcher, initdb, "-D", data, "-U", USER, "-A", "trust", "--no-sync"])
 
         settings = [f"--{setting}" for setting in [*SETTINGS, f"port={self._port}"]]
         server = subprocess.Popen(
@@ -80,7 +80,7 @@ class Postgres:
         owner.callback(self.sql, "postgres", _drop(name))
 
         if dump:
-            _run([*self._client("pg_restore", name), "--exit-on-error", dump])
+            run([*self._client("pg_restore", name), "--exit-on-error", dump])
         return name
 
     def replace(self, database: str, by: str) -> None:
@@ -89,7 +89,7 @@ class Postgres:
 
     def dump(self, database: str, to: Path) -> None:
         options = ["--format=custom", "--compress=0", "--no-sync", f"--file={to}"]
-        _run([*self._client("pg_dump", database), *options])
+        run([*self._client("pg_dump", database), *options])
 
     def refill(self, database: str, dump: Path, keeping: Collection[str]) -> None:
         """Gives the tables the rows of `dump`. To a client it is still the same database.
@@ -100,7 +100,7 @@ class Postgres:
         saving = [f"CREATE TABLE kept_{table} AS TABLE {table}" for table in keeping]
         self.sql(database, *saving, *(f"DELETE FROM {table}" for table in tables))
 
-        _run([*self._client("pg_restore", database), "--exit-on-error", "--data-only", dump])
+        run([*self._client("pg_restore", database), "--exit-on-error", "--data-only", dump])
         for table in keeping:
             merge = f"INSERT INTO {table} TABLE kept_{table} ON CONFLICT DO NOTHING"
             self.sql(database, merge, f"DROP TABLE kept_{table}")
@@ -121,7 +121,7 @@ class Postgres:
     def sql(self, database: str, *statements: str) -> str:
         options = ["--no-psqlrc", "--tuples-only", "--set=ON_ERROR_STOP=1"]
         options += [f"--command={statement}" for statement in statements]
-        return _run([*self._client("psql", database), *options])
+        return run([*self._client("psql", database), *options])
 
     def _client(self, program: str, database: str) -> Command:
         address = f"postgres://{USER}@127.0.0.1:{self._port}/{database}?sslmode=disable"
@@ -132,14 +132,14 @@ def _drop(database: str) -> str:
     return f"DROP DATABASE IF EXISTS {database} WITH (FORCE)"
 
 
-def _run(command: Command) -> str:
+def run(command: Command) -> str:
     done = subprocess.run(command, capture_output=True, text=True, cwd="/", env=environment())
     if done.returncode != 0:
         raise SetupError(f"{shlex.join(map(str, command))} has failed: {done.stderr}")
     return done.stdout
 
 
-def _find_programs() -> Path:
+def find_programs() -> Path:
     if named := os.environ.get("POSTGRES_BIN"):
         return Path(named).resolve()
 
