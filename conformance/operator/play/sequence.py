@@ -108,11 +108,12 @@ def _perform(bench: Bench, world: World, source: Steps, lines: list[str]) -> Non
         if site.running and not site.is_service:
             clients.verify_all(site)
 
-    bench.processes.note("the end: audit, start, write")
+    bench.processes.note("the end: audit, start, write, new member")
     audit.audit(stage, [])
     stage.start()
     for store in site.ledgers:
         clients.write(site, store)
+    audit.add_member(stage)
 
 
 def _draw(stage: Stage, chance: random.Random) -> Iterator[Step]:

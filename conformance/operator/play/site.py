@@ -1,6 +1,7 @@
 """A site: the processes that serve one server, cluster or service, with their flags."""
 
 import json
+import os
 import signal
 import ssl
 from collections.abc import Iterator
@@ -28,6 +29,11 @@ CATALOGUE = "catalogue"
 SECONDS_FOR_THE_ARCHIVE = 15
 # What it logs if it gives up.
 ARCHIVE_IS_INCOMPLETE = "the archive may lack the last entries"
+# Runs a command that alone sees the folder of the first argument at the path of the second.
+IN_A_CONTAINER = [
+    *("unshare", "--mount", *(["--map-root-user"] if os.getuid() else [])),
+    *("sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"'),
+]
 
 
 class Preference(StrEnum):
@@ -69,6 +75,8 @@ class Node:
     admin_port: int
     advertised_peer_port: int
 
+    mount_point: Path | None = None
+    """Where the process sees its directory, as in a container."""
     process: Process | None = None
     """Set from its start until the operator has ended it, or has seen it end."""
     has_read: Version = 0
@@ -183,7 +191,7 @@ class Site:
         return words + node.program.thresholds()
 
     def _host_flags(self, node: Node, flags: Flags) -> list[str]:
-        words = ["host", "--name", node.name, "--data-dir", str(node.directory)]
+        words = ["host", "--name", node.name, "--data-dir", str(node.mount_point or node.directory)]
         words += ["--listen-client-urls", f"https://127.0.0.1:{node.client_port}"]
         words += ["--listen-admin-urls", f"http://127.0.0.1:{node.admin_port}"]
         if flags.journal or node.program is self.bench.tools.program:
@@ -197,6 +205,8 @@ class Site:
     def launch(self, node: Node, flags: Flags | None = None) -> Process:
         """Starts the node without waiting for it."""
         command = [str(node.program.path), *self.arguments(node, flags or self.flags)]
+        if node.mount_point:
+            command = [*IN_A_CONTAINER, str(node.directory), str(node.mount_point), *command]
         node.process = self.bench.processes.spawn(f"{self.label}-{node.name}", command)
 
         if self.archive:

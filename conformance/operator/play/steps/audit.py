@@ -48,6 +48,24 @@ def audit(stage: Stage, _: list[str]) -> None:
             fresh.kill()
 
 
+def add_member(stage: Stage) -> None:
+    """A process with an empty directory joins the running store, and serves the same."""
+    site = stage.original
+    if not site.database:
+        return
+
+    if site.journal_flag != stage.sealed_database or not site.journal_flag:
+        site.journal_flag = site.database
+    cluster_ids = {store: ledger.cluster_id for store, ledger in site.ledgers.items()}
+    with checking(Invariant.BACKEND, "a new member joins"):
+        recovery.serve(site, [site.add_node("n1")])
+        for store, ledger in site.ledgers.items():
+            clients.write(site, store)
+            clients.verify(site, store)
+            if ledger.cluster_id != cluster_ids[store]:
+                raise ViolationError(Invariant.BACKEND, f"it has another cluster id for {store}")
+
+
 def doctor(stage: Stage, _: list[str]) -> None:
     site = stage.original
     expected = _dangers(site)

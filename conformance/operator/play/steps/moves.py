@@ -1,9 +1,7 @@
 """The store changes its backend, or goes back to etcd."""
 
-import json
-from pathlib import Path
-
-from .. import backups, clients, commands, etcd, recovery, remedies
+from .. import clients, commands, copies, etcd, recovery, remedies
+from ..bench import copy_folder
 from ..failure import Invariant, ViolationError, checking
 from ..ledger import Ledger
 from ..script import Kind, Trait
@@ -84,6 +82,7 @@ def move_service(stage: Stage, words: list[str]) -> None:
     if site.unanswered:
         raise ViolationError(Invariant.WORKS, "a request has failed in the move of the service")
 
+    stage.sealed_database = site.database
     site.database = site.journal_flag = target
     site.generation += 1
     for store in site.ledgers:
@@ -94,57 +93,43 @@ def move_service_choices(stage: Stage) -> list[str]:
     return only_if(stage.is_calm_service, *[""] * 3, *commands.INTERRUPTIONS)
 
 
-def visit_backend(stage: Stage, words: list[str]) -> None:
-    """`visit backend ACCOUNT [killed TIME]` adds a backend, uses it, and retires it."""
-    site, name = stage.original, words[0]
-    backend, database = f"extra{stage.bench.new_number()}", stage.bench.new_database()
-    file = stage.bench.new_path("backends")
-    file.write_text(json.dumps({backend: {"journal": stage.bench.postgres.url(database)}}))
-    _restart_with_backends(stage, file)
+def copy_former(stage: Stage, words: list[str]) -> None:
+    """`copy former database|directory as NAME` starts on what the store has left in a move.
 
-    for target in (backend, "default"):
-        with clients.traffic(site):
-            commands.require(commands.run(site, ["account", "set", name, f"backend={target}"]))
-            if "killed" in words:
-                assert site.nodes[0].process
-                commands.let_run(site.nodes[0].process, words[2])
-                site.kill()
-        stage.start()
-        clients.verify_all(site)
-        with clients.traffic(site):
-            _await_arrival(site, name, target)
-        if site.unanswered:
-            raise ViolationError(Invariant.WORKS, f"a request has failed in the move to {target}")
-
-    _restart_with_backends(stage, None)
-    site.generation += 1
-    # The model does not follow the catalogue, so no recovery may find it in mid-step.
-    if site.archive:
-        backups.catch_up(site)
-
-
-def visit_choices(stage: Stage) -> list[str]:
+    The original may be stopped. It is checked afterwards, as after every step.
+    """
     site = stage.original
-    if not stage.is_calm_service or not site.database:
+    stage.discard_copy()
+    what, _, name = words
+    copy = copies.site_beside(site, "copy", name, None, copies.held_now(site))
+    (node,) = copy.nodes
+
+    if what == "database":
+        assert stage.sealed_database
+        dump = stage.bench.new_path("dump")
+        stage.bench.postgres.dump(stage.sealed_database, dump)
+        copy.database = copy.journal_flag = stage.bench.new_database(dump)
+    else:
+        with site.frozen():
+            copy_folder(site.choose(name)[0].directory, node.directory)
+
+    refusal = copy.start(node)
+    copy.kill()
+    if not refusal or "the store has moved" not in refusal:
+        raise ViolationError(Invariant.COPY, f"a copy of the former {what} says: {refusal}")
+
+
+def copy_former_choices(stage: Stage) -> list[str]:
+    site = stage.original
+    if site.disaster or not site.database or stage.is_on_old_release:
         return []
-    ways = [*[""] * 3, *commands.INTERRUPTIONS]
-    return [f"{name} {way}".strip() for name in site.accounts for way in ways]
 
+    names = [node.name for node in site.nodes]
+    databases = [f"database as {name}" for name in [*names, "x1"] if stage.sealed_database]
 
-def _await_arrival(site: Site, name: str, backend: str) -> None:
-    for _ in site.bench.patience.attempts(f"{name} is in the backend {backend}, and in no other"):
-        has_arrived = commands.document(site, ["account", "show", name])["backend"] == backend
-        listed = commands.document(site, ["host", "backends"])["backends"]
-        if has_arrived and not any(it["leftovers"] for it in listed):
-            return
-
-
-def _restart_with_backends(stage: Stage, file: Path | None) -> None:
-    stage.start()
-    stage.original.stop()
-    stage.original.backends = file
-    stage.start()
-    clients.verify_all(stage.original)
+    # The directories of the last release do not record which one has seen the move.
+    has_left_file = not site.journal_flag and Trait.OLD not in stage.world.traits
+    return databases + only_if(has_left_file, f"directory as {names[0]}")
 
 
 def update_flag(stage: Stage, _: list[str]) -> None:
@@ -165,7 +150,8 @@ def rename_database(stage: Stage, _: list[str]) -> None:
 
 def rename_choices(stage: Stage) -> list[str]:
     site = stage.original
-    return only_if(stage.sealed_database and site.database and not site.disaster)
+    is_possible = stage.sealed_database and site.database and not site.is_service
+    return only_if(is_possible and not site.disaster)
 
 
 def revert(stage: Stage, _: list[str]) -> None:
@@ -256,7 +242,7 @@ def _if_flag_is_outdated(stage: Stage) -> list[str]:
 ACTIONS = [
     Action("move", move, move_choices, 4, is_safe_on_old_release=True),
     Action("move service", move_service, move_service_choices, 4),
-    Action("visit backend", visit_backend, visit_choices, 3),
+    Action("copy former", copy_former, copy_former_choices, 6),
     Action("update flag", update_flag, _if_flag_is_outdated, 4),
     Action("rename database", rename_database, rename_choices, 2),
     Action("revert", revert, revert_choices, 4),
