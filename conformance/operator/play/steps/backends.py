@@ -92,7 +92,7 @@ def _rehearse(stage: Stage, account: str) -> None:
     database = stage.bench.new_database(saved.dump) if saved.dump else None
 
     copy = copies.site_beside(site, "copy", first.name, database, saved.held)
-    copy.backends = site.backends
+    copy.backends, copy.archive = site.backends, saved.archive
     (node,) = copy.nodes
     copy_folder(saved.directories[first.name], node.directory)
     node.mount_point = first.directory
