@@ -13,7 +13,6 @@ use futures::stream::{self, StreamExt};
 use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
 
-use crate::stored;
 use crate::{FolderObjects, JournalError, Object, Objects, Pieces};
 
 /// The beginning of a pointer.
@@ -92,8 +91,6 @@ fn not_found(name: &str) -> JournalError {
 
 impl Objects for FollowingPointers {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
-        // Every object of a store passes here, so each test of the program checks the table.
-        debug_assert!(stored::find(stored::IN_BACKEND, name).is_some(), "{name} is not declared");
         self.objects.put(name, pieces)
     }
 

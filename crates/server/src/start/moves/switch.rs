@@ -18,7 +18,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use journal::{
     Append, Body, Continuation, Evidence, Journal, JournalError, Nonce, Object, Objects, Pieces,
-    Record, Slot, Successor,
+    Record, Slot, Successor, stored,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -378,6 +378,8 @@ impl Journal for Switch {
 
 impl Objects for Switch {
     fn put(&self, name: &str, pieces: Pieces) -> BoxFuture<'_, Result<(), JournalError>> {
+        // Every object of a member passes here, so each test of the program checks the table.
+        debug_assert!(stored::find(stored::IN_BACKEND, name).is_some(), "{name} is not declared");
         let name = name.to_owned();
         self.with_objects(move |objects| objects.put(&name, pieces))
     }
