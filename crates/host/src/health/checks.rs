@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::future::pending;
 
 use account::AccountId;
-use account::place::DEFAULT;
+use account::place::{DEFAULT, NEXT};
 use engine::replication::Role;
 use futures::future::{join, join_all};
 use tokio::time::{sleep, timeout};
@@ -20,7 +20,8 @@ pub(crate) async fn keep_checking(context: &Context) -> Infallible {
     let named = context.named_backends().map(Resource::Backend);
     let resources = named.chain([Resource::backend(DEFAULT), Resource::Disk]);
     let checking = join_all(resources.map(|resource| keep_checking_one(context, resource)));
-    let answering = join_all(context.named_backends().map(|name| keep_answering(context, name)));
+    let in_use = context.named_backends().chain([NEXT.to_owned()]);
+    let answering = join_all(in_use.map(|name| keep_answering(context, name)));
     join(checking, answering).await;
     pending().await
 }

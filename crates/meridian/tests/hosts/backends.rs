@@ -400,3 +400,25 @@ async fn no_copy_is_adopted_while_a_silent_host_may_write_to_the_original() {
     says(&one, "host backends --adopt east", "east     up");
     assert_eq!(get(&mut one.connect(&shop).await, "order").await.unwrap(), "open");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_account_returns_to_a_backend_that_has_got_its_old_journal_back() {
+    let backends = Backends::start("", "").await;
+    let east = &backends.buckets[1];
+    let host = backends.host("one", &["--unload-after=200ms"]);
+    let shop = host.declare(json!({ "name": "shop", "backend": "east" })).await;
+    host.connect(&shop).await.put("key", "early").await;
+    let before = east.copy().await;
+
+    says(&host, "account set shop backend=default", "1 changed");
+    let id = arrived(&host, "shop", "default").await;
+    host.connect(&shop).await.put("key", "late").await;
+    eventually("the old journal to go", || east.keys_with(&id).is_empty()).await;
+    let setup = host.stop("TERM");
+    east.take(&id, &before);
+
+    let host = setup.start();
+    says(&host, "account set shop backend=east", "1 changed");
+    arrived(&host, "shop", "east").await;
+    assert_eq!(get(&mut host.connect(&shop).await, "key").await.as_deref(), Some("late"));
+}

@@ -146,3 +146,42 @@ async fn a_host_that_no_other_could_reach_stays_on_its_files() {
     let refusal = move_to(&host, &bucket.journal("log")).unwrap_err();
     assert!(refusal.contains("--initial-advertise-peer-urls"), "{refusal}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_from_the_middle_of_a_move_does_not_get_its_target() {
+    let bucket = Bucket::start().await;
+    // This text means another folder for each process, as a path does in another container.
+    let flags = [REGION, "--data-dir=/proc/self/cwd/data"];
+    let original = Host::start(&flags);
+    let moved = with_key(&original, "a-moved").await;
+    with_key(&original, "b-held").await;
+    let id = original.until("b-held", |_| true).await["id"].take();
+    bucket.deny(Some(format!("{}/", id.as_str().unwrap()).leak()));
+    original.call("POST", "/v1/move", json!({ "to": bucket.journal("log") })).await;
+    let backends = async || original.call("GET", "/v1/backends", Value::Null).await;
+    soon(async { while backends().await["relocation"]["moved"] == 0 {} }).await;
+
+    let original = original.stop("TERM");
+    let [during, after] = [(); 2].map(|()| {
+        let copy = Setup::new(&flags);
+        let mut command = std::process::Command::new("cp");
+        let copied = command.arg("-a").args([original.data_dir(), copy.data_dir()]).status();
+        assert!(copied.unwrap().success());
+        copy
+    });
+    let original = original.start();
+    assert_has_key(&original, "a-moved", &moved).await;
+
+    let try_to_erase = async |copy: Setup| {
+        let copy = copy.start();
+        copy.call("DELETE", "/v1/accounts/a-moved?erase=true", Value::Null).await;
+        let is_refused = |it: &Value| it["warnings"].to_string().contains("middle of a move");
+        copy.until("a-moved", is_refused).await;
+        original.connect(&moved).await.put("more", "value").await;
+        assert_has_key(&original, "a-moved", &moved).await;
+    };
+    try_to_erase(during).await;
+    bucket.deny(None);
+    original.process.says(&["moved the catalogue"]);
+    try_to_erase(after).await;
+}

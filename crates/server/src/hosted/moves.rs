@@ -69,7 +69,10 @@ impl Site {
         let opened = self.open_journal_in(StoreName::Catalogue, backend).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         match unfinished_move(&*objects).await? {
-            Some(_) => Ok(()),
+            Some(_) => {
+                self.backends().admit_to_target(backend);
+                Ok(())
+            }
             None => Err(StartError::Flags(format!(
                 "{backend} is another database for this host: give an address that means the same \
                  on all machines"
@@ -115,6 +118,38 @@ impl Site {
         let opened = self.open_journal_in(store, backend).await?;
         let objects = opened.objects.expect("a shared journal stores objects");
         Ok(opened.journal.tail().await? == Slot(1) && objects.names().await?.is_empty())
+    }
+
+    /// Removes a journal in `backend` that is an earlier state of the store's, and has no seal. A
+    /// backend that the store has left gets one back if it loses its newest writes. The caller must
+    /// know that the store has left it. Returns true if there was one.
+    ///
+    /// # Errors
+    /// If one of the two backends refuses.
+    #[boxed]
+    pub async fn remove_outdated_journal(
+        &self,
+        store: StoreName,
+        backend: &JournalAddress,
+    ) -> Result<bool, StartError> {
+        if !backend.place().is_shared() {
+            return Ok(false);
+        }
+
+        // The present tail is read first. So if `backend` is the same database under another
+        // address, its tail is not the lower one.
+        let present = self.moves_of(store)?.tail().await?;
+        let opened = self.open_journal_in(store, backend).await?;
+        let objects = opened.objects.expect("a shared journal stores objects");
+        let (tail, successor) = opened.journal.end().await?;
+        let is_outdated = successor.is_none()
+            && (Slot(2)..present).contains(&tail)
+            && unfinished_move(&*objects).await?.is_none();
+        if is_outdated {
+            tracing::info!(%store, %backend, "removing a journal that has come back after a move");
+            self.erase_journal_in(store, backend).await?;
+        }
+        Ok(is_outdated)
     }
 
     fn moves_of(&self, store: StoreName) -> Result<Arc<Moves>, StartError> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use account::place::Place;
 use account::{Account, AccountId, Change, Contents, allotment};
+use config::backends::JournalAddress;
 use server::hosted::StoreName;
 use tokio::time::timeout;
 
@@ -42,7 +43,7 @@ pub(in crate::life) async fn go(
         // Two names can stand for one database, as in a copy of the service.
         if !life.site.runs_in(store, &target) {
             update(life, id, |place| place.others.extend([to.to_owned()])).await?;
-            life.site.remove_former_journal(store, &target).await?;
+            remove_former_journal(life, &account, to, &target).await?;
             let pause_ms = move_store(life, attempt, &target).await?;
             let name = account.name();
             tracing::info!(account = %name, to = %target, pause_ms, "moved an account's journal");
@@ -72,7 +73,7 @@ pub(in crate::life) async fn clean_up(life: &Life, id: AccountId) -> Result<(), 
             let backend = life.site.backends().reach(name).await?;
             let is_gone = !backend.place().is_shared()
                 || life.site.runs_in(store, &backend)
-                || life.site.remove_former_journal(store, &backend).await?;
+                || remove_former_journal(life, &account, name, &backend).await?;
             if is_gone {
                 update(life, account.id, |place| place.others.retain(|it| it != name)).await?;
             }
@@ -85,6 +86,21 @@ pub(in crate::life) async fn clean_up(life: &Life, id: AccountId) -> Result<(), 
         observed.place_since.take_if(|_| observed.record.place == account.place);
     });
     Ok(())
+}
+
+/// Returns true if the backend `name`, which is at `address`, has nothing of the account then.
+async fn remove_former_journal(
+    life: &Life,
+    account: &Account,
+    name: &str,
+    address: &JournalAddress,
+) -> Result<bool, LifeError> {
+    let store = StoreName::Account(account.id.0);
+    let has_left = account.place.stays.iter().any(|stay| stay.backend == name);
+    if has_left && life.site.remove_outdated_journal(store, address).await? {
+        return Ok(true);
+    }
+    Ok(life.site.remove_former_journal(store, address).await?)
 }
 
 /// The host whose member leads, or the first one if it has to load the account.

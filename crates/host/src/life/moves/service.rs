@@ -3,7 +3,7 @@
 //! From the beginning on, new accounts are made in the target, and the others go there one by one.
 //! The catalogue follows when none is left. Whoever has it then finds all of them beside it.
 
-use account::place::{DEFAULT, Relocation};
+use account::place::{DEFAULT, NEXT, Relocation};
 use account::{Account, Change, Contents, Service, allotment};
 use config::backends::JournalAddress;
 use server::hosted::StoreName;
@@ -113,6 +113,7 @@ pub(in crate::life) async fn advance(life: &Life, attempt: &Attempt) -> Result<(
     if is_at_source {
         // An account that is created from now on is in the target, so this count only falls.
         if allotment::awaited(contents).next().is_none() {
+            backends.reach(NEXT).await?;
             let pause_ms = move_store(life, attempt, &target).await?;
             tracing::info!(to = %target, pause_ms, "moved the catalogue");
         }

@@ -162,7 +162,8 @@ impl<'a> Output<'a> {
             "ready: start the members with this --journal and token, and empty data directories"
                 .to_owned();
         if let (Some(archive), Some(config)) = (&origin.archive, &self.options.journal) {
-            note_cluster_id(origin.identity, config.identity.cluster_id, "the token", lines);
+            let follows_from = "the token alone in a shared journal";
+            note_cluster_id(origin.identity, config.identity.cluster_id, follows_from, lines);
             ready += &format!(", and with {}", archive.flags());
         }
         lines.say(if host::is_catalogue(content.view()) { READY_FOR_HOSTS } else { &ready });

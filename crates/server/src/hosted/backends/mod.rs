@@ -1,9 +1,11 @@
 //! The backends of a service as one host knows them: their addresses, and whether they answer.
-//! `ownership` decides whether it may use a named one, with the help of `application`.
+//! `ownership` decides whether it may use a named one, and `relocation` the same for the target
+//! of its move. Both do so with the help of `application`.
 
 mod application;
 mod notes;
 mod ownership;
+mod relocation;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -93,6 +95,8 @@ pub struct Backends {
     confirmed: Mutex<BTreeMap<String, (String, String)>>,
     /// By the name of a backend, how its running hosts have answered this one, once they have.
     admissions: BTreeMap<String, OnceCell<Admission>>,
+    /// The last target of a move of the service that this host has dealt with.
+    target: Mutex<Option<Arc<relocation::Target>>>,
     /// The journals by which the named backends are checked.
     own_journals: Mutex<BTreeMap<String, Opened>>,
     /// The backends that fail their check, each with the reason.
@@ -135,6 +139,7 @@ impl Backends {
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),
             locator: OnceLock::new(),
             confirmed: Mutex::default(),
+            target: Mutex::default(),
             own_journals: Mutex::default(),
             outages: watch::Sender::default(),
         };

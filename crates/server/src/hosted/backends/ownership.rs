@@ -41,6 +41,9 @@ impl Backends {
     /// If it is unknown, does not answer the first time, belongs to another catalogue, or is not
     /// the database that the catalogue has under this name.
     pub async fn reach(&self, name: &str) -> Result<JournalAddress, StartError> {
+        if name == NEXT_BACKEND {
+            Box::pin(self.check_target()).await?;
+        }
         let address = self.address(name)?;
         let recorded = self.recorded_here(name).map(|database| (self.home(), database.id));
         let is_confirmed =
@@ -74,12 +77,15 @@ impl Backends {
         }
     }
 
-    /// Answers what other hosts have asked in a named backend, if this host uses it. Call it every
-    /// second. A failure leaves them to ask again.
+    /// Answers what other hosts have asked in a named backend or in the target of a move, if this
+    /// host uses it. Call it every second. A failure leaves them to ask again.
     pub async fn answer_others(&self, name: &str) {
-        let objects = self.own_journals.lock().get(name).and_then(|it| it.objects.clone());
-        let Some(objects) = objects else { return };
         let answer = async {
+            if name == NEXT_BACKEND {
+                return self.answer_in_target().await;
+            }
+            let objects = self.own_journals.lock().get(name).and_then(|it| it.objects.clone());
+            let Some(objects) = objects else { return Ok(()) };
             application::answer(&*objects, self.catalogue_objects()).await?;
             self.vouch(name, &*objects).await
         };
@@ -164,7 +170,7 @@ impl Backends {
     }
 
     /// The objects beside the catalogue; `None` if it is on files.
-    async fn catalogue_objects(&self) -> Result<Option<Arc<dyn Objects>>, StartError> {
+    pub(super) async fn catalogue_objects(&self) -> Result<Option<Arc<dyn Objects>>, StartError> {
         let moves = self.default.lock().moves.upgrade();
         let moves = moves.ok_or_else(|| StartError::part("the catalogue is not loaded"))?;
         Ok(moves.objects().await?)
@@ -241,9 +247,10 @@ impl Backends {
         }
         Err(StartError::Flags(format!(
             "the backend {name} belongs to the service whose catalogue is at {found}, and this \
-             host's is at {home}: check --journal. A copy of a service needs databases of its own \
-             in the file of --backends. Only if this is that very service, whose catalogue was \
-             recovered or has got another address, add to the backend: replaces: {found:?}"
+             host's is at {home}: check --journal, and give the new one if the service has moved. \
+             A copy of a service needs databases of its own in the file of --backends. Only if \
+             this is that very service, whose catalogue was recovered or has got another address, \
+             add to the backend: replaces: {found:?}"
         )))
     }
 

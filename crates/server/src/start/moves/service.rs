@@ -6,7 +6,7 @@ use config::JournalPlace;
 use config::backends::JournalAddress;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use journal::{JournalError, Objects};
+use journal::{Journal, JournalError, Objects, Slot};
 use parking_lot::Mutex;
 use peers::{Dialer, KnownStore};
 use services::{MoveSteps, Mover, Services};
@@ -82,6 +82,11 @@ impl Moves {
         let switch = &self.member.storage.switch;
         switch.follow_if_sealed().await?;
         Ok(switch.current()?.objects().cloned())
+    }
+
+    /// The first free slot of the journal in which the store is now.
+    pub(crate) async fn tail(&self) -> Result<Slot, JournalError> {
+        self.member.storage.switch.tail().await
     }
 
     /// The last journal to which all of the member and its data directory have been adapted.
