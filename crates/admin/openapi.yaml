@@ -99,7 +99,7 @@ components:
           description: "Its state in one word."
         warnings:
           $ref: "#/components/schemas/Texts"
-          description: "Why this may be incomplete or out of date, and what holds up its erasure or its move."
+          description: "Why this may be incomplete or out of date, and what holds up its erasure or its move. After a change that takes access away, also each host that has not confirmed it."
       required: ["name","id","state","document","created","erase_at","endpoints","is_encrypted","is_rotating","placement","members","warnings"]
       type: "object"
     AccountList:
@@ -958,7 +958,7 @@ components:
           type: "boolean"
         warnings:
           $ref: "#/components/schemas/Texts"
-          description: "What is accepted, but has no effect in this service as it is now."
+          description: "What is accepted, but has no effect in this service as it is now, and each host that has not confirmed a change of clients."
       required: ["dry_run","accounts","warnings"]
       type: "object"
     Regions:
@@ -2000,6 +2000,12 @@ paths:
           name: "account"
           schema:
             $ref: "#/components/schemas/Name"
+        - description: "Only the accounts that the caller may read, and what they depend on."
+          in: "query"
+          name: "own"
+          schema:
+            default: false
+            type: "boolean"
         - description: "The caller asks every few seconds, so what is known of the database may be older."
           in: "query"
           name: "repeated"

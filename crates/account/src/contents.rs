@@ -34,6 +34,8 @@ pub type Exclusions = BTreeMap<String, BTreeSet<String>>;
 pub struct Contents {
     /// The revision of the catalogue's store that this shows.
     pub revision: i64,
+    /// The newest revision that has written the record of an account.
+    pub accounts_revision: i64,
     /// `None` until the first host has written it.
     pub service: Option<Arc<Service>>,
     /// The hosts by name.

@@ -11,10 +11,13 @@ use crate::document::Document;
 use crate::id::AccountId;
 use crate::name::Name;
 use crate::place::Place;
+use crate::seniority::Seniority;
 use crate::serial::Serial;
 
 /// One revocation ends two CAs at most, and every host keeps every record in memory.
 const MAX_REVOKED: usize = 2;
+/// A further client takes the place of the oldest.
+const MAX_KNOWN_CLIENTS: usize = 128;
 
 /// The operator's document, and what the service has added to it. Times are Unix seconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,9 +49,19 @@ pub struct Account {
     /// For each user, the issued certificate whose end is announced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub issued: Vec<IssuedCertificate>,
+    /// When each part of its `clients` was declared.
+    #[serde(default, skip_serializing_if = "Seniority::is_empty")]
+    pub trusted_since: Seniority,
+    /// The last clients that have connected with a chain of CAs, the newest last. They admit
+    /// nobody, and only keep those clients from arriving at another account.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known_clients: Vec<KnownClient>,
     /// It takes no clients. All else goes on as for any account of its phase.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_suspended: bool,
+    /// An administrator of the whole service has suspended it, so no other may resume it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspended_by_operator: bool,
     /// Encrypts its journal, checkpoints and archive. `None` while the service has no key with
     /// which to protect it in the catalogue.
     pub key: Option<AccountKey>,
@@ -59,6 +72,16 @@ pub struct Account {
     /// to its store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filler: Option<u64>,
+}
+
+/// A client that an account has admitted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownClient {
+    /// A hash of its name and its issuer's key.
+    pub id: String,
+    /// The revision of the first change to the account's `clients` since it was last admitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubted_at: Option<i64>,
 }
 
 /// One certificate of `account credentials`.
@@ -163,11 +186,46 @@ impl Account {
             revoked: Vec::new(),
             revoked_serials: BTreeSet::new(),
             issued: Vec::new(),
+            trusted_since: Seniority::default(),
+            known_clients: Vec::new(),
             is_suspended: false,
+            is_suspended_by_operator: false,
             key: None,
             is_rewritten: false,
             filler: None,
         }
+    }
+
+    /// This account with the document that the catalogue's `revision` gives it.
+    #[must_use]
+    pub fn with_document(&self, document: Document, revision: i64) -> Self {
+        let (before, now) = (&self.document.clients, &document.clients);
+        let mut known_clients = self.known_clients.clone();
+        for client in known_clients.iter_mut().filter(|_| before != now) {
+            client.doubted_at.get_or_insert(revision);
+        }
+        let trusted_since = self.trusted_since.after(before, now, revision);
+        Self { document, trusted_since, known_clients, ..self.clone() }
+    }
+
+    /// This account with a client that it has just admitted. `None` if that changes nothing.
+    pub(crate) fn with_client(&self, id: String) -> Option<Self> {
+        let client = KnownClient { id, doubted_at: None };
+        if self.known_clients.contains(&client) {
+            return None;
+        }
+
+        let mut known_clients = self.known_clients.clone();
+        known_clients.retain(|known| known.id != client.id);
+        known_clients.push(client);
+        known_clients.drain(..known_clients.len().saturating_sub(MAX_KNOWN_CLIENTS));
+        Some(Self { known_clients, ..self.clone() })
+    }
+
+    /// True if each further client takes the place of a known one.
+    #[must_use]
+    pub fn knows_most_clients(&self) -> bool {
+        self.known_clients.len() >= MAX_KNOWN_CLIENTS
     }
 
     /// Revokes all of its CAs but the first `kept`.

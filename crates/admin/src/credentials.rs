@@ -18,7 +18,7 @@ use crate::api::Api;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::model::{Credentials, CredentialsRequest, Issued, Revocation};
-use crate::{document, views};
+use crate::{document, withdrawal};
 
 /// The user that may do everything once the account has enabled authentication.
 const DEFAULT_USER: &str = "root";
@@ -140,7 +140,7 @@ pub(crate) async fn revoke(call: Call) -> Result<Reply, ApiError> {
 
     let (name, by) = (account.name(), &call.caller);
     tracing::info!(account = %name, issued = revoked, %by, "revoked client certificates");
-    Ok(Reply::json(&views::describe(&call.api, &account).await))
+    Ok(Reply::json(&withdrawal::describe(&call.api, &account).await))
 }
 
 // Wherever nothing would be revoked, the functions below refuse. Success would let the operator

@@ -5,7 +5,7 @@ use host::life::deletion::{self, Action, Applied};
 
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
-use crate::views;
+use crate::{views, withdrawal};
 
 /// `DELETE /v1/accounts/{name}`
 pub(crate) async fn delete(call: Call) -> Result<Reply, ApiError> {
@@ -31,5 +31,9 @@ async fn apply(call: &Call, action: Action) -> Result<Reply, ApiError> {
             _ => tracing::info!(account = %name, %by, "brought an account back"),
         }
     }
-    Ok(Reply::json(&views::describe(&call.api, &account).await))
+    let view = match account.phase {
+        Phase::Deleted { .. } | Phase::Erasing => withdrawal::describe(&call.api, &account).await,
+        Phase::Active | Phase::Filling => views::describe(&call.api, &account).await,
+    };
+    Ok(Reply::json(&view))
 }

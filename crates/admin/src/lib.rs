@@ -39,6 +39,7 @@ pub mod service_record;
 mod suspension;
 mod transfer;
 mod views;
+mod withdrawal;
 
 pub use client::{AdminClient, ClientError};
 pub use error::{ApiError, Code};

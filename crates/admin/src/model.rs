@@ -22,7 +22,8 @@ pub struct Plan {
     pub dry_run: bool,
     /// One for each document, in their order.
     pub accounts: Vec<PlannedAccount>,
-    /// What is accepted, but has no effect in this service as it is now.
+    /// What is accepted, but has no effect in this service as it is now, and each host that has not
+    /// confirmed a change of clients.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }
@@ -126,7 +127,8 @@ pub struct AccountView {
     /// Its jobs that run or are overdue.
     #[serde(default)]
     pub jobs: Vec<JobView>,
-    /// Why this may be incomplete or out of date, and what holds up its erasure or its move.
+    /// Why this may be incomplete or out of date, and what holds up its erasure or its move. After
+    /// a change that takes access away, also each host that has not confirmed it.
     #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
     pub warnings: Vec<String>,
 }

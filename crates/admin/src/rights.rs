@@ -1,5 +1,6 @@
 //! Decides whether an administrator may make a request, by `--admin-grants`.
 
+use account::{Account, Phase};
 use config::grants::{Access, Grant};
 
 use crate::error::ApiError;
@@ -19,6 +20,8 @@ pub(crate) enum Scope {
     Service,
     /// The account in its path, or else in its parameter `account`. Without either, the service.
     Account,
+    /// The account in its path, and [`Access::Manage`] is enough.
+    Managed,
     /// Its handler checks each account that it shows or changes.
     Each,
 }
@@ -46,11 +49,27 @@ impl Rights {
         if self.permit(access, account) {
             return Ok(());
         }
-        let verb = if access == Access::Read { "look at" } else { "act on" };
+        let verb = match access {
+            Access::Read => "look at",
+            Access::Write if self.permit(Access::Manage, account) => "do this to",
+            Access::Manage | Access::Write => "act on",
+        };
         let object = account.map_or("the whole service".into(), |it| format!("the account {it:?}"));
         Err(ApiError::forbidden(format!(
             "this certificate may not {verb} {object}: use another, or add the right to the \
              --admin-grants of the hosts"
+        )))
+    }
+
+    /// Refuses the data of an account that the operator has closed to a caller who only manages it.
+    pub(crate) fn check_open(&self, account: &Account) -> Result<(), ApiError> {
+        let is_closed = account.is_suspended_by_operator || account.phase != Phase::Active;
+        if !is_closed || self.permit(Access::Write, Some(account.name().as_str())) {
+            return Ok(());
+        }
+        Err(ApiError::forbidden(format!(
+            "the account {} is suspended, deleted or being restored: ask the service's operator",
+            account.name()
         )))
     }
 

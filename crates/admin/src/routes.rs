@@ -93,22 +93,22 @@ static ROUTES: &[Route] = &[
     route!(POST "/v1/accounts/{name}/undelete", Account, deletion::undelete, [],
         operation("undeleteAccount", "Bring a deleted account back")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/suspend", Account, suspension::suspend, [],
+    route!(POST "/v1/accounts/{name}/suspend", Managed, suspension::suspend, [],
         operation("suspendAccount", "Close an account to all clients, and keep it as it is")
             .details("Idempotent. It is no part of the document, so applying that does not end it.")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/resume", Account, suspension::resume, [],
+    route!(POST "/v1/accounts/{name}/resume", Managed, suspension::resume, [],
         operation("resumeAccount", "Let a suspended account take clients again")
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/credentials", Account, credentials::issue, ["id"],
+    route!(POST "/v1/accounts/{name}/credentials", Managed, credentials::issue, ["id"],
         operation("issueCredentials", "Issue a client certificate with a new key")
             .may_take::<model::CredentialsRequest>()
             .gives::<model::Credentials>("The credentials. The service keeps no copy of the key.")),
-    route!(POST "/v1/accounts/{name}/revoke", Account, credentials::revoke, [],
+    route!(POST "/v1/accounts/{name}/revoke", Managed, credentials::revoke, [],
         operation("revokeCredentials", "Stop trusting one certificate, or many that were issued")
             .takes::<model::Revocation>()
             .gives::<model::AccountView>(ACCOUNT)),
-    route!(POST "/v1/accounts/{name}/rollback", Account, history::rollback, ["dry_run"],
+    route!(POST "/v1/accounts/{name}/rollback", Managed, history::rollback, ["dry_run"],
         operation("rollBackAccount", "Take an account back to an earlier state from its archive")
             .details("Answers when the work is done, which goes on even if the client leaves. \
                 After the status 503 it may be unknown whether the rollback took effect; a \
@@ -134,7 +134,7 @@ static ROUTES: &[Route] = &[
                 Content-Length, and answers when the account serves.")
             .takes_file()
             .gives::<history::model::Import>("The account serves.")),
-    route!(POST "/v1/accounts/{name}/snapshot", Account, history::export, [],
+    route!(POST "/v1/accounts/{name}/snapshot", Managed, history::export, [],
         operation("exportSnapshot", "Get a present or earlier state of an account as a snapshot")
             .details("An earlier state, and that of a deleted account, comes from the archive.")
             .may_take::<history::model::Moment>()
@@ -188,7 +188,7 @@ static ROUTES: &[Route] = &[
     route!(GET "/v1/residents", Account, residents::list, ["account"],
         operation("listResidents", "The members of accounts on the host that is asked")
             .gives::<model::HostReport>("What this host has loaded.")),
-    route!(GET "/v1/diagnosis", Account, findings::of_service, ["account", "repeated"],
+    route!(GET "/v1/diagnosis", Each, findings::of_service, ["account", "own", "repeated"],
         operation("diagnose",
             "What is wrong with the service, and its hosts and accounts at a glance")
             .details("It loads no account, and answers also while the database or another host is \
@@ -235,6 +235,7 @@ impl Route {
             Scope::Service => rights.check(access, None),
             Scope::Account if name.is_empty() => rights.check(access, parameter),
             Scope::Account => rights.check(access, Some(name)),
+            Scope::Managed => rights.check(Access::Manage, Some(name)),
             Scope::Each => Ok(()),
         }
     }

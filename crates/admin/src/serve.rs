@@ -2,6 +2,9 @@
 
 use std::convert::Infallible;
 use std::fmt::Display;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use boxed::boxed;
@@ -62,6 +65,11 @@ impl Admin {
         for listen in &settings.listen_admin_urls {
             check_closed_to_others(listen, settings.admin_tls.as_ref())?;
             let socket = bind_listener(&settings.member, listen)?;
+            if let (ListenAddress::Unix(path), false) =
+                (&listen.address, listen.url.scheme().is_secure())
+            {
+                close_to_others(path)?;
+            }
 
             let is_secure = listen.url.scheme().is_secure();
             let is_plain_tcp = listen.url.is_tcp() && !is_secure;
@@ -143,6 +151,14 @@ fn check_closed_to_others(listen: &Listen, tls: Option<&Tls>) -> Result<(), Memb
          --admin-key-file and --admin-trusted-ca-file, or http:// on 127.0.0.1",
         listen.url
     )))
+}
+
+/// Leaves a socket to its owner and its group, as far as the umask has.
+fn close_to_others(path: &Path) -> Result<(), MemberError> {
+    let mode = fs::metadata(path).map(|found| found.permissions().mode() & 0o770);
+    mode.and_then(|mode| fs::set_permissions(path, Permissions::from_mode(mode))).map_err(|why| {
+        MemberError::refused(format!("cannot close {} to other users: {why}", path.display()))
+    })
 }
 
 impl Port {

@@ -34,6 +34,8 @@ struct Shared {
     /// The claim for them. It changes only under the ledger's lock.
     clients_claim: AtomicU64,
     refusals: AtomicU64,
+    /// See [`MemoryBudget::shortages`].
+    shortages: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -48,6 +50,10 @@ struct Data {
     claim: u64,
     /// What a [`KeptClaim`] holds, until the store is loaded.
     kept: Option<Holding>,
+    /// See [`MemoryBudget::guarantee`]. It outlasts a [`Seat`].
+    guaranteed: u64,
+    /// What it lacks of its [equal share](MemoryPool::equal_share), as the ledger has it.
+    unused_share: u64,
 }
 
 impl Data {
@@ -55,7 +61,7 @@ impl Data {
     /// has to be applied.
     fn counted(&self) -> u64 {
         let kept = self.kept.map_or(0, Holding::total);
-        self.claim.max(self.used + self.reserved).max(kept)
+        self.claim.max(self.used + self.reserved).max(kept).max(self.guaranteed)
     }
 }
 
@@ -136,6 +142,7 @@ impl MemoryBudget {
             charged: AtomicU64::new(0),
             clients_claim: AtomicU64::new(0),
             refusals: AtomicU64::new(0),
+            shortages: AtomicU64::new(0),
         }))
     }
 
@@ -200,6 +207,49 @@ impl MemoryBudget {
         self.0.refusals.load(Relaxed)
     }
 
+    /// How often clients were refused memory that is within their account's limits.
+    #[must_use]
+    pub fn shortages(&self) -> u64 {
+        self.0.shortages.load(Relaxed)
+    }
+
+    /// True if the data cannot grow although it is below its limit, because the pool is used up.
+    #[must_use]
+    pub fn is_starved(&self) -> bool {
+        !self.has_room() && self.data_bytes() < self.limit() / 16 * 15
+    }
+
+    /// Keeps `bytes` for the data, whether or not the store is loaded. It may grow to that size
+    /// whatever its neighbours do. Nothing changes if the pool does not have them free.
+    pub fn guarantee(&self, bytes: u64) {
+        let mut data = self.0.data.lock();
+        let pool = self.pool();
+        let mut ledger = pool.ledger();
+        let before = data.counted();
+        if bytes <= before + pool.room().saturating_sub(ledger.claimed) {
+            data.guaranteed = bytes;
+            pool.exchange(&mut ledger, before, data.counted());
+        }
+    }
+
+    /// What that has kept.
+    #[must_use]
+    pub fn guaranteed(&self) -> u64 {
+        self.0.data.lock().guaranteed
+    }
+
+    /// Adapts what the other stores leave for this one to their number. Call it now and then.
+    pub fn renew_share(&self) {
+        self.note_share(&mut self.0.data.lock(), &mut self.pool().ledger());
+    }
+
+    fn note_share(&self, data: &mut Data, ledger: &mut Ledger) {
+        let share = if data.is_seated { self.pool().equal_share(ledger) } else { 0 };
+        let unused = share.min(self.limit()).saturating_sub(data.counted());
+        ledger.unused_shares = ledger.unused_shares - data.unused_share + unused;
+        data.unused_share = unused;
+    }
+
     /// Sets aside what the store held in an earlier process. `None` if it is loaded already, or the
     /// pool could not have held that much. The caller sees to it that the claims fit into the room.
     #[must_use]
@@ -232,7 +282,8 @@ impl MemoryBudget {
         assert!(!data.is_seated, "an account has one member on a host");
 
         // A store that is past its own limit may use the reserve, as may the host's own work.
-        if bytes <= self.limit() && data.kept.is_none() && self.pool().is_overrun() {
+        let is_expected = data.kept.is_some() || bytes.max(MEMBER_BYTES) <= data.guaranteed;
+        if bytes <= self.limit() && !is_expected && self.pool().is_overrun() {
             return None;
         }
         if !self.take_free(&mut data, bytes.max(MEMBER_BYTES)) {
@@ -242,6 +293,7 @@ impl MemoryBudget {
         data.is_seated = true;
         let mut ledger = self.pool().ledger();
         ledger.stores += 1;
+        self.note_share(&mut data, &mut ledger);
         self.pool().exchange(&mut ledger, 0, 0);
         Some(Seat(self.clone()))
     }
@@ -271,7 +323,7 @@ impl MemoryBudget {
 
         let mut ledger = pool.ledger();
         let before = data.counted();
-        let is_set_aside = data.kept.is_some_and(|kept| bytes <= kept.total());
+        let is_set_aside = bytes <= data.kept.map_or(0, Holding::total).max(data.guaranteed);
         let is_free = ledger.claimed - before + bytes <= room;
         if !is_set_aside && !is_free && !basics::planted("loads-not-admitted") {
             return false;
@@ -353,6 +405,9 @@ impl MemoryBudget {
         let mut ledger = pool.ledger();
         let most = if is_part { pool.largest_part(&ledger) } else { pool.largest_range(&ledger) };
         if bytes > most && !is_claimed && !is_last_resort {
+            if is_part && wanted <= self.limit() {
+                self.count_shortage();
+            }
             return None;
         }
 
@@ -374,12 +429,17 @@ impl MemoryBudget {
         let granted = with_headroom(wanted).min(self.attainable(data, &ledger));
         data.claim = data.claim.max(granted);
         pool.exchange(&mut ledger, before, data.counted());
+        self.note_share(data, &mut ledger);
     }
 
     /// The largest claim that limit and pool would grant now.
     fn attainable(&self, data: &Data, ledger: &Ledger) -> u64 {
         let available = self.pool().room().saturating_sub(ledger.claimed - data.counted());
-        self.pool().largest_claim(available).min(self.limit())
+
+        // Beyond its own share, a store leaves the others theirs.
+        let of_others = (ledger.unused_shares - data.unused_share).min(self.pool().room() / 8);
+        let fair = available.saturating_sub(of_others).max(self.pool().equal_share(ledger));
+        self.pool().largest_claim(available).min(fair).max(data.guaranteed).min(self.limit())
     }
 
     fn edit(&self, data: &mut Data, edit: impl FnOnce(&mut Data)) {
@@ -439,6 +499,10 @@ impl MemoryBudget {
         wanted <= claim
     }
 
+    pub(crate) fn count_shortage(&self) {
+        self.0.shortages.fetch_add(1, Relaxed);
+    }
+
     pub(crate) fn count_refusal(&self) {
         self.0.refusals.fetch_add(1, Relaxed);
     }
@@ -451,8 +515,10 @@ impl Drop for Seat {
         let before = data.counted();
 
         // A call that holds a reservation may outlast the store, and a failed load is tried again.
-        *data = Data { reserved: data.reserved, kept: data.kept, ..Data::default() };
+        let Data { reserved, kept, guaranteed, unused_share, .. } = *data;
+        *data = Data { reserved, kept, guaranteed, ..Data::default() };
         let mut ledger = pool.ledger();
+        ledger.unused_shares -= unused_share;
         ledger.stores -= 1;
         pool.exchange(&mut ledger, before, data.counted());
     }
@@ -475,6 +541,7 @@ impl Drop for Reservation {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        self.pool.exchange(&mut self.pool.ledger(), *self.clients_claim.get_mut(), 0);
+        let held = *self.clients_claim.get_mut() + self.data.get_mut().counted();
+        self.pool.exchange(&mut self.pool.ledger(), held, 0);
     }
 }

@@ -87,6 +87,9 @@ impl Charge {
 
         self.set(before);
         self.budget.count_refusal();
+        if self.purpose.claim_for(total) <= self.budget.clients_limit() {
+            self.budget.count_shortage();
+        }
         false
     }
 

@@ -13,6 +13,9 @@
 //! its own limit, and only if enough stays free for smaller accounts. Nor does a restart take a
 //! claim away, if the new process [keeps](MemoryBudget::keep) it.
 //!
+//! An account can also have memory [guaranteed](MemoryBudget::guarantee), which counts as claimed
+//! before it is used.
+//!
 //! What nobody has claimed is lent out for values, which can move to disk when it is needed.
 //!
 //! Charges are estimates, so the host also tells the pool what the process really uses

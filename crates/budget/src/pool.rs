@@ -34,6 +34,8 @@ pub(crate) struct Ledger {
     pub(crate) claimed: u64,
     /// The number of stores that are loaded.
     pub(crate) stores: u64,
+    /// What the stores that are still small lack of their [equal shares](MemoryPool::equal_share).
+    pub(crate) unused_shares: u64,
     /// What the process used beyond the program and all claims when it was last measured: lent
     /// values, buffers that nobody is charged for, and what the allocator has not returned yet.
     uncharged: u64,
@@ -147,6 +149,12 @@ impl MemoryPool {
     /// first to be refused, and each leaves room for smaller ones.
     pub(crate) fn largest_claim(&self, available: u64) -> u64 {
         (available / 2).max(available.saturating_sub(self.room() / 8))
+    }
+
+    /// The last eighth of the room is divided equally among the stores that are loaded. As much as
+    /// a claim must stay free, so each of them can count on half of that.
+    pub(crate) fn equal_share(&self, ledger: &Ledger) -> u64 {
+        self.room() / 8 / ledger.stores.max(1)
     }
 
     /// The most that the tombstones of a large range may take: what the process, as it was last

@@ -311,3 +311,40 @@ fn a_host_past_its_limit_lends_and_loads_nothing_until_its_use_falls() {
     assert!(quiet.value_share() > 0);
     assert!(pool.budget().admit(0).is_some());
 }
+
+#[test]
+fn a_guarantee_holds_while_the_store_is_not_loaded_and_ends_with_its_budget() {
+    let pool = MemoryPool::new(Some(1024 * MIB));
+    let paid = pool.budget();
+    paid.set_limit(200 * MIB);
+    paid.guarantee(200 * MIB);
+    drop(paid.admit(MIB));
+
+    let neighbours = Vec::from_iter((0..6).map(|_| greedy(&pool)));
+    let seat = paid.admit(100 * MIB).unwrap();
+    assert!(paid.may_grow(199 * MIB) && !paid.is_starved());
+    assert!(neighbours[5].0.is_starved() && !neighbours[0].0.is_starved());
+
+    let late = pool.budget();
+    late.guarantee(200 * MIB);
+    assert_eq!(late.guaranteed(), 0);
+    drop((seat, paid, neighbours));
+    assert_eq!(pool.claimed(), 0);
+}
+
+#[test]
+fn however_many_neighbours_grow_a_small_store_keeps_its_equal_share() {
+    let pool = MemoryPool::new(Some(1024 * MIB));
+    let small = pool.budget();
+    let _seat = small.admit(0).unwrap();
+    let others = Vec::from_iter((0..19).map(|_| pool.budget()));
+    let _seats = Vec::from_iter(others.iter().map(|other| other.admit(0).unwrap()));
+    others.iter().chain([&small]).for_each(MemoryBudget::renew_share);
+
+    for other in &others {
+        while other.may_grow(64 * KIB) {
+            other.record(other.data_bytes() + 64 * KIB, 0);
+        }
+    }
+    assert!(small.may_grow(pool.room() / 16 / 20 - KIB));
+}

@@ -1,7 +1,7 @@
 //! `--admin-grants`: what each administrator of a service may do.
 
-const FORM: &str = "write NAME=read or NAME=write, and to limit that to some accounts add \
-                    :ACCOUNT or :PREFIX*";
+const FORM: &str = "write NAME=read, NAME=manage or NAME=write, and to limit that to some \
+                    accounts add :ACCOUNT or :PREFIX*";
 
 /// One right of the administrators whose certificates have a common name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,11 +14,14 @@ pub struct Grant {
     pub reach: Reach,
 }
 
-/// What a request does. The second includes the first.
+/// What a request does. Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
     /// It looks at settings and states, and gets neither data nor credentials.
     Read,
+    /// It issues or revokes an account's credentials, or takes or rolls back its data. It changes
+    /// no document, and nothing else that the operator has decided.
+    Manage,
     /// Anything else.
     Write,
 }
@@ -42,6 +45,7 @@ impl Grant {
             right.split_once(':').map_or((right, None), |it| (it.0, Some(it.1)));
         let access = match access {
             "read" => Access::Read,
+            "manage" => Access::Manage,
             "write" => Access::Write,
             _ => return Err(wrong()),
         };
@@ -77,7 +81,7 @@ impl Grant {
 
 #[cfg(test)]
 mod tests {
-    use super::Access::{Read, Write};
+    use super::Access::{Manage, Read, Write};
     use super::*;
 
     #[test]
@@ -86,6 +90,9 @@ mod tests {
             ("ops=write", Write, None, true),
             ("ops=read", Read, Some("shop"), true),
             ("ops=read", Write, Some("shop"), false),
+            ("ops=read", Manage, Some("shop"), false),
+            ("team=manage:shop", Manage, Some("shop"), true),
+            ("team=manage:shop", Write, Some("shop"), false),
             ("a=b=write:shop", Write, Some("shop"), true),
             ("ops=write:shop", Read, Some("shop-2"), false),
             ("ops=write:shop-*", Read, Some("shop-2"), true),

@@ -21,6 +21,9 @@ use crate::url::{ListenAddress, Url};
 use crate::{Config, Listen, environment, resolve, table};
 
 const PEER_PORT: u16 = 2380;
+/// A host learns about once a second that it has missed nothing.
+const MIN_ACCESS_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The limits of DNS.
 const MAX_LABEL: usize = 63;
 const MAX_NAME: usize = 253;
@@ -53,6 +56,8 @@ pub struct HostSettings {
     pub domain: Option<String>,
     /// An account without connections and leases is unloaded after this time.
     pub unload_after: Duration,
+    /// A host that may have missed a revocation for this long serves no client.
+    pub access_timeout: Duration,
     /// Accounts whose clients enter at this host get a follower here, out of spare memory.
     pub warm_followers: bool,
 }
@@ -91,6 +96,10 @@ pub(crate) fn load(
         peer_problem,
         domain: domain(&flags)?,
         unload_after: flags.positive("unload-after").ok_or("--unload-after must be above 0")?,
+        access_timeout: flags
+            .positive("access-timeout")
+            .filter(|time| *time >= MIN_ACCESS_TIMEOUT)
+            .ok_or("--access-timeout must be at least 5s")?,
         warm_followers: flags.switch("warm-followers"),
         member,
         tls_versions,
@@ -398,6 +407,7 @@ mod tests {
             ("--region a/b", "at most 63 letters"),
             ("--journal file --observer", "remove --observer"),
             ("--unload-after 0", "above 0"),
+            ("--access-timeout 4s", "at least 5s"),
             ("--domian a", "did you mean --domain?"),
         ] {
             let refusal = parse(&format!("{SHARED} {line}"), &[]).unwrap_err();

@@ -7,11 +7,12 @@ use crate::subject::Subject;
 
 /// The findings that speak only of the store and its clients. Any other may quote an error of the
 /// host's disk, database, archive or network.
-const OF_THE_ACCOUNT: [Check; 14] = [
+const OF_THE_ACCOUNT: [Check; 15] = [
     Check::Stopping,
     Check::Quota,
     Check::History,
     Check::Corruption,
+    Check::ClientAlarm,
     Check::PrefixGrowth,
     Check::LongRevisions,
     Check::Overload,

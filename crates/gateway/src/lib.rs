@@ -125,6 +125,9 @@ impl Gateway {
     }
 
     async fn dispatch(&self, call: Call) -> Response<ReplyBody> {
+        if self.peer.pending_login().is_some() {
+            self.services.recognise(&call.context).await;
+        }
         match call.target.method.name().kind {
             MethodKind::Unary => self.unary(call).await,
             MethodKind::ServerStream => self.server_stream(call).await,

@@ -72,6 +72,9 @@ pub(super) async fn handle<S: Service, W: HttpHandler>(
     let decoder = Decoder::new(shared.settings.max_message, gzip);
     let mut receiver = Receiver::new(body, decoder, shared.room.clone());
     let context = Context { metadata: head.fields, peer: shared.peer.clone(), gateway: false };
+    if context.peer.pending_login().is_some() {
+        Box::pin(shared.service.recognise(&context)).await;
+    }
     let mut call = Call { service: &shared.service, method, meter: &meter, charge: &mut charge };
 
     let body = if kind == MethodKind::Unary {

@@ -121,6 +121,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Completes a [pending login](Peer::pending_login) if the call has a valid token. It comes
+    /// before the call's messages are read.
+    fn recognise(&self, _: &Context) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Reports a call that the transport rejected, for an oversized or malformed message.
     fn rejected(&self, _: Self::Method, _: &Context, _: &Status) {}
 

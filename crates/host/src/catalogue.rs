@@ -92,7 +92,9 @@ impl Catalogue {
 
     /// Checks that this host reaches the catalogue's journal without the help of another.
     pub(crate) async fn check_journal(&self) -> Result<(), CatalogueError> {
-        Ok(self.engine()?.check_journal().await?)
+        self.engine()?.check_journal().await?;
+        self.refresh();
+        Ok(())
     }
 
     /// Makes the changes that `plan` returns, all or none, and returns its other result. `plan` is
@@ -337,6 +339,9 @@ fn read_changes(view: &View, known: &Contents) -> Option<Contents> {
 
 fn take_in(contents: &mut Contents, record: &KvRef<'_>) {
     let key = String::from_utf8_lossy(record.key);
+    if key.starts_with(Contents::ACCOUNTS) {
+        contents.accounts_revision = contents.accounts_revision.max(record.mod_revision.0);
+    }
     if record.tombstone {
         return contents.set(&key, None);
     }

@@ -23,8 +23,10 @@ use crate::links::link::{LinkError, Links, Purpose, Stream};
 use crate::links::shares::Shares;
 use crate::members::Members;
 use crate::tables::call_log::CallLog;
+use crate::tables::freshness::{Freshness, Standing};
 use crate::tables::kept::Kept;
 use crate::tables::loads::Loads;
+use crate::tables::logins::Logins;
 use crate::tables::measurement::Measurement;
 use crate::tables::refusals::Refusals;
 use crate::tables::residents::{Entry, Orders, Residents, send_if_new};
@@ -55,6 +57,8 @@ pub struct Parts {
     pub memory_limit: Option<u64>,
     /// How long an account stays loaded without a connection.
     pub unload_after: Duration,
+    /// How long clients are served while this host may miss that their access is taken away.
+    pub access_timeout: Duration,
     /// Accounts whose clients enter here get a warm follower.
     pub runs_followers: bool,
     /// The most links that other hosts can have open to this one.
@@ -102,6 +106,11 @@ pub(crate) struct Context {
     pub(crate) links: Links,
     pub(crate) residents: Residents,
     pub(crate) link_shares: Shares,
+    pub(crate) logins: Logins,
+    pub(crate) freshness: Mutex<Freshness>,
+    pub(crate) standing: watch::Sender<Standing>,
+    /// The revision of the catalogue of which all connections have been told.
+    pub(crate) enforced: watch::Sender<i64>,
     pub(crate) scheduler: Scheduler,
     pub(crate) counters: Counters,
     pub(crate) call_log: CallLog,
@@ -125,6 +134,8 @@ pub(crate) struct Context {
     budgets: Mutex<BTreeMap<AccountId, Weak<MemoryBudget>>>,
     /// The memory that is set aside for the accounts which the last process had loaded.
     pub(crate) kept: Mutex<BTreeMap<AccountId, Kept>>,
+    /// The budgets of the accounts that belong here and declare their memory.
+    pub(crate) declared: Mutex<BTreeMap<AccountId, Arc<MemoryBudget>>>,
     /// The sizes of accounts that have been unloaded or deleted, until they are published.
     pub(crate) last_measurements: Mutex<BTreeMap<AccountId, Measurement>>,
     /// Notified for each new one of those.
@@ -149,6 +160,11 @@ impl Context {
             pool,
             budgets: Mutex::default(),
             kept: Mutex::default(),
+            declared: Mutex::default(),
+            logins: Logins::default(),
+            freshness: Mutex::default(),
+            standing: watch::Sender::default(),
+            enforced: watch::Sender::default(),
             last_measurements: Mutex::default(),
             has_measured: Notify::new(),
             link_shares: Shares::new(parts.incoming_links),

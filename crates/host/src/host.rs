@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use account::place::DEFAULT;
 use account::{Account, AccountId, Presence, placement};
 use boxed::boxed;
 use budget::MemoryPool;
@@ -21,7 +22,7 @@ use server::member::{Member, MemberError, Stopped};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{sleep, timeout};
 
-use crate::accounts::{changes, spare, tenant, usage, visits};
+use crate::accounts::{changes, guarantees, spare, tenant, usage, visits};
 use crate::catalogue::Catalogue;
 use crate::context::{Context, Counters, Parts, Stage};
 use crate::detector::{Condition, Observation, Resource};
@@ -45,6 +46,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time for another host to accept a link to its admin API.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time for another host to confirm a change of the catalogue.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Links to the admin API that it has not taken yet.
 const ADMIN_BACKLOG: usize = 64;
 /// The pause before a host is asked again whether it has unloaded an account, and the time that it
@@ -190,6 +193,7 @@ impl Host {
             never = follow => match never {},
             never = changes::pass_on_changes(context) => match never {},
             never = usage::keep_published(context) => match never {},
+            never = guarantees::keep_granted(context) => match never {},
             never = stay_up => match never {},
             never = among_others => match never {},
         };
@@ -437,6 +441,52 @@ impl Host {
             }
             sleep(UNLOADED_PAUSE).await;
         }
+    }
+
+    /// See [`Parts::access_timeout`].
+    #[must_use]
+    pub fn access_timeout(&self) -> Duration {
+        self.context.parts.access_timeout
+    }
+
+    /// True while this host serves no client, because it cannot tell whose access was taken away.
+    #[must_use]
+    pub fn may_have_missed_changes(&self) -> bool {
+        self.context.standing.borrow().in_doubt.contains(DEFAULT)
+    }
+
+    /// Waits until the connections of all hosts heed the catalogue as this one has it now. Returns
+    /// the hosts that do not confirm that in time. One that has stopped in order is not asked.
+    #[boxed]
+    pub async fn unconfirming_hosts(&self) -> Vec<String> {
+        let context = &self.context;
+        let contents = context.catalogue.contents();
+        let confirms = async |host: &account::Host| {
+            if host.name == context.name() {
+                let mut enforced = context.enforced.subscribe();
+                return enforced.wait_for(|it| *it >= contents.revision).await.is_ok();
+            }
+            context.link(host, Purpose::AwaitEnforced(contents.revision)).await.is_ok()
+        };
+        let ask = async |host: &account::Host| {
+            let limit = CONFIRM_TIMEOUT + link::ROUND_TRIPS * context.health.round_trip(host);
+            (timeout(limit, confirms(host)).await != Ok(true)).then(|| host.name.clone())
+        };
+
+        let mut asked = Vec::new();
+        for host in contents.hosts.values() {
+            if !host.has_ended() || placement::has_crashed(&contents, host) {
+                asked.push(ask(host));
+            }
+        }
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The accounts that belong on this host, and whose declared memory it has not reserved.
+    #[must_use]
+    pub fn unreserved(&self) -> Vec<AccountId> {
+        let declared = self.context.declared.lock();
+        declared.iter().filter(|(_, it)| it.guaranteed() < it.limit()).map(|(id, _)| *id).collect()
     }
 
     /// Connects to the admin API of another host, which needs no further proof of the caller.

@@ -35,6 +35,7 @@ pub use catalogue::{Catalogue, CatalogueError, is_catalogue, read_all as read_ca
 pub use config::HostSettings as Settings;
 pub use context::{Counters, Parts};
 pub use host::Host;
+pub use listeners::Roster;
 pub use members::Members;
 pub use recorder::Recorder;
 pub use running::Running;

@@ -95,6 +95,7 @@ impl Running {
             domain: settings.domain.clone(),
             memory_limit: site.memory_limit(),
             unload_after: settings.unload_after,
+            access_timeout: settings.access_timeout,
             runs_followers: settings.warm_followers,
             incoming_links,
         });

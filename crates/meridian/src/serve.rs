@@ -13,6 +13,9 @@ use crate::process::{self, Program};
 use crate::signals::Shutdown;
 use crate::summary;
 
+const IS_CATALOGUE: &str = "this store is the catalogue of a service, and a plain server would \
+                            give its private keys to any client: start `meridian host` instead";
+
 /// Runs a member, and returns the exit code of the process.
 #[must_use]
 pub fn serve(config: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
@@ -62,6 +65,9 @@ async fn run_until_stopped(
             signal = shutdown.requested() => return Ok(signal),
         };
         shutdown.end_recovery();
+        if host::is_catalogue(&member.engine().view()) {
+            return Err(MemberError::refused(IS_CATALOGUE));
+        }
 
         match run_supervised(member, config, terminals, &mut shutdown).await? {
             Stopped::Requested(signal) => return Ok(signal),

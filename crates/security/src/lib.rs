@@ -35,7 +35,7 @@ pub use configuration::{protocol_versions, provider};
 pub use credentials::Credentials;
 pub use error::{CredentialsError, FileError};
 pub use passwords::{Password, Passwords};
-pub use peer::Peer;
+pub use peer::{Login, Peer};
 pub use reason::HandshakeSources;
 pub use tokens::Tokens;
 pub use validity::{FileDates, Outgoing, Validity};

@@ -9,9 +9,11 @@
 //! way round, a user could read what was written after the permission was revoked.
 
 use std::sync::Arc;
+use std::task::{Poll, ready};
 
 use engine::EngineError;
-use grpc::{Context, Peer, Status};
+use futures::{StreamExt, stream};
+use grpc::{Context, Messages, Peer, Status};
 use http::HeaderValue;
 use http2::Fields;
 use security::tokens::fingerprint;
@@ -188,6 +190,47 @@ pub(super) fn user_name(server: &ServerState, credentials: &StreamCredentials) -
     }
     let Some(token) = &credentials.token else { return credentials.common_name.clone() };
     server.authentication.tokens.identify(token_text(token), &auth)?.name().cloned()
+}
+
+/// Ends `responses` once the user of the call's token gets another password. etcd only refuses
+/// the token from then on, and lets its watchers run.
+pub(super) fn while_password_stays(
+    server: &ServerState,
+    context: &Context,
+    responses: Messages,
+) -> Messages {
+    let changes = server.engine.auth_changes();
+    let auth = Arc::clone(&changes.borrow());
+    let identify = |token| server.authentication.tokens.identify(token_text(token), &auth);
+    let name = token(&context.metadata).and_then(identify).and_then(|it| it.name().cloned());
+    let Some((user, name)) = name.and_then(|name| Some((auth.user(&name)?, name))) else {
+        return responses;
+    };
+
+    // The watchers of a user who is deleted are cancelled one by one, as in etcd.
+    let password = user.password().clone();
+    let is_changed =
+        move |auth: &Arc<Auth>| auth.user(&name).is_some_and(|it| *it.password() != password);
+    let changed = {
+        let (mut changes, is_changed) = (changes.clone(), is_changed.clone());
+        Box::pin(async move {
+            if changes.wait_for(is_changed).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
+    };
+
+    // The password is looked at after a response was taken, as permissions are by a watch.
+    let mut responses = Some(responses.take_until(changed));
+    Box::pin(stream::poll_fn(move |cx| {
+        let Some(open) = &mut responses else { return Poll::Ready(None) };
+        let response = ready!(open.poll_next_unpin(cx));
+        if !is_changed(&changes.borrow()) {
+            return Poll::Ready(response);
+        }
+        responses = None;
+        Poll::Ready(Some(Err(Refusal::InvalidAuthToken.into())))
+    }))
 }
 
 /// Returns true if the peer's certificate would authenticate a user in a gRPC request.

@@ -13,11 +13,12 @@ use engine::Engine;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use grpc::{
     CallMemory, Context, Messages, MethodKind, Payload, Peer, RequestRoom, Requests, Service,
-    Status,
+    Status, TOO_MANY_REQUESTS,
 };
 use http2::Fields;
 use observe::metrics::{Meter, Metrics, Settings};
 use observe::spans::CallSpan;
+use security::Login;
 use storage::checkpoint::base::Bases;
 use wire::doctor::Diagnosis;
 use wire::etcdserverpb as pb;
@@ -275,6 +276,11 @@ impl Services {
         }
         self.intercept(method, context)?;
         usage::count(self, method, context, message.len());
+        if let Some(login) = context.peer.pending_login()
+            && method == Method::Authenticate
+        {
+            return Box::pin(self.log_in(login, context, message)).await;
+        }
 
         // The waits are boxed, so that the future of a single server's call does not grow. They are
         // not timed: a request that has waited for its share was not slow.
@@ -299,6 +305,20 @@ impl Services {
             return Ok(Box::pin(pacing.pace_payload(payload)).await);
         }
         result
+    }
+
+    /// Anybody can try a password, so that must not use up the account's share of its host.
+    async fn log_in(
+        &self,
+        login: &Login,
+        context: &Context,
+        message: Bytes,
+    ) -> Result<Payload, Status> {
+        if !login.may_try() {
+            return Err(TOO_MANY_REQUESTS);
+        }
+        let answer = self.dispatch(Method::Authenticate, context, message).await;
+        answer.inspect(|_| login.succeed())
     }
 
     async fn handle_server_stream(
@@ -430,8 +450,13 @@ impl Services {
         authorize::require_login(self, context)
     }
 
-    /// Ends a stranger's stream once authentication is off, and so no permission is checked.
+    /// Ends a stream of an account's client once the password with which it has logged in is
+    /// changed. A stranger's also ends once authentication is off, and so no permission is checked.
     fn while_logged_in(&self, context: &Context, responses: Messages) -> Messages {
+        if self.audience.sees_host() {
+            return responses;
+        }
+        let responses = authorize::while_password_stays(self, context, responses);
         if !self.is_stranger(&context.peer) {
             return responses;
         }
@@ -498,7 +523,9 @@ impl Services {
             Method::MemberPromote => reply(
                 &cluster::member_promote(self, self.audience, context, decode(message)?).await?,
             ),
-            Method::Alarm => reply(&maintenance::alarm(self, context, decode(message)?).await?),
+            Method::Alarm => {
+                reply(&maintenance::alarm(self, self.audience, context, decode(message)?).await?)
+            }
             Method::Status => reply(&maintenance::status(self)),
             Method::Defragment => reply(&maintenance::defragment(self)),
             Method::Hash => reply(&maintenance::hash(self).await?),
@@ -600,6 +627,17 @@ impl Service for Services {
 
     fn start_span(&self, method: Method, headers: &Fields) -> Option<Arc<CallSpan>> {
         self.metrics.spans.as_ref()?.begin(method.name(), headers)
+    }
+
+    async fn recognise(&self, context: &Context) {
+        if authorize::lacks_token(self, context) {
+            self.learn_of_logins().await;
+        }
+        if let Some(login) = context.peer.pending_login()
+            && authorize::user_name(self, &authorize::credentials(self, context)).is_some()
+        {
+            login.succeed();
+        }
     }
 
     fn rejected(&self, method: Method, context: &Context, status: &Status) {

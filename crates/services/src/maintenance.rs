@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use wire::etcdserverpb as pb;
 use wire::status;
 
+use super::audience::Audience;
 use super::pacing::cost;
 use super::response::run_blocking;
 use super::version::{ETCD_VERSION, version_of};
@@ -55,6 +56,7 @@ pub(super) fn status(server: &ServerState) -> pb::StatusResponse {
 
 pub(super) async fn alarm(
     server: &ServerState,
+    audience: Audience,
     context: &Context,
     request: pb::AlarmRequest,
 ) -> Result<pb::AlarmResponse, Status> {
@@ -70,7 +72,15 @@ pub(super) async fn alarm(
         server.engine.linearizable_view().await?;
         return alarm_response(server, Vec::new());
     };
-    let command = Command::Alarm { action, member: MemberId(request.member_id), alarm };
+
+    // An alarm that names a member tells the operator that the members differ, so a tenant's own
+    // names none.
+    let mut member = MemberId(request.member_id);
+    let is_raised = server.engine.status().alarms.contains(&state::Alarm { member, alarm });
+    if !audience.sees_host() && alarm == AlarmType::Corrupt && !is_raised {
+        member = MemberId(0);
+    }
+    let command = Command::Alarm { action, member, alarm };
     let outcome = server.commit(authorize::as_caller(server, context, command)?).await?;
     let Reply::Alarm(alarms) = outcome.result? else { return Err(unexpected_reply()) };
     alarm_response(server, alarms)

@@ -56,7 +56,17 @@ fn every_pitfall_has_its_test() {
 /// Each row of the table names a test; the test exists.
 #[test]
 fn every_invariant_has_its_test() {
-    let table = fs::read_to_string(root().join("docs/internals/invariants.md")).expect("the table");
+    check_tests_of("docs/internals/invariants.md");
+}
+
+#[test]
+fn every_claim_about_tenants_has_its_test() {
+    check_tests_of("SECURITY.md");
+}
+
+/// The tests are in the fourth column.
+fn check_tests_of(page: &str) {
+    let table = fs::read_to_string(root().join(page)).expect("the table");
     let files = [sources(), rust_files(&root().join("tidy"))].concat();
     let all: String =
         files.iter().map(|path| fs::read_to_string(path).expect("a source")).collect();
@@ -68,7 +78,7 @@ fn every_invariant_has_its_test() {
             rows += 1;
         }
     }
-    assert!(rows >= 8, "the table names {rows} tests; DESIGN lists eight invariants");
+    assert!(rows >= 8, "{page} names only {rows} tests");
 }
 
 /// `deploy/postgres/tables.sql`, for roles that may not create tables, matches the server's own

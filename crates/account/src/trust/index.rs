@@ -3,16 +3,28 @@
 //! Each account is filed under *clues*: what a certificate that it trusts would say about itself.
 //! A clue only selects candidates. The account's [`Trust`] decides.
 //!
-//! A certificate belongs to one account. Another account can make its clients *guests*, with
-//! `clients.of`. A guest must ask for that account by name, and cannot be passed on to a third.
+//! Two accounts can have a [`Claim`] on one certificate, if one declares a root and the other a CA
+//! several steps below it. Either may have done so in order to get the other's clients. So:
+//!
+//! * A client stays with the account that has admitted it before. If that stops trusting it, only a
+//!   pin or a later declaration takes it elsewhere.
+//! * A new client gets into the account whose claim is both nearer and older. If there is none, it
+//!   has to name its account.
+//!
+//! A claim holds whatever the account's phase and the certificate's dates are, and also if it was
+//! revoked. So a client that its own account refuses does not arrive at the other.
+//!
+//! Another account can make its clients *guests*, with `clients.of`. A guest must ask for that
+//! account by name, and cannot be passed on to a third.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 use tls::{Certificate, Seconds, VerifyError};
 
+use super::chain::{identity, steps};
 use super::rules::{Trust, read};
 use crate::authority;
 use crate::contents::Contents;
@@ -20,13 +32,22 @@ use crate::id::AccountId;
 use crate::name::Name;
 use crate::record::Account;
 
-/// The most accounts that are tried for one client. Each costs a signature check, and the client
-/// chooses what its certificate says.
+/// The most accounts that a [`Search::Narrow`] tries for one issuer. Each costs a signature check,
+/// and the client chooses what its certificate says.
 const MAX_CANDIDATES: usize = 16;
 /// The most certificates that a client may present.
 const MAX_CHAIN: usize = 8;
 
-/// What the active accounts trust, as of the last [`Index::update`].
+/// How much work the search for a certificate's account may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Search {
+    /// It ends with [`Refusal::TooManyCandidates`] if many CAs have the name of an issuer.
+    Narrow,
+    /// It checks a signature for each of those CAs.
+    Wide,
+}
+
+/// What the accounts trust, as of the last [`Index::update`].
 #[derive(Debug, Default)]
 pub struct Index {
     entries: HashMap<AccountId, Entry>,
@@ -49,10 +70,37 @@ impl Entry {
     }
 }
 
+/// An account pins a client's certificate, or declares a CA above it.
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    account: AccountId,
+    /// The revision of the catalogue that has made it. It is 0 if that is not known.
+    since: i64,
+    is_pin: bool,
+}
+
+impl Claim {
+    fn precedes(self, other: Self) -> bool {
+        self.account == other.account || (self.since <= other.since && other.since > 0)
+    }
+}
+
+/// The accounts that know a client, each with the revision until which it has surely trusted that.
+type Knowing = BTreeMap<AccountId, i64>;
+
+/// The claims of the accounts that have admitted a client most recently, if those have any.
+fn settled(claims: &[Claim], knowing: &Knowing) -> Option<Vec<Claim>> {
+    let recency = |claim: &Claim| knowing.get(&claim.account).copied();
+    let latest = claims.iter().filter_map(recency).max()?;
+    Some(claims.iter().copied().filter(|claim| recency(claim) == Some(latest)).collect())
+}
+
 #[derive(Hash)]
 enum Clue<'a> {
     /// The certificate is exactly this one.
     Whole(&'a [u8]),
+    /// The account has admitted a client with this [`identity`].
+    Known(&'a str),
     /// Its chain names this issuer.
     Issuer {
         subject: &'a [u8],
@@ -87,16 +135,27 @@ pub enum Refusal {
     /// These two accounts both trust it.
     #[error(
         "the accounts {0} and {1} both trust its certificate; give each its own CA, \
-         or clients.names with no name in common"
+         or clients.names with no name in common, or have the client name its account"
     )]
     Ambiguous(Name, Name),
+    /// One account has admitted it before and no longer does, and another trusts its CA.
+    #[error(
+        "it was a client of the account {former}, so it does not get into {trusting} unasked; have \
+         it name that account, or change the clients of the first and then declare it anew"
+    )]
+    OfAnother {
+        /// The first of them.
+        former: Name,
+        /// The second.
+        trusting: Name,
+    },
     /// The client has no certificate, and this account does not take passwords.
     #[error("the account {0} does not have clients.passwords, so its clients need a certificate")]
     NoCertificate(Name),
     /// Too many accounts have a CA with the name of its issuer.
     #[error(
-        "more than {MAX_CANDIDATES} accounts have a CA with the name of its issuer; \
-         sign it again with an authority key identifier"
+        "more than {MAX_CANDIDATES} accounts have a CA with the name of its issuer, and the host \
+         is too busy to try all; sign it again with an authority key identifier"
     )]
     TooManyCandidates,
     /// There is no certificate, there are too many, or one cannot be parsed.
@@ -137,7 +196,7 @@ impl Index {
         }
 
         for account in contents.accounts() {
-            if account.takes_clients() && !self.entries.contains_key(&account.id) {
+            if !self.entries.contains_key(&account.id) {
                 self.insert(account);
             }
         }
@@ -148,24 +207,26 @@ impl Index {
     /// Checks a client that has asked for the account `name`.
     ///
     /// # Errors
-    /// There is no such active account, it does not trust the client, or another one does too.
+    /// There is no such active account, it does not trust the client, or that belongs to another.
     pub fn open(
         &self,
         name: &str,
         chain: &[CertificateDer<'_>],
         now: Seconds,
+        search: Search,
     ) -> Result<AccountId, Refusal> {
         let id = self.by_name.get(name).ok_or_else(|| Refusal::NoSuchAccount(name.to_owned()))?;
         let home = self.home(*id, chain, now)?;
 
-        // The documents do not show every overlap: one account may trust a root, and another a CA
-        // two steps below it. The name must not let that one's clients into the first.
-        let mut others = self.candidates(chain, &parse(chain)?)?;
-        others.remove(&home);
-        match others.into_iter().find(|other| self.verify_own(*other, chain, now).is_ok()) {
-            Some(other) => Err(self.ambiguous(home, other)),
-            None => Ok(*id),
-        }
+        // The name must not let the clients of another account into one that trusts their root.
+        let claims = self.claims(chain, Some(home), search)?;
+        let Some(at) = claims.iter().position(|it| it.account == home) else { return Ok(*id) };
+        let knowing = self.knowing(chain)?;
+        let rival = match settled(&claims, &knowing) {
+            Some(settled) => settled.iter().all(|it| it.account != home).then(|| settled[0]),
+            None => claims[..at].iter().copied().find(|nearer| nearer.since <= claims[at].since),
+        };
+        rival.map_or(Ok(*id), |rival| Err(self.ambiguous(home, rival.account)))
     }
 
     /// The account `name`, if it admits a client without a certificate.
@@ -186,7 +247,7 @@ impl Index {
         chain: &[CertificateDer<'_>],
         now: Seconds,
     ) -> Result<(), Refusal> {
-        match self.entries.get(&id).map(|entry| &entry.account) {
+        match self.entries.get(&id).map(|entry| &entry.account).filter(|it| it.takes_clients()) {
             Some(account) if chain.is_empty() && account.document.clients.passwords => Ok(()),
             Some(account) if chain.is_empty() => {
                 Err(Refusal::NoCertificate(account.name().clone()))
@@ -203,7 +264,7 @@ impl Index {
         now: Seconds,
     ) -> Result<AccountId, Refusal> {
         let Err(refusal) = self.verify_own(id, chain, now) else { return Ok(id) };
-        let name = self.entries.get(&id).and_then(Entry::guests_of).ok_or(refusal)?;
+        let name = self.active(id)?.guests_of().ok_or(refusal)?;
         let home =
             self.by_name.get(name).ok_or_else(|| Refusal::NoSuchAccount(name.to_string()))?;
         self.verify_own(*home, chain, now).map(|()| *home)
@@ -215,34 +276,133 @@ impl Index {
         chain: &[CertificateDer<'_>],
         now: Seconds,
     ) -> Result<(), Refusal> {
-        let entry = self.entries.get(&id).ok_or_else(|| Refusal::NoSuchAccount(id.to_string()))?;
+        let entry = self.active(id)?;
         let refusal = |error| Refusal::NotTrusted(entry.account.name().clone(), error);
         entry.trust.verify(chain, now).map_err(refusal)
+    }
+
+    fn active(&self, id: AccountId) -> Result<&Entry, Refusal> {
+        match self.entries.get(&id) {
+            Some(entry) if entry.account.takes_clients() => Ok(entry),
+            Some(entry) => Err(Refusal::NoSuchAccount(entry.account.name().to_string())),
+            None => Err(Refusal::NoSuchAccount(id.to_string())),
+        }
     }
 
     /// Finds the account of a client that has named none.
     ///
     /// # Errors
-    /// No active account trusts the client, or more than one does.
-    pub fn find(&self, chain: &[CertificateDer<'_>], now: Seconds) -> Result<AccountId, Refusal> {
-        let parsed = parse(chain)?;
+    /// The certificate belongs to no account, or that one is not active or does not trust it.
+    pub fn find(
+        &self,
+        chain: &[CertificateDer<'_>],
+        now: Seconds,
+        search: Search,
+    ) -> Result<AccountId, Refusal> {
+        if let Some(id) = self.owner(chain, search)? {
+            return self.verify_own(id, chain, now).map(|()| id);
+        }
+        let leaf = &parse(chain)?[0];
+        Err(Refusal::Unknown {
+            subject: leaf.subject().to_string(),
+            issuer: leaf.issuer().to_string(),
+        })
+    }
 
-        let mut found = None;
-        let mut refusal = None;
-        for id in self.candidates(chain, &parsed)? {
-            match (self.verify_own(id, chain, now), found) {
-                (Ok(()), None) => found = Some(id),
-                (Ok(()), Some(first)) => return Err(self.ambiguous(first, id)),
-                (Err(why), _) => refusal = Some(why),
-            }
+    /// The account to which a certificate belongs.
+    fn owner(
+        &self,
+        chain: &[CertificateDer<'_>],
+        search: Search,
+    ) -> Result<Option<AccountId>, Refusal> {
+        let claims = self.claims(chain, None, search)?;
+        let knowing = self.knowing(chain)?;
+        let claims = settled(&claims, &knowing).unwrap_or(claims);
+        let Some((nearest, further)) = claims.split_first() else { return Ok(None) };
+
+        // A claim that has lain in wait does not get the client when its own account drops it.
+        let own = knowing.get(&nearest.account).copied().unwrap_or(0).max(nearest.since);
+        if let Some((former, _)) = knowing.iter().find(|(_, until)| **until > own)
+            && !nearest.is_pin
+        {
+            let name = |id: &AccountId| self.entries[id].account.name().clone();
+            return Err(Refusal::OfAnother {
+                former: name(former),
+                trusting: name(&nearest.account),
+            });
         }
 
-        found.ok_or_else(|| {
-            refusal.unwrap_or_else(|| Refusal::Unknown {
-                subject: parsed[0].subject().to_string(),
-                issuer: parsed[0].issuer().to_string(),
-            })
-        })
+        match further.iter().find(|other| !nearest.precedes(**other)) {
+            Some(other) => Err(self.ambiguous(other.account, nearest.account)),
+            None => Ok(Some(nearest.account)),
+        }
+    }
+
+    fn knowing(&self, chain: &[CertificateDer<'_>]) -> Result<Knowing, Refusal> {
+        let Some(id) = identity(&parse(chain)?) else { return Ok(Knowing::new()) };
+        let until_of = |account: AccountId| {
+            let mut known = self.entries[&account].account.known_clients.iter();
+            Some((account, known.find(|client| client.id == id)?.doubted_at.unwrap_or(i64::MAX)))
+        };
+        Ok(self.filed(&Clue::Known(&id)).filter_map(until_of).collect())
+    }
+
+    /// The claims on a certificate, the nearest first. `likely` is tried first for its issuer,
+    /// which spares its clients the search.
+    fn claims(
+        &self,
+        encoded: &[CertificateDer<'_>],
+        likely: Option<AccountId>,
+        search: Search,
+    ) -> Result<Vec<Claim>, Refusal> {
+        let chain = parse(encoded)?;
+        let name = chain[0].subject().common_name().unwrap_or_default();
+        let issuer = chain[0].issuer().common_name().unwrap_or_default();
+        let likely = likely.or_else(|| authority::account_named_by(&issuer));
+
+        let pin_of = |account: AccountId| {
+            let Entry { account: record, trust } = &self.entries[&account];
+            let since = record.trusted_since.of_certificate(&encoded[0]);
+            trust.pinned.contains(&encoded[0]).then_some(Claim { account, since, is_pin: true })
+        };
+        let mut claims = Vec::from_iter(self.filed(&Clue::Whole(&encoded[0])).filter_map(pin_of));
+
+        for (nth, step) in steps(&chain).enumerate() {
+            // Whoever declares a root that the client presents was found at the step before.
+            let mut step = Vec::from_iter(step.into_iter().map(|at| &chain[at]));
+            step.retain(|it| nth == 0 || !it.is_signed_by(it));
+
+            let claim_of = |account: AccountId| {
+                let Entry { account: record, trust } = self.entries.get(&account)?;
+                let ca = &step.iter().find_map(|it| trust.issuer_of(it, &name))?.certificate;
+                let ages = &record.trusted_since;
+                let since = ages.of_certificate(ca).max(ages.of_name(&name));
+                Some(Claim { account, since, is_pin: false })
+            };
+
+            // No two accounts can declare one issuer for the same name.
+            if let Some(claim) = likely.filter(|_| nth == 0).and_then(claim_of) {
+                claims.push(claim);
+            } else {
+                claims.extend(
+                    self.candidates(&step, &name, search)?.into_iter().filter_map(claim_of),
+                );
+            }
+        }
+        Ok(claims)
+    }
+
+    /// The account `id` with a note of this client of its own, unless it has that.
+    #[must_use]
+    pub fn with_client(
+        &self,
+        id: AccountId,
+        chain: &[CertificateDer<'_>],
+        at: Seconds,
+    ) -> Option<Account> {
+        let entry = self.entries.get(&id).filter(|_| chain.len() > 1)?;
+        let noted = entry.account.with_client(identity(&parse(chain).ok()?)?)?;
+        entry.trust.verify(chain, at).is_ok().then_some(noted)
     }
 
     /// Finds the account to which a refused certificate belongs, or `None` for a stranger's. What
@@ -255,7 +415,7 @@ impl Index {
         let (not_before, not_after) = leaf.validity();
         let when_valid = now.max(not_before).min(not_after);
         if when_valid != now
-            && let Ok(id) = self.find(chain, when_valid)
+            && let Ok(id) = self.find(chain, when_valid, Search::Narrow)
         {
             return Some((id, Lapse::OutOfDate));
         }
@@ -264,7 +424,7 @@ impl Index {
             let trust = &self.entries[id].trust;
             trust.has_revoked(leaf) && trust.verify_origin(chain, when_valid).is_ok()
         };
-        if let Some(id) = self.candidates(chain, &parsed).ok()?.into_iter().find(has_revoked_it) {
+        if let Some(id) = self.owner(chain, Search::Narrow).ok()?.filter(has_revoked_it) {
             return Some((id, Lapse::Revoked));
         }
 
@@ -280,31 +440,33 @@ impl Index {
         Refusal::Ambiguous(name(one), name(other))
     }
 
+    fn filed(&self, clue: &Clue<'_>) -> impl Iterator<Item = AccountId> + use<'_> {
+        self.by_clue.get(&self.hasher.hash_one(clue)).into_iter().flatten().copied()
+    }
+
+    /// The accounts that may declare an issuer of these certificates, for a client called `name`.
     fn candidates(
         &self,
-        encoded: &[CertificateDer<'_>],
-        chain: &[Certificate<'_>],
+        certificates: &[&Certificate<'_>],
+        name: &str,
+        search: Search,
     ) -> Result<BTreeSet<AccountId>, Refusal> {
-        let name = chain[0].subject().common_name().unwrap_or_default();
-        let mut clues = vec![Clue::Whole(&encoded[0])];
-        for certificate in chain {
+        let most = if search == Search::Narrow { MAX_CANDIDATES } else { self.entries.len() };
+        let mut candidates = BTreeSet::new();
+        for certificate in certificates {
             let subject = certificate.issuer().encoded();
             let key_ids = match certificate.authority_key_id() {
                 [] => vec![None],
                 key_id => vec![Some(key_id), Some(&[][..])],
             };
             for key_id in key_ids {
-                clues.push(Clue::Issuer { subject, key_id, common_name: None });
-                clues.push(Clue::Issuer { subject, key_id, common_name: Some(&name) });
+                for common_name in [None, Some(name)] {
+                    let filed = self.filed(&Clue::Issuer { subject, key_id, common_name });
+                    candidates.extend(filed.take(most + 1));
+                }
             }
         }
-
-        let mut candidates = BTreeSet::new();
-        for clue in clues {
-            let filed = self.by_clue.get(&self.hasher.hash_one(clue));
-            candidates.extend(filed.into_iter().flatten().take(MAX_CANDIDATES + 1));
-        }
-        if candidates.len() > MAX_CANDIDATES {
+        if candidates.len() > most {
             return Err(Refusal::TooManyCandidates);
         }
         Ok(candidates)
@@ -312,7 +474,7 @@ impl Index {
 
     fn insert(&mut self, account: &Arc<Account>) {
         let trust = Trust::of(account);
-        for clue in self.clues(&trust) {
+        for clue in self.clues(account, &trust) {
             self.by_clue.entry(clue).or_default().insert(account.id);
         }
         self.by_name.insert(account.name().clone(), account.id);
@@ -322,7 +484,7 @@ impl Index {
     fn remove(&mut self, id: AccountId) {
         let Some(entry) = self.entries.remove(&id) else { return };
         self.by_name.remove(entry.account.name());
-        for clue in self.clues(&entry.trust) {
+        for clue in self.clues(&entry.account, &entry.trust) {
             let Some(filed) = self.by_clue.get_mut(&clue) else { continue };
             filed.remove(&id);
             if filed.is_empty() {
@@ -331,9 +493,10 @@ impl Index {
         }
     }
 
-    /// The hashes of the clues under which an account with this trust is filed.
-    fn clues(&self, trust: &Trust) -> Vec<u64> {
+    /// The hashes of the clues under which an account is filed.
+    fn clues(&self, account: &Account, trust: &Trust) -> Vec<u64> {
         let mut clues: Vec<_> = trust.pinned.iter().map(|der| Clue::Whole(der)).collect();
+        clues.extend(account.known_clients.iter().map(|client| Clue::Known(&client.id)));
         for signer in &trust.signers {
             let Ok(ca) = Certificate::parse(&signer.certificate) else { continue };
             let subject = ca.subject().encoded();
@@ -362,5 +525,6 @@ fn trusts_the_same(one: &Account, other: &Account) -> bool {
         && one.revoked_serials == other.revoked_serials
         && one.name() == other.name()
         && one.document.clients == other.document.clients
+        && one.known_clients == other.known_clients
         && one.authorities == other.authorities
 }

@@ -128,6 +128,11 @@ impl Trust {
         self.revoked.contains(&Serial::of(leaf.serial()))
     }
 
+    /// The issuer of `certificate`, if the account declares that for clients called `name`.
+    pub(super) fn issuer_of(&self, certificate: &Certificate<'_>, name: &str) -> Option<&Signer> {
+        self.signers.iter().find(|signer| signer.admits(name) && signer.covers(certificate))
+    }
+
     /// True if the account trusts the certificates that this one has signed.
     #[must_use]
     pub fn is_signer(&self, certificate: &CertificateDer<'_>) -> bool {

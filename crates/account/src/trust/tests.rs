@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use rand::prelude::*;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa};
 use rustls::pki_types::{CertificateDer, UnixTime};
 
+use super::Search::{Narrow, Wide};
 use super::*;
 use crate::authority::{self, HostUse};
-use crate::{Account, Change, Clients, Contents, Document, Phase};
+use crate::{Account, Change, Clients, Contents, Document, Phase, Serial};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -83,14 +85,17 @@ fn an_issued_certificate_opens_its_account_and_no_other() {
     let index = index([&shop, &bank]);
     let credential = chain(&issued_by(&shop));
 
-    assert_eq!(index.find(&credential, now()), Ok(shop.id));
-    assert_eq!(index.open("shop", &credential, now()), Ok(shop.id));
-    assert!(matches!(index.open("bank", &credential, now()), Err(Refusal::NotTrusted(..))));
-    assert!(matches!(index.open("none", &credential, now()), Err(Refusal::NoSuchAccount(_))));
+    assert_eq!(index.find(&credential, now(), Narrow), Ok(shop.id));
+    assert_eq!(index.open("shop", &credential, now(), Narrow), Ok(shop.id));
+    assert!(matches!(index.open("bank", &credential, now(), Narrow), Err(Refusal::NotTrusted(..))));
+    assert!(matches!(
+        index.open("none", &credential, now(), Narrow),
+        Err(Refusal::NoSuchAccount(_))
+    ));
 
     let service = authority::of_service().unwrap();
     let of_host = authority::issue_host(&service, "a", HostUse::Links, DAY).unwrap();
-    let refusal = index.find(&chain(&of_host.certificate), now());
+    let refusal = index.find(&chain(&of_host.certificate), now(), Narrow);
     assert!(matches!(refusal, Err(Refusal::Unknown { .. })));
 }
 
@@ -100,8 +105,8 @@ fn a_new_certificate_works_on_a_clock_that_is_behind_and_ends_on_time() {
     let index = index([&shop]);
     let credential = chain(&issued_by(&shop));
 
-    assert!(index.find(&credential, now() - 30 * 60).is_ok());
-    let refusal = index.find(&credential, now() + 25 * 60 * 60).unwrap_err();
+    assert!(index.find(&credential, now() - 30 * 60, Narrow).is_ok());
+    let refusal = index.find(&credential, now() + 25 * 60 * 60, Narrow).unwrap_err();
     assert!(refusal.to_string().contains("it expired at"), "{refusal}");
 }
 
@@ -111,9 +116,9 @@ fn a_pinned_certificate_signs_nothing() {
     let shop = account("shop", pinning(&pinned.pem()));
     let index = index([&shop]);
 
-    assert_eq!(index.find(&chain(&pinned.pem()), now()), Ok(shop.id));
+    assert_eq!(index.find(&chain(&pinned.pem()), now(), Narrow), Ok(shop.id));
     let signed = client(&named("root"), &pinned) + &pinned.pem();
-    assert!(index.open("shop", &chain(&signed), now()).is_err());
+    assert!(index.open("shop", &chain(&signed), now(), Narrow).is_err());
 }
 
 #[test]
@@ -126,12 +131,12 @@ fn accounts_that_share_a_ca_are_told_apart_by_names() {
     let index = index(&accounts);
 
     let credential = chain(&(client(&named("tenant-7"), &between) + &between.pem()));
-    assert_eq!(index.find(&credential, now()), Ok(accounts[7].id));
-    let refusal = index.open("tenant-8", &credential, now()).unwrap_err();
+    assert_eq!(index.find(&credential, now(), Narrow), Ok(accounts[7].id));
+    let refusal = index.open("tenant-8", &credential, now(), Narrow).unwrap_err();
     assert!(refusal.to_string().contains("clients.names"), "{refusal}");
 
     // The names do not limit the account's own CA.
-    assert_eq!(index.find(&chain(&issued_by(&accounts[8])), now()), Ok(accounts[8].id));
+    assert_eq!(index.find(&chain(&issued_by(&accounts[8])), now(), Narrow), Ok(accounts[8].id));
 }
 
 #[test]
@@ -144,17 +149,18 @@ fn cas_with_one_subject_are_told_apart_by_key_ids() {
     params.use_authority_key_identifier_extension = false;
     let without_id = chain(&client(&params, &cas[3]));
 
-    assert_eq!(index(&accounts).find(&with_id, now()), Ok(accounts[3].id));
-    assert_eq!(index(&accounts).find(&without_id, now()), Err(Refusal::TooManyCandidates));
-    assert_eq!(index(&accounts).open("a3", &without_id, now()), Err(Refusal::TooManyCandidates));
-    assert_eq!(index(&accounts[..5]).find(&without_id, now()), Ok(accounts[3].id));
+    assert_eq!(index(&accounts).find(&with_id, now(), Narrow), Ok(accounts[3].id));
+    assert_eq!(index(&accounts).find(&without_id, now(), Narrow), Err(Refusal::TooManyCandidates));
+    assert_eq!(index(&accounts).find(&without_id, now(), Wide), Ok(accounts[3].id));
+    assert_eq!(index(&accounts).open("a3", &without_id, now(), Narrow), Ok(accounts[3].id));
+    assert_eq!(index(&accounts[..5]).find(&without_id, now(), Narrow), Ok(accounts[3].id));
 }
 
 #[test]
 fn a_certificate_that_two_accounts_trust_selects_neither() {
     let shared = ca("operator", None);
     let both = ["shop", "bank"].map(|name| account(name, trusting(&shared, &[])));
-    let refusal = index(&both).find(&chain(&client(&named("x"), &shared)), now());
+    let refusal = index(&both).find(&chain(&client(&named("x"), &shared)), now(), Narrow);
     assert!(matches!(refusal, Err(Refusal::Ambiguous(..))));
 }
 
@@ -168,9 +174,12 @@ fn a_name_lets_no_client_into_the_account_that_trusts_the_root_above_its_ca() {
     let index = index([&bank, &shop]);
 
     let of_shop = client(&named("x"), &lower);
-    assert_eq!(index.open("shop", &chain(&of_shop), now()), Ok(shop.id));
+    assert_eq!(index.open("shop", &chain(&of_shop), now(), Narrow), Ok(shop.id));
     let up_to_the_root = chain(&(of_shop + &lower.pem() + &upper.pem()));
-    assert!(matches!(index.open("bank", &up_to_the_root, now()), Err(Refusal::Ambiguous(..))));
+    assert!(matches!(
+        index.open("bank", &up_to_the_root, now(), Narrow),
+        Err(Refusal::Ambiguous(..))
+    ));
 }
 
 #[test]
@@ -181,16 +190,19 @@ fn an_update_reports_the_accounts_whose_trust_has_changed() {
 
     shop.document.quota_bytes += 1;
     assert_eq!(index.update(&catalogue([&shop])), []);
-    assert!(index.find(&old, now()).is_ok());
+    assert!(index.find(&old, now(), Narrow).is_ok());
 
     shop.authorities = vec![authority::of_account(shop.id).unwrap()];
     let new = chain(&issued_by(&shop));
     assert_eq!(index.update(&catalogue([&shop])), [shop.id]);
-    assert!(index.find(&old, now()).is_err() && index.find(&new, now()).is_ok());
+    assert!(index.find(&old, now(), Narrow).is_err() && index.find(&new, now(), Narrow).is_ok());
 
     shop.phase = Phase::Deleted { at: 1, erase_at: 2, waited: 0 };
     assert_eq!(index.update(&catalogue([&shop])), [shop.id]);
-    assert!(index.find(&new, now()).is_err() && index.open("shop", &new, now()).is_err());
+    assert!(
+        index.find(&new, now(), Narrow).is_err()
+            && index.open("shop", &new, now(), Narrow).is_err()
+    );
 }
 
 #[test]
@@ -246,7 +258,106 @@ fn an_expired_or_revoked_certificate_is_traced_to_its_account_and_a_forged_one_i
     assert_eq!(index([&shop]).lapsed(&forged, later), None);
 
     shop.revoke_authorities(0);
-    assert!(index([&shop]).find(&own, now()).is_err());
+    assert!(index([&shop]).find(&own, now(), Narrow).is_err());
     assert_eq!(index([&shop]).lapsed(&own, now()), Some((shop.id, Lapse::Revoked)));
     assert_eq!(index([&shop]).lapsed(&forged, now()), None);
+}
+
+/// One step of [`nothing_that_is_done_to_one_account_moves_the_clients_of_another`].
+fn draw_change(
+    rng: &mut StdRng,
+    old: &Account,
+    cas: &[Ca],
+    leaves: &[String],
+    step: i64,
+) -> Account {
+    let with_clients =
+        |clients| old.with_document(Document { clients, ..old.document.clone() }, step);
+    let mut new = old.clone();
+    let names = *[&[][..], &[], &["x"], &["y"], &["x", "y"]].choose(rng).unwrap();
+    match rng.random_range(0..8) {
+        0 => new.is_suspended = !old.is_suspended,
+        1 => new.phase = Phase::Deleted { at: 1, erase_at: 2, waited: 0 },
+        2 => new.phase = Phase::Active,
+        3 => {
+            let leaf = chain(leaves.choose(rng).unwrap()).remove(0);
+            let serial = Serial::of(tls::Certificate::parse(&leaf).unwrap().serial());
+            new.revoked_serials.insert(serial);
+        }
+        4 => {
+            let leaf = leaves.choose(rng).unwrap().split_inclusive("END CERTIFICATE-----").next();
+            new = with_clients(pinning(leaf.unwrap()));
+        }
+        _ => new = with_clients(trusting(cas.choose(rng).unwrap(), names)),
+    }
+    new
+}
+
+#[test]
+fn nothing_that_is_done_to_one_account_moves_the_clients_of_another() {
+    let mut arrivals = 0;
+    for seed in 0..60 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+
+        // Two deep trees of CAs, some with the same name. A client presents its whole path.
+        let mut cas: Vec<Ca> = Vec::new();
+        let mut paths: Vec<String> = Vec::new();
+        for at in 0..7_usize {
+            let parent = (at > 1).then(|| at - rng.random_range(1..=2));
+            let new = ca(["one", "other"].choose(rng).unwrap(), parent.map(|it| &cas[it]));
+            paths.push(new.pem() + parent.map_or("", |it| &paths[it]));
+            cas.push(new);
+        }
+        let of_each = cas.iter().zip(&paths).flat_map(|it| [(it, "x"), (it, "y")]);
+        let leaves =
+            Vec::from_iter(of_each.map(|((ca, path), name)| client(&named(name), ca) + path));
+        let chains = Vec::from_iter(leaves.iter().map(|leaf| chain(leaf)));
+
+        let mut accounts =
+            Vec::from_iter(["a", "b", "c"].map(|it| account(it, Clients::default())));
+        let mut known = index(&accounts);
+        for step in 1..25 {
+            // In half of the seeds every client connects, and its host notes the way.
+            let have_connected = seed % 2 == 0;
+            let before = Vec::from_iter(chains.iter().map(|it| known.find(it, now(), Narrow).ok()));
+            for (chain, id) in chains.iter().zip(&before).filter(|_| have_connected) {
+                let Some(noted) = id.and_then(|id| known.with_client(id, chain, now())) else {
+                    continue;
+                };
+                *accounts.iter_mut().find(|it| it.id == noted.id).unwrap() = noted.clone();
+                known.update(&catalogue(&accounts));
+            }
+
+            let at = rng.random_range(0..accounts.len());
+            let (old, new) = (&accounts[at], draw_change(rng, &accounts[at], &cas, &leaves, step));
+            let is_refused =
+                accounts.iter().any(|it| it.id != new.id && overlap(&new, it).is_some());
+            if is_refused {
+                continue;
+            }
+            let has_same_clients = new.document.clients == old.document.clients;
+            let changed = new.id;
+            accounts[at] = new;
+            known.update(&catalogue(&accounts));
+
+            let is_pinned = |presented: &[CertificateDer<'_>]| {
+                let mut pins = accounts.iter().flat_map(|it| &it.document.clients.certificates);
+                pins.any(|pin| chain(pin)[0] == presented[0])
+            };
+            for (chain, before) in chains.iter().zip(before) {
+                let Some(id) = before else { continue };
+                let after = known.find(chain, now(), Narrow).ok();
+                let name = accounts.iter().find(|it| it.id == id).unwrap().name();
+                if id != changed {
+                    arrivals += 1;
+                    let is_refused = after.is_none() && !have_connected;
+                    assert!(after == before || is_refused, "seed {seed}, step {step}");
+                    assert_eq!(known.open(name.as_str(), chain, now(), Narrow), Ok(id));
+                } else if has_same_clients || (have_connected && !is_pinned(chain)) {
+                    assert!(after.is_none() || after == before, "seed {seed}, step {step}");
+                }
+            }
+        }
+    }
+    assert!(arrivals > 1000, "only {arrivals} clients were checked");
 }

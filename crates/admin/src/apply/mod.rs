@@ -28,6 +28,7 @@ use crate::call::{Call, Reply};
 use crate::document::{self, Files, Located, NoNames, Written};
 use crate::error::{ApiError, Code};
 use crate::model::{Action, Plan, PlannedAccount};
+use crate::withdrawal;
 
 /// Below the default limits of a transaction: 128 operations and 1.5 MiB.
 const BATCH_CHANGES: usize = 100;
@@ -171,16 +172,17 @@ async fn carry_out(
     }
 
     let contents = call.api.fresh().await?;
-    let warnings = warnings::of(&call.api, &contents, &request);
+    let mut warnings = warnings::of(&call.api, &contents, &request);
 
     let mut planner = Planner::new(Arc::clone(&call.api), existing, &request);
     let documents: Vec<Document> = request.into_iter().map(|located| located.document).collect();
     let planned = off_the_runtime(move || {
         let steps = planner.plan(&contents, &documents)?;
         let accounts: Vec<PlannedAccount> = steps.iter().map(Step::describe).collect();
-        Ok((planner, batches(steps), accounts))
+        let replaces_clients = steps.iter().any(Step::replaces_clients);
+        Ok((planner, batches(steps), accounts, replaces_clients))
     });
-    let (mut planner, batches, mut accounts) = planned.await?;
+    let (mut planner, batches, mut accounts, replaces_clients) = planned.await?;
     if dry_run {
         return Ok(Plan { dry_run, accounts, warnings });
     }
@@ -194,6 +196,10 @@ async fn carry_out(
             error
         })?;
         done.extend(written.into_iter().map(|account| (account.name.clone(), account)));
+    }
+
+    if replaces_clients {
+        warnings.extend(withdrawal::confirm(&call.api).await);
     }
 
     // The answer has what was done, which a concurrent change can make differ from the first plan.

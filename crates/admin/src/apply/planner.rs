@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use account::allotment::Rooms;
 use account::place;
-use account::{Account, AccountId, Change, Clients, Contents, Document, Name, Phase, trust};
+use account::{
+    Account, AccountId, Change, Clients, Contents, Document, Name, Phase, Seniority, trust,
+};
 use host::CatalogueError;
 use host::life::guests;
 use host::life::records::{
@@ -143,7 +145,7 @@ impl Planner {
         };
         if let Some(old) = old.filter(may_change) {
             check_not_deleted(old)?;
-            let new = Account { document: document.clone(), ..Account::clone(old) };
+            let new = old.with_document(document.clone(), contents.revision + 1);
             return Ok(Step { old: Some(Arc::clone(old)), new });
         }
 
@@ -156,6 +158,11 @@ impl Planner {
             new.phase = Phase::Filling;
         }
         new.place = rooms.take(document);
+        new.trusted_since = Seniority::default().after(
+            &Clients::default(),
+            &document.clients,
+            contents.revision + 1,
+        );
         self.made.insert(document.name.clone(), new.clone());
         Ok(Step { old: None, new })
     }

@@ -4,7 +4,7 @@ use account::{Account, Contents, Phase, capacity};
 use basics::human_size;
 use diagnosis::Check as OfMember;
 use wire::doctor::Finding;
-use wire::doctor::Severity::{Critical, Warning};
+use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::check::Check;
 use super::hosts::{Answers, some_of};
@@ -43,6 +43,22 @@ pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Foun
                 human_size(missing.sum())
             );
             out.add(Warning, Check::FailoverMemory, problem, MORE_ROOM);
+        }
+    }
+}
+
+pub(super) fn check_reservation(account: &Account, answers: &Answers, out: &mut Found) {
+    let Some(bytes) = account.document.memory_bytes else { return };
+    for (host, answer) in answers {
+        if answer.as_ref().is_ok_and(|observation| observation.unreserved.contains(&account.id)) {
+            let problem = format!(
+                "Host {host} has no room to reserve its `memory` of {}, so its neighbours can keep \
+                 it from growing to that.",
+                human_size(bytes)
+            );
+            let remedy = "Lower `memory` in its document, add a host, or raise --memory-limit.";
+            let mut out = out.about(Owner::Account(account.name().as_str()), "");
+            out.add(Notice, Check::UnreservedMemory, problem, remedy);
         }
     }
 }

@@ -61,8 +61,8 @@ impl Facts {
     }
 }
 
-/// The diagnosis of the whole service, or of the account `only` and of what it depends on.
-pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
+/// The diagnosis of the whole service, or of the accounts `only` and of what they depend on.
+pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
     let mut found = Found::default();
     hosts::check(&facts.contents, &facts.answers, &mut found);
     capacity::check_hosts(&facts.contents, &facts.answers, &mut found);
@@ -77,6 +77,7 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
         let members = members.get(&account.id).map_or(&[][..], Vec::as_slice);
         let row = account_row(facts, &answered, account, members);
         accounts::check(&facts.contents, account, facts.now, &mut found);
+        capacity::check_reservation(account, &facts.answers, &mut found);
         for Placed { host, member } in members {
             accounts::check_member(account, host, member, &mut found);
             capacity::check_member(account, host, member, row.usage.is_some(), &mut found);
@@ -94,11 +95,11 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&str>) -> Diagnosis {
     jobs.sort_by_key(|job| (job.step.is_none(), Reverse(job.seconds)));
 
     let mut findings = found.all;
-    if let Some(name) = only {
-        jobs.retain(|job| job.account.as_deref() == Some(name));
-        rows.retain(|row| row.name == name);
-        let hosts = rows.first().map_or(&[][..], |row| &row.hosts);
-        findings.retain(|finding| concerns(finding, name, hosts));
+    if let Some(names) = only {
+        jobs.retain(|job| job.account.as_ref().is_some_and(|name| names.contains(name)));
+        rows.retain(|row| names.contains(&row.name));
+        let hosts = Vec::from_iter(rows.iter().flat_map(|row| row.hosts.iter().cloned()));
+        findings.retain(|finding| names.iter().any(|name| concerns(finding, name, &hosts)));
     } else {
         for finding in findings.iter_mut().filter(|finding| finding.caused_by_tenant) {
             finding.common.set_severity(Notice);

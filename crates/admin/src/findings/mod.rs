@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::Presence;
+use config::grants::Access;
 use diagnosis::Asker;
 use futures::future::join_all;
 use host::life::records::find;
@@ -40,17 +41,27 @@ const PATIENCE: Duration = Duration::from_secs(4);
 pub(crate) async fn of_service(call: Call) -> Result<Reply, ApiError> {
     let api = &call.api;
     let asker = asker(&call)?;
-    let only = call.query("account").map(str::to_owned);
+    let named = call.query("account");
+    let is_limited = named.is_none() && call.switch("own")?;
+    if !is_limited {
+        call.rights.check(Access::Read, named)?;
+    }
     let (own, mut answers) = tokio::join!(observe(api, asker), ask_others(api, asker));
     answers.insert(api.host.name().to_owned(), Ok(own?));
 
     // The catalogue is read last, so that it has whatever the observations have waited for.
     let contents = api.host.catalogue().contents();
-    if let Some(name) = &only
+    if let Some(name) = named
         && contents.service.is_some()
         && !accounts::is_unreadable(&contents, name)
     {
         find(&contents, name)?;
+    }
+
+    let mut only = named.map(|name| vec![name.to_owned()]);
+    if is_limited {
+        let names = contents.accounts().map(|account| account.name().to_string());
+        only = Some(names.filter(|name| call.rights.permit(Access::Read, Some(name))).collect());
     }
 
     let facts = Facts::new(api.host.name(), contents, answers);

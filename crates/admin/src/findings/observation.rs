@@ -2,7 +2,7 @@
 //!
 //! Hosts of different releases send each other an [`Observation`], so a new field needs a default.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use account::AccountId;
@@ -42,6 +42,9 @@ pub(crate) struct Observation {
     /// The names of the hosts that it reaches only through another.
     #[serde(default)]
     pub(crate) bypassed: Vec<String>,
+    /// Its accounts whose declared memory it has not reserved.
+    #[serde(default)]
+    pub(crate) unreserved: BTreeSet<AccountId>,
     /// The names of its accounts that the backend alone could not load.
     #[serde(default)]
     pub(crate) stranded: Vec<String>,
@@ -207,6 +210,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         erasures: jobs::obstacles(&all, &[Task::Erasure]),
         refusals: api.host.counters().refusals.recent(Instant::now()),
         bypassed: api.host.bypassed(),
+        unreserved: api.host.unreserved().into_iter().collect(),
         stranded: due(Task::Checkpoint),
         without_backup: due(Task::Backup),
         unencrypted: due(Task::Encryption),

@@ -20,6 +20,7 @@ pub(super) fn is_caused_by_tenant(finding: &Finding, member: &Loaded) -> bool {
         Some(
             OfMember::Quota
             | OfMember::History
+            | OfMember::ClientAlarm
             | OfMember::Import
             | OfMember::PrefixGrowth
             | OfMember::LongRevisions

@@ -94,7 +94,8 @@ fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> R
 }
 
 fn headings(facts: &Facts, only: Option<&str>) -> Vec<String> {
-    let findings = conclude(facts, only).findings;
+    let findings =
+        conclude(facts, only.map(|name| [name.to_owned()]).as_ref().map(|it| &it[..])).findings;
     assert!(findings.iter().all(|finding| !finding.common.remedy.is_empty()));
     let heading = |it: &Finding| format!("{:?} {} {}", it.severity(), it.check, it.subject);
     findings.iter().map(|finding| heading(&finding.common)).collect()
@@ -260,7 +261,7 @@ fn a_database_that_is_away_is_one_finding() {
         "Notice old-catalogue catalogue",
     ];
     assert_eq!(headings(&facts, None), expected);
-    assert_eq!(conclude(&facts, Some("shop")).verdict, Verdict::Critical);
+    assert_eq!(conclude(&facts, Some(&["shop".to_owned()])).verdict, Verdict::Critical);
 }
 
 #[test]
@@ -281,7 +282,7 @@ fn many_accounts_with_different_figures_share_a_finding_and_each_has_its_own() {
     let all = &conclude(&facts, None).findings[0];
     assert_eq!(all.common.problem, "For example, account a: a is full.");
     assert_eq!(all.accounts, ["a", "b", "c", "d"]);
-    assert_eq!(conclude(&facts, Some("d")).findings[0].common.problem, "d is full.");
+    assert_eq!(conclude(&facts, Some(&["d".to_owned()])).findings[0].common.problem, "d is full.");
 }
 
 #[test]
@@ -292,7 +293,7 @@ fn what_a_tenant_causes_is_in_the_verdict_of_its_account_and_not_of_the_service(
         member.has_too_many_keys = has_too_many_keys;
         member.findings.push(of_member(Critical, check, "cluster", "Writes fail."));
 
-        assert_eq!(conclude(&facts, Some("shop")).verdict, Verdict::Critical);
+        assert_eq!(conclude(&facts, Some(&["shop".to_owned()])).verdict, Verdict::Critical);
         let service = conclude(&facts, None);
         assert_eq!(service.accounts[0].verdict, Verdict::Critical);
         service.verdict
@@ -314,7 +315,7 @@ fn an_account_far_below_its_limit_is_told_all_ways_to_relieve_its_host() {
         Some(MemoryUse { data_bytes: 4, data_limit_bytes: Some(16), ..MemoryUse::default() });
     member.findings.push(of_member(Critical, "memory", "cluster", "Writes fail."));
 
-    let remedy = &conclude(&facts, Some("shop")).findings[0].common.remedy;
+    let remedy = &conclude(&facts, Some(&["shop".to_owned()])).findings[0].common.remedy;
     for way in ["Add a host", "raise --memory-limit", "delete keys and compact"] {
         assert!(remedy.contains(way), "{remedy}");
     }

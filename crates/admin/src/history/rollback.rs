@@ -57,6 +57,7 @@ async fn attempt(call: &Call, contents: &Contents) -> Result<Reply, ApiError> {
     let request = body.for_member(selection, !is_preview);
 
     let account = find(contents, call.name())?.clone();
+    call.rights.check_open(&account)?;
     rollback::check(&call.api.life, &account)?;
 
     let route = common::route("rollback", is_preview);

@@ -42,6 +42,7 @@ pub(crate) async fn export(call: Call) -> Result<Reply, ApiError> {
     let api = &call.api;
     let contents = api.fresh().await?;
     let account = Arc::clone(find(&contents, call.name())?);
+    call.rights.check_open(&account)?;
 
     let download = if let Some(first) = common::other_host(&call, &contents, &account) {
         let request = Request::post(format!("/v1/accounts/{}/snapshot", account.name()));

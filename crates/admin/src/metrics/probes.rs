@@ -66,6 +66,11 @@ async fn check(api: Option<&Api>) -> Result<(), Unready> {
         return Err(Unready { check: "serving", reason: "the host is starting or stopping" });
     }
 
+    if host.may_have_missed_changes() {
+        let reason = "the host reaches neither the catalogue nor all other hosts";
+        return Err(Unready { check: "catalogue", reason });
+    }
+
     // Otherwise the outage of one backend would take all hosts out of their load balancer.
     if site.backends().has_other_available() && !host.lacks_registration() {
         return Ok(());

@@ -176,6 +176,7 @@ fn query_parameter(name: &str, generator: &mut SchemaGenerator) -> Value {
         "dry_run" => (switch, "Check and plan, but change nothing."),
         "filling" => (switch, "The account takes no client until it is given a snapshot."),
         "erase" => (switch, "Begin to erase it now. That cannot be undone."),
+        "own" => (switch, "Only the accounts that the caller may read, and what they depend on."),
         "repeated" => (
             switch,
             "The caller asks every few seconds, so what is known of the database may be older.",

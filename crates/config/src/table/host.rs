@@ -30,13 +30,14 @@ pub(crate) const OWN: &[Flag] = &[
     used("backends", Path, "", "File that names further backends"),
     used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
     used("unload-after", Duration, "5m", "Unload an account without connections"),
+    used("access-timeout", Duration, "15s", "A host that is cut off serves this long"),
     used("warm-followers", Bool, "true", "Keep replicas where clients enter"),
     used("listen-admin-urls", Urls, "http://127.0.0.1:2383", "For the admin API"),
     used("admin-cert-file", Path, "", "Certificate of an https admin URL"),
     used("admin-key-file", Path, "", "Key of --admin-cert-file"),
     used("admin-trusted-ca-file", Path, "", "CAs of administrators"),
     used("admin-allowed-cn", List, "", "Admit only these common names"),
-    used("admin-grants", List, "", "Rights, as NAME=read|write[:ACCOUNT]"),
+    used("admin-grants", List, "", "As NAME=read|manage|write[:ACCOUNT]"),
     used("admin-crl-file", Path, "", "Revocation list for administrators"),
 ];
 

@@ -75,7 +75,22 @@ pub(super) fn check_checkpoint(runtime: &Runtime, out: &mut Findings) {
 
 /// The states that all members share.
 pub(super) fn check(settings: &Settings, runtime: &Runtime, out: &mut Findings) {
-    if runtime.has_alarm(AlarmType::Corrupt) {
+    // A member that finds a difference names a member, which the clients of an account cannot.
+    let cluster = &runtime.status.cluster;
+    let names_a_member = runtime.status.alarms.iter().any(|alarm| {
+        let is_member =
+            cluster.members().contains_key(&alarm.member) || cluster.is_removed(alarm.member);
+        alarm.alarm == AlarmType::Corrupt && is_member
+    });
+    if runtime.has_alarm(AlarmType::Corrupt) && settings.is_account && !names_a_member {
+        out.add(
+            Critical,
+            Check::ClientAlarm,
+            "A client has raised the CORRUPT alarm, or a snapshot has brought it along. Requests \
+             are refused meanwhile.",
+            "Unless that is intended, run `etcdctl alarm disarm` in the account.",
+        );
+    } else if runtime.has_alarm(AlarmType::Corrupt) {
         out.add(
             Critical,
             Check::Corruption,

@@ -6,7 +6,7 @@
 //! hosts load it too. `followers` runs a further member where clients enter, if `spare` has the
 //! memory and the account's first host has one of its `seats` free. `changes` wakes the tasks when
 //! the catalogue changes, and `usage` publishes what they carry. Their `claims` on memory outlast a
-//! restart.
+//! restart, and `guarantees` keeps memory for their growth.
 
 pub(crate) mod admission;
 pub(crate) mod changes;
@@ -14,6 +14,7 @@ pub(crate) mod claims;
 pub(crate) mod copies;
 pub(crate) mod followers;
 mod footprints;
+pub(crate) mod guarantees;
 pub(crate) mod residence;
 pub(crate) mod seats;
 pub(crate) mod spare;

@@ -47,6 +47,11 @@ impl Freezes {
         Thaw(self.thawed_at.load(SeqCst))
     }
 
+    /// When that freeze ended. Without one, it is the start.
+    pub(crate) fn time_of(&self, thaw: Thaw) -> Instant {
+        self.start + Duration::from_millis(thaw.0)
+    }
+
     /// True for a while after a freeze.
     pub(crate) fn has_just_thawed(&self) -> bool {
         let Thaw(at) = self.last_thaw();

@@ -40,6 +40,9 @@ pub(crate) struct Answer {
     pub(crate) is_prober_down: bool,
     /// The named backends whose accounts the prober is to leave to others.
     pub(crate) prober_exclusions: BTreeSet<String>,
+    /// See [`account::Contents::accounts_revision`]. An earlier release does not tell it.
+    #[serde(default)]
+    pub(crate) accounts_revision: Option<i64>,
 }
 
 /// How a link for probes has failed.

@@ -172,6 +172,7 @@ impl Service {
             troubles: verdicts.own.clone().into_iter().collect(),
             is_prober_down: contents.hosts[prober].presence == Presence::Down,
             prober_exclusions: verdicts.exclusions_of(prober),
+            accounts_revision: None,
         }
     }
 

@@ -9,7 +9,7 @@ use account::AccountId;
 use account::place::{DEFAULT, NEXT};
 use engine::replication::Role;
 use futures::future::{join, join_all};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::context::Context;
 use crate::detector::times::{BEAT, LONGEST_WAIT, SLOW_BEAT};
@@ -39,12 +39,16 @@ async fn keep_checking_one(context: &Context, resource: Resource) -> Infallible 
     let health = &context.health;
     loop {
         until_of_use(context, &resource).await;
+        let began = Instant::now();
         health.observe(Observation::CheckBegan(resource.clone()));
         let error = tokio::select! {
             biased;
             error = Box::pin(check(context, &resource)) => error,
             never = report_progress(context, &resource) => match never {},
         };
+        if let (Resource::Backend(name), None) = (&resource, &error) {
+            context.freshness.lock().note_read(name, began);
+        }
         health.observe(Observation::CheckEnded(resource.clone(), error));
         health.check_due(&resource).await;
     }

@@ -10,7 +10,7 @@ use account::{Change, Contents, Host, Presence};
 use tokio::time::timeout;
 
 use super::verdicts;
-use crate::accounts::{claims, usage};
+use crate::accounts::{claims, guarantees, usage};
 use crate::catalogue::CatalogueError;
 use crate::context::{Context, Stage};
 use crate::detector::Observation;
@@ -77,6 +77,7 @@ pub(crate) async fn stay_up(context: &Context) -> Infallible {
     }
     if context.stage() == Stage::Starting {
         claims::keep(context);
+        guarantees::grant(context);
     }
     context.advance(Stage::Serving);
 

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use account::place::DEFAULT;
 use account::{Host, HostFault, Presence};
 use basics::Backoff;
 use futures::StreamExt;
@@ -63,6 +64,7 @@ pub(crate) async fn answer_probes(
     loop {
         let probe = timeout(PROBATION, stream.read_u8()).await??;
         let mut answer = Answer { troubles: context.health.troubles(), ..Answer::default() };
+        answer.accounts_revision = Some(context.catalogue.contents().accounts_revision);
         if let Some(prober) = context.host_of(prober) {
             answer.is_prober_down = prober.presence == Presence::Down;
             answer.prober_exclusions = context.health.verdicts().exclusions_of(&prober.name);
@@ -150,6 +152,9 @@ impl Prober {
     }
 
     fn fail(&self, failure: LinkFailure, error: &io::Error) {
+        if failure == LinkFailure::Refused {
+            self.context.freshness.lock().note_refusal(self.host.process);
+        }
         let failed = Observation::LinkFailed(self.host.process, failure, error.to_string());
         self.context.health.observe(failed);
     }
@@ -157,15 +162,27 @@ impl Prober {
     async fn probe(&self, stream: &mut Stream) -> io::Result<Infallible> {
         let health = &self.context.health;
         loop {
+            let sent = Instant::now();
             health.observe(Observation::ProbeSent(self.host.process));
             stream.write_u8(READS_DETAILS).await?;
             stream.flush().await?;
-            health.observe(Observation::Answered(self.host.process, read_answer(stream).await?));
+            let answer = read_answer(stream).await?;
+            let has_news = self.has_news(&answer) || basics::planted("nobody-vouches");
+            self.context.freshness.lock().note_answer(self.host.process, sent, has_news);
+            health.observe(Observation::Answered(self.host.process, answer));
 
             // The pause is a read, so that the end of the other process is noticed at once.
             if let Ok(read) = timeout(health.probe_pause(&self.host), stream.read_u8()).await {
                 read?;
             }
+        }
+    }
+
+    /// True if the other host may have a change of an account that this one lacks.
+    fn has_news(&self, answer: &Answer) -> bool {
+        match answer.accounts_revision {
+            Some(revision) => revision > self.context.catalogue.contents().revision,
+            None => !answer.troubles.contains(&(Resource::backend(DEFAULT), Condition::Failed)),
         }
     }
 

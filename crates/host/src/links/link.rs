@@ -90,6 +90,8 @@ pub(crate) enum Purpose {
     Follow(AccountId),
     /// Accepted once the other host has no member of the account.
     AwaitUnloaded(AccountId),
+    /// Accepted once the other host's connections heed this revision of the catalogue.
+    AwaitEnforced(i64),
     /// HTTP to the admin API.
     Admin,
     /// Accepted once it is connected to the host `to`. It counts against the account if a client's
@@ -161,7 +163,7 @@ impl From<Client> for Peer {
             let Certificate { common_name, subject, serial, not_before, not_after } = certificate;
             Arc::new(ClientCertificate { common_name, subject, serial, not_before, not_after })
         });
-        Self { address: client.address, certificate }
+        Self { address: client.address, certificate, login: None }
     }
 }
 

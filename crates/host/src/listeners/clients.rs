@@ -26,7 +26,7 @@ use super::certificate::{self, Renewed};
 use super::handshakes::Handshakes;
 use super::roster::{Pass, Roster, Verdict};
 use crate::host::Host;
-use crate::links::shares::{Place, Shares};
+use crate::links::shares::Place;
 
 /// Half of the cores are left to the clients that are connected already.
 const CORES_PER_THREAD: usize = 2;
@@ -69,14 +69,14 @@ impl ClientListener {
             None => OwnCertificate::Issued(Renewed::new()),
         };
 
-        let roster = Arc::new(Roster::new(host.clone(), Shares::new(connections)));
+        let roster = Arc::new(Roster::new(host.clone(), connections));
         let handshakes = Handshakes::start("client-tls", CORES_PER_THREAD)?;
         Ok(Self { host, roster, builder, certificate, names: own_names(settings), handshakes })
     }
 
     /// Ends the connections whose trust is withdrawn. Runs for ever.
     pub(crate) async fn follow_catalogue(self: Arc<Self>) {
-        self.roster.follow().await;
+        match self.roster.follow().await {}
     }
 
     /// Accepts connections for ever. They outlive this future.
@@ -98,12 +98,7 @@ impl ClientListener {
             self.host.counters().visitors.note(pass.account(), &shown, certificate::now());
         }
 
-        let serve = self.host.serve_client(pass.account(), stream, peer);
-        tokio::select! {
-            biased;
-            () = place.evicted() => {}
-            () = self.roster.while_trusted(pass, serve) => {}
-        }
+        self.roster.serve(pass, place, stream, peer).await;
         drop(permit);
     }
 

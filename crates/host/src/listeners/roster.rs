@@ -1,16 +1,21 @@
 //! Decides which account a client opens, and ends its connection when that no longer holds.
 //!
-//! A host that was frozen may have missed a revocation, and its clients' requests wait in its
-//! sockets. So no connection is served after a thaw until the catalogue has been read again.
+//! A host that is cut off, or was frozen, may have missed a revocation. So a connection is served
+//! only while the host's `standing` allows that.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
-use account::trust::{Index, Refusal};
-use account::{AccountId, Contents};
+use account::place::DEFAULT;
+use account::trust::{Index, Refusal, Search};
+use account::{AccountId, Change, Contents};
+use boxed::boxed;
+use grpc::Peer;
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
 use tls::Seconds;
@@ -19,20 +24,34 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::catch_up::CatchUp;
+use super::standing;
+use crate::catalogue::CatalogueError;
 use crate::detector::Thaw;
-use crate::detector::times::{BEAT, LONGEST_WAIT};
+use crate::detector::times::LONGEST_WAIT;
 use crate::host::Host;
+use crate::links::link::Stream;
 use crate::links::shares::{Place, Shares};
+use crate::tables::call_log::Waiting;
+use crate::tables::freshness::Standing;
 use crate::tables::refusals::RefusalReason;
 
+/// A tenant with a CA must not keep the catalogue busy with ever new clients. So only this many
+/// wait to be noted, and once they displace others, there is a pause after each.
+const MAX_UNNOTED: usize = 32;
+const NOTING_PAUSE: Duration = Duration::from_secs(5);
+
+type Chain = Vec<CertificateDer<'static>>;
+
 /// What the accounts trust, and which of them have connections through this host's door.
-pub(super) struct Roster {
+pub struct Roster {
     host: Host,
     known: RwLock<Known>,
     /// Tells the connections of an account that its trust has changed. Each holds one receiver.
     connected: Mutex<HashMap<AccountId, watch::Sender<()>>>,
-    /// The last thaw after which the connections have been told of all changes.
-    current_since: watch::Sender<Thaw>,
+    /// No [`Search::Wide`] begins before this time. The lock is held during one.
+    next_wide_search: Mutex<Instant>,
+    /// The clients that are to be noted in the catalogue. An account's first one is being written.
+    unnoted: Mutex<HashMap<AccountId, VecDeque<(Chain, Seconds)>>>,
     shares: Shares,
     catch_up: CatchUp,
     /// The host's main runtime. Handshakes have another.
@@ -50,7 +69,7 @@ struct Known {
 #[derive(Debug)]
 pub(super) struct Verdict {
     account: AccountId,
-    chain: Vec<CertificateDer<'static>>,
+    chain: Chain,
     at: Seconds,
     /// The revision of the catalogue that it rests on.
     revision: i64,
@@ -63,48 +82,37 @@ pub(super) struct Pass {
 }
 
 impl Roster {
-    pub(super) fn new(host: Host, shares: Shares) -> Self {
+    /// The roster of a listener that has at most this many `connections`.
+    #[must_use]
+    pub fn new(host: Host, connections: usize) -> Self {
         Self {
             host,
             known: RwLock::default(),
             connected: Mutex::default(),
-            current_since: watch::Sender::default(),
-            shares,
+            next_wide_search: Mutex::new(Instant::now()),
+            unnoted: Mutex::default(),
+            shares: Shares::new(connections),
             catch_up: CatchUp::new(),
             runtime: Handle::current(),
         }
     }
 
     /// Follows the catalogue for ever.
-    pub(super) async fn follow(&self) {
-        let catalogue = self.host.catalogue();
-        let freezes = &self.host.context().health.freezes;
-        let mut changes = catalogue.subscribe();
-        let mut was_current = true;
+    #[boxed]
+    pub async fn follow(&self) -> Infallible {
+        tokio::select! {
+            biased;
+            never = self.keep_enforcing() => never,
+            never = standing::keep_judging(self.host.context(), || self.update()) => never,
+        }
+    }
+
+    async fn keep_enforcing(&self) -> Infallible {
+        let mut changes = self.host.catalogue().subscribe();
         loop {
-            let thaw = freezes.last_thaw();
-            let has_missed_nothing = thaw == *self.current_since.borrow() || !self.host.is_shared();
-            let is_current = has_missed_nothing || catalogue.fresh().await.is_ok();
             self.update();
-            if is_current {
-                self.current_since.send_replace(thaw);
-            }
-
-            match (was_current, is_current) {
-                (true, false) => tracing::warn!(
-                    "this host was frozen, and serves no client until it can read the catalogue"
-                ),
-                (false, true) => tracing::info!("this host serves its clients again"),
-                _ => {}
-            }
-            was_current = is_current;
-
-            tokio::select! {
-                biased;
-                changed = changes.changed() => if changed.is_err() { return },
-                () = freezes.thawed() => {}
-                () = sleep(BEAT), if !is_current => {}
-            }
+            self.host.context().enforced.send_replace(self.known.read().contents.revision);
+            drop(changes.changed().await);
         }
     }
 
@@ -134,16 +142,16 @@ impl Roster {
     pub(super) fn judge(
         &self,
         name: Option<&str>,
-        chain: Vec<CertificateDer<'static>>,
+        chain: Chain,
         now: Seconds,
     ) -> Result<Verdict, Refusal> {
         let look_up = || {
             self.update();
             let known = self.known.read();
-            let account = match name {
-                Some(name) => known.index.open(name, &chain, now),
-                None => known.index.find(&chain, now),
-            };
+            let account = self.search(|search| match name {
+                Some(name) => known.index.open(name, &chain, now, search),
+                None => known.index.find(&chain, now, search),
+            });
             (account, known.contents.revision)
         };
 
@@ -172,6 +180,24 @@ impl Roster {
         Ok(Verdict { account: account?, chain, at: now, revision })
     }
 
+    /// Anybody can cause a wide search. So those that find nothing get a tenth of one thread.
+    fn search(
+        &self,
+        look: impl Fn(Search) -> Result<AccountId, Refusal>,
+    ) -> Result<AccountId, Refusal> {
+        let narrow = look(Search::Narrow);
+        if narrow != Err(Refusal::TooManyCandidates) {
+            return narrow;
+        }
+
+        let mut next = self.next_wide_search.lock();
+        let began = Instant::now();
+        if began < *next {
+            return narrow;
+        }
+        look(Search::Wide).inspect_err(|_| *next = began + 10 * began.elapsed())
+    }
+
     /// The verdict on a client without a certificate, if the account `name` admits such clients.
     pub(super) fn judge_stranger(&self, name: &str) -> Option<Verdict> {
         self.update();
@@ -196,13 +222,36 @@ impl Roster {
         Ok((Pass { verdict, changes }, place))
     }
 
-    /// Runs `serve`, which has the connection of `pass`, while that is known to be trusted.
-    pub(super) async fn while_trusted(&self, pass: Pass, serve: impl Future<Output = ()>) {
-        let freezes = &self.host.context().health.freezes;
-        let mut withdrawn = pin!(self.withdrawn(pass));
-        let mut serve = pin!(serve);
+    /// Serves a connection whose client has shown no certificate, and has asked for `name`.
+    #[boxed]
+    pub async fn serve_stranger(self: &Arc<Self>, name: &str, stream: Stream, peer: Peer) {
+        if let Some(Ok((pass, place))) = self.judge_stranger(name).map(|it| self.enter(it)) {
+            self.serve(pass, place, stream, peer).await;
+        }
+    }
 
-        while let Some(thaw) = self.await_current(freezes.last_thaw()).await {
+    /// Serves the connection of `pass`, while that is known to be trusted.
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        pass: Pass,
+        place: Place,
+        stream: Stream,
+        peer: Peer,
+    ) {
+        let context = self.host.context();
+        let freezes = &context.health.freezes;
+        let account = pass.account();
+        let mut standing = context.standing.subscribe();
+        let mut serve = pin!(self.host.serve_client(account, stream, peer));
+        let mut ended = pin!(async {
+            tokio::select! {
+                biased;
+                () = place.evicted() => {}
+                () = self.withdrawn(pass) => {}
+            }
+        });
+
+        while let Some(thaw) = Box::pin(self.await_current(account, &mut standing)).await {
             // A freeze needs no waker, because a task that is not polled serves nobody.
             let thawed = poll_fn(|_| match freezes.last_thaw() > thaw {
                 true => Poll::Ready(()),
@@ -210,33 +259,100 @@ impl Roster {
             });
             tokio::select! {
                 biased;
-                () = &mut withdrawn => return,
+                () = &mut ended => return,
                 () = thawed => {}
+                _ = standing.changed() => {}
                 () = &mut serve => return,
             }
         }
     }
 
-    /// Waits until the roster has caught up with `thaw`, and returns the newest thaw that it has
-    /// caught up with. `None` if that takes so long that the client should try another host.
-    async fn await_current(&self, thaw: Thaw) -> Option<Thaw> {
-        let mut current_since = self.current_since.subscribe();
-        let current = Box::pin(timeout(LONGEST_WAIT, current_since.wait_for(|it| *it >= thaw)));
-        Some(*current.await.ok()?.ok()?)
+    /// Waits until this host has missed nothing that concerns `account`, and returns the last thaw
+    /// that it knew of. `None` if that takes so long that the client should try another host.
+    async fn await_current(
+        &self,
+        account: AccountId,
+        standing: &mut watch::Receiver<Standing>,
+    ) -> Option<Thaw> {
+        let context = self.host.context();
+        let thaw = context.health.freezes.last_thaw();
+        let contents = context.catalogue.contents();
+        let backend = contents.account_by_id(account).map_or(DEFAULT, |it| &it.place.backend);
+        let is_current = |it: &Standing| {
+            let is_in_doubt = it.in_doubt.contains(DEFAULT) || it.in_doubt.contains(backend);
+            let is_in_doubt = is_in_doubt && !basics::planted("cut-off-host-serves");
+            !context.is_shared() || (it.thaw >= thaw && !is_in_doubt)
+        };
+
+        let _waiting = Waiting::new(&context.call_log, account);
+        timeout(LONGEST_WAIT, standing.wait_for(is_current)).await.ok()?.ok().map(|_| thaw)
+    }
+
+    /// Has the catalogue note a client as one of its account's, unless it has that. If this fails,
+    /// the next connection tries again.
+    fn note_client(self: &Arc<Self>, Verdict { account, chain, at, .. }: &Verdict) {
+        let id = *account;
+        let Some(noted) = self.known.read().index.with_client(id, chain, *at) else { return };
+        {
+            let mut waiting = self.unnoted.lock();
+            let waiting = waiting.entry(id).or_default();
+            if waiting.len() == MAX_UNNOTED || waiting.iter().any(|(it, _)| it == chain) {
+                return;
+            }
+            waiting.push_back((chain.clone(), *at));
+            if waiting.len() > 1 {
+                return;
+            }
+        }
+
+        let pause = if noted.knows_most_clients() { NOTING_PAUSE } else { Duration::ZERO };
+        self.runtime.spawn(Arc::clone(self).note_clients(id, pause));
+    }
+
+    /// Notes the clients of an account that wait for it, one after the other.
+    async fn note_clients(self: Arc<Self>, id: AccountId, pause: Duration) {
+        let mut next = self.unnoted.lock()[&id].front().cloned();
+        while let Some((chain, at)) = next {
+            let plan = |_: &Contents| {
+                self.update();
+                let noted = self.known.read().index.with_client(id, &chain, at);
+                let is_new = noted.is_some();
+                Ok::<_, CatalogueError>((Vec::from_iter(noted.map(Change::account)), is_new))
+            };
+            if self.host.catalogue().change(plan).await == Ok(true) {
+                tracing::info!(account = self.name_of(id), "noted a client of an account");
+            }
+            sleep(pause).await;
+
+            let mut unnoted = self.unnoted.lock();
+            let waiting = unnoted.entry(id).or_default();
+            waiting.pop_front();
+            next = waiting.front().cloned();
+            if next.is_none() {
+                unnoted.remove(&id);
+            }
+        }
     }
 
     /// Completes when the account no longer trusts the certificate of `pass`, or is not active.
     ///
     /// As on a single server, a connection outlasts the expiry of its certificate. So the check is
     /// made for the time of the handshake.
-    async fn withdrawn(&self, mut pass: Pass) {
+    async fn withdrawn(self: &Arc<Self>, mut pass: Pass) {
         let Verdict { account, chain, at, .. } = &pass.verdict;
+        self.note_client(&pass.verdict);
         while pass.changes.changed().await.is_ok() {
             let verified = self.known.read().index.verify(*account, chain, *at);
             if let Err(reason) = verified {
                 let account = self.name_of(*account);
                 tracing::info!(account, %reason, "closing a connection that is no longer trusted");
                 return;
+            }
+
+            // Clients that displace one another's notes would do so for ever.
+            let contents = Arc::clone(&self.known.read().contents);
+            if contents.account_by_id(*account).is_some_and(|it| !it.knows_most_clients()) {
+                self.note_client(&pass.verdict);
             }
         }
     }

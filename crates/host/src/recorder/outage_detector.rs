@@ -17,6 +17,8 @@ pub(super) struct OutageDetector {
     contents: Arc<Contents>,
     /// The accounts in trouble, each with the first look that found it so, and its member's slot.
     troubled: BTreeMap<AccountId, (Instant, Option<Slot>)>,
+    /// The [shortages](budget::MemoryBudget::shortages) of each account that is loaded.
+    shortages: BTreeMap<AccountId, u64>,
 }
 
 impl OutageDetector {
@@ -32,6 +34,7 @@ impl OutageDetector {
             context.call_log.note_outage(id, since, now);
         };
 
+        let shortages = std::mem::take(&mut self.shortages);
         for entry in context.residents.all() {
             // The trouble of one copy among several is an outage only for its clients.
             let is_felt = || {
@@ -41,7 +44,16 @@ impl OutageDetector {
             };
             let has_failed = matches!(*entry.state.borrow(), ResidentState::Failed(_));
             let slot = waits_at(&entry);
-            if (has_failed || slot.is_some()) && is_felt() {
+
+            // A host that is full refuses what the account's own limits would allow.
+            let count = entry.budget.shortages();
+            self.shortages.insert(entry.id, count);
+            let is_refused = shortages.get(&entry.id).is_some_and(|known| count > *known)
+                || (entry.open_door().is_some() && entry.budget.is_starved());
+
+            if is_refused && is_felt() {
+                note(entry.id, None);
+            } else if (has_failed || slot.is_some()) && is_felt() {
                 note(entry.id, slot);
             }
             note_backup_age(context, &entry);
@@ -86,7 +98,7 @@ fn is_closed(contents: &Contents, account: &Account) -> bool {
     }
 }
 
-/// The accounts that this host takes over from a dead one had no host since that last answered.
+/// The accounts that this host has to load for a dead one had no host since that last answered.
 fn note_crashes(context: &Context, before: &Contents, contents: &Contents) {
     for host in contents.hosts.values().filter(|host| placement::has_crashed(contents, host)) {
         let ran = before.hosts.get(&host.name).is_some_and(|it| it.is_running());
@@ -99,6 +111,11 @@ fn note_crashes(context: &Context, before: &Contents, contents: &Contents) {
             let is_only_on = |contents: &Contents, name: &str| {
                 placement::hosts(contents, account).iter().map(|host| &*host.name).eq([name])
             };
+            // A warm follower has gone on serving, and its own waits are noted above.
+            let follower = context.residents.get(account.id).filter(|it| it.created < since);
+            if follower.is_some_and(|it| it.open_door().is_some()) {
+                continue;
+            }
             if is_only_on(before, &host.name) && is_only_on(contents, context.name()) {
                 context.call_log.note_outage(
                     account.id,

@@ -158,6 +158,10 @@ async fn accept(context: &Arc<Context>, request: Request) -> Result<Accepted, St
             caught_up.map(|_| Accepted::Done).map_err(|error| error.to_string())
         }
         Purpose::Follow(id) => open_if_placed(context, id).await.map(Accepted::Follower),
+        Purpose::AwaitEnforced(revision) => {
+            drop(context.enforced.subscribe().wait_for(|enforced| *enforced >= revision).await);
+            Ok(Accepted::Done)
+        }
         Purpose::AwaitUnloaded(id) => {
             // After this read no new member starts, because the account is not active.
             context.catalogue.fresh().await.map_err(|error| error.to_string())?;

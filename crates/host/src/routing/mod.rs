@@ -3,3 +3,4 @@
 
 pub(crate) mod incoming;
 pub(crate) mod route;
+mod strangers;

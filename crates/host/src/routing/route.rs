@@ -23,10 +23,12 @@ use std::time::Duration;
 
 use account::{AccountId, Host, Presence, placement};
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
 use grpc::Peer;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::strangers;
 use crate::accounts::visits;
 use crate::catalogue::Hosts;
 use crate::context::{Context, Stage};
@@ -34,6 +36,7 @@ use crate::detector::Verdicts;
 use crate::links::link::{self, Entrance, LinkError, Purpose, Stream};
 use crate::links::relay::Relay;
 use crate::tables::call_log::Waiting;
+use crate::tables::logins::Place;
 use crate::tables::refusals::RefusalReason;
 use crate::tables::residents::{CountedClient, Entry, FollowerSeat, Orders, Tenure, Visit};
 
@@ -81,18 +84,26 @@ pub(crate) async fn serve_client(
     client: Stream,
     peer: Peer,
 ) {
+    let Ok(mut place) = place_for(context, id, &peer) else { return };
     let budget = context.budget_of(id);
     let Some(mut charge) = budget.charge(budget::Purpose::Connection, CONNECTION_BYTES) else {
         return context.counters.refusals.note(id, RefusalReason::Connections);
     };
 
-    match Box::pin(timeout(HOLD_LIMIT, find(context, id, &peer))).await {
+    let found = tokio::select! {
+        biased;
+        Some(()) = OptionFuture::from(place.as_mut().map(Place::evicted)) => return,
+        found = Box::pin(timeout(HOLD_LIMIT, find(context, id, &peer))) => found,
+    };
+    match found {
         Ok(Some(Destination::Here(visit))) => {
             let entry = visit.entry();
             let _counted = CountedClient::new(&entry.direct_clients);
-            visit.serve_client(client, peer, pending()).await;
+            serve_here(visit, place, client, peer, pending()).await;
         }
         Ok(Some(Destination::There(host, link))) => {
+            // Only the other host sees the login, and closes the link if there is none.
+            drop(place);
             charge.force(2 * CONNECTION_BYTES);
             let counted = Counted::new(&context.counters.forwarded);
             let mut relay = Relay::new(client);
@@ -109,6 +120,30 @@ pub(crate) async fn serve_client(
             Box::pin(relay.close(|| drop(counted))).await;
         }
         Ok(None) | Err(_) => {}
+    }
+}
+
+/// The account has all the connections that may wait for their login.
+struct NoPlace;
+
+/// The place of a client that has to log in, and `None` for one with a certificate.
+fn place_for(context: &Context, id: AccountId, peer: &Peer) -> Result<Option<Place>, NoPlace> {
+    if peer.certificate.is_some() {
+        return Ok(None);
+    }
+    context.logins.take(id, peer.address.map(|address| address.ip())).map(Some).ok_or(NoPlace)
+}
+
+async fn serve_here(
+    visit: Visit,
+    place: Option<Place>,
+    stream: Stream,
+    peer: Peer,
+    shutdown: impl Future<Output = ()> + Send,
+) {
+    match place {
+        Some(place) => Box::pin(strangers::serve(visit, place, stream, peer, shutdown)).await,
+        None => visit.serve_client(stream, peer, shutdown).await,
     }
 }
 
@@ -363,6 +398,7 @@ pub(crate) async fn serve_forwarded(
     peer: Peer,
 ) {
     let entry = visit.entry();
+    let Ok(place) = place_for(context, entry.id, &peer) else { return };
     let go_away = async {
         tokio::select! {
             biased;
@@ -374,7 +410,7 @@ pub(crate) async fn serve_forwarded(
     };
     tokio::select! {
         biased;
-        () = visit.serve_client(link, peer, go_away) => {}
+        () = serve_here(visit, place, link, peer, go_away) => {}
         () = entrance_gone(context, entrance) => {}
     }
 }

@@ -26,6 +26,8 @@ pub struct Resident {
     pub state: ResidentState,
     /// The connections of clients that it serves.
     pub connections: usize,
+    /// Those of them that have entered at this host.
+    pub direct_connections: usize,
     /// It is a warm follower, and lives on spare memory.
     pub is_spare: bool,
     /// Its share of the host.
@@ -332,6 +334,7 @@ impl Residents {
             id: entry.id,
             state: entry.state.borrow().clone(),
             connections: *entry.clients.borrow(),
+            direct_connections: *entry.direct_clients.borrow(),
             is_spare: entry.is_spare(),
             share: Arc::clone(&entry.share),
             budget: Arc::clone(&entry.budget),

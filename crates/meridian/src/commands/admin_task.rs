@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use admin::model::HostList;
-use admin::{AdminClient, Request};
+use admin::AdminClient;
 use basics::without_controls;
 
 use super::contract::Job;
@@ -40,19 +39,5 @@ impl Job for AdminJob {
 pub(super) fn warn<'a>(console: &mut Console<'_>, warnings: impl IntoIterator<Item = &'a String>) {
     for warning in warnings {
         drop(writeln!(console.err, "warning: {}", without_controls(warning)));
-    }
-}
-
-/// Names the hosts that may not know that clients were just shut out. Says nothing to a caller who
-/// may not list the hosts.
-pub(super) fn warn_of_absent_hosts(admin: &AdminClient, console: &mut Console<'_>) {
-    let Ok(HostList { hosts, .. }) = admin.call(Request::get("/v1/hosts")) else { return };
-    for host in hosts.iter().filter(|host| host.loaded.is_none()) {
-        let warning = format!(
-            "the host {} is down or does not answer. If it runs and is cut off, its clients can \
-             still read the data that it has loaded: stop it, or restore its network",
-            host.name
-        );
-        warn(console, [&warning]);
     }
 }

@@ -17,7 +17,7 @@ use crate::tls::support::{Ca, Leaf, client, replace};
 pub(super) const DENIED: &str = "received fatal alert: AccessDenied";
 const NO_NAME: &str = "127.0.0.1";
 
-async fn opens(host: &Host, server_name: &str, credentials: &Credentials) -> bool {
+pub(super) async fn opens(host: &Host, server_name: &str, credentials: &Credentials) -> bool {
     match host.page(server_name, credentials, "/version").await {
         Ok(page) => assert!(page.contains("etcdserver"), "{page}"),
         Err(error) => {

@@ -400,3 +400,47 @@ async fn an_unloaded_account_is_listed_with_its_size() {
     assert_eq!(account["last_size"]["keys"], 1);
     assert!((5000..5200).contains(&account["last_size"]["size_bytes"].as_u64().unwrap()));
 }
+
+#[tokio::test]
+async fn neighbours_leave_an_account_the_memory_that_it_declares_also_across_a_restart() {
+    let host = Host::start(&[LIMIT]);
+    let paid = host.declare(with_memory("paid", "12MiB")).await;
+    let mut neighbours = Vec::new();
+    for name in ["one", "two", "three", "four"] {
+        let credentials = host.declare(quick(name)).await;
+        host.connect(&credentials).await.put("key", "value").await;
+        neighbours.push(credentials);
+    }
+    let fill_neighbours = async |host: &Host, known| {
+        for neighbour in &neighbours {
+            fill(&mut host.connect(neighbour).await, known).await;
+        }
+    };
+
+    fill_neighbours(&host, 0).await;
+    let host = host.stop("TERM").start();
+    fill_neighbours(&host, 200).await;
+    let keys = fill(&mut host.connect(&paid).await, 0).await;
+    assert!((40..=50).contains(&keys), "{keys}");
+
+    host.declare(with_memory("late", "20MiB")).await;
+    assert_eq!(finding(&host, "unreserved-memory").await["accounts"], json!(["late"]));
+}
+
+#[tokio::test]
+async fn the_record_counts_the_refusals_of_a_full_host_and_not_those_of_a_full_account() {
+    let host = Host::start(&[LIMIT]);
+    fill(&mut host.connect(&host.declare(with_memory("full", "16MiB")).await).await, 0).await;
+    let mut starved = host.connect(&host.declare(with_memory("starved", "1GiB")).await).await;
+    let unavailable = async |name| super::record::total(&host, name, "unavailable_seconds").await;
+    let before = [unavailable("full").await, unavailable("starved").await];
+
+    let mut keys = 0;
+    soon(async {
+        while unavailable("starved").await < before[1] + 5.0 {
+            keys += fill(&mut starved, keys).await;
+        }
+    })
+    .await;
+    assert!(unavailable("full").await - before[0] < unavailable("starved").await - before[1] - 4.0);
+}

@@ -23,5 +23,6 @@ mod safeguards;
 mod second_week;
 mod sickness;
 pub(crate) mod support;
+mod tenants;
 mod upgrade;
 mod writer;

@@ -14,7 +14,7 @@ use crate::support::soon;
 const OUTAGE: Duration = Duration::from_secs(5);
 
 /// A figure of the whole record. A test may run across the end of a month.
-async fn total(host: &Host, name: &str, field: &str) -> f64 {
+pub(super) async fn total(host: &Host, name: &str, field: &str) -> f64 {
     let record = host.call("GET", &format!("/v1/accounts/{name}/record"), Value::Null).await;
     let sum = |list: &str| -> f64 {
         record[list].as_array().unwrap().iter().filter_map(|it| it[field].as_f64()).sum()

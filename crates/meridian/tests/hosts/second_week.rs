@@ -152,6 +152,9 @@ async fn an_account_goes_out_and_comes_in_as_a_snapshot() {
         shop.put(key, &large).await;
     }
     shop.put("key", "earlier").await;
+    // The archive begins with a checkpoint, and has no state from before that.
+    soon(async { while !meridian(one, "account show shop").unwrap().contains("to revision 5") {} })
+        .await;
     shop.put("key", "later").await;
 
     // One of the two has to ask the other.

@@ -19,13 +19,13 @@ use crate::flags::bucket::Bucket;
 use crate::support::soon;
 
 /// Passes connections on to an address. While it is cut, it takes them and passes nothing.
-struct Relay {
+pub(super) struct Relay {
     address: SocketAddr,
     is_cut: watch::Sender<bool>,
 }
 
 impl Relay {
-    async fn to(target: SocketAddr) -> Self {
+    pub(super) async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay =
             Self { address: listener.local_addr().unwrap(), is_cut: watch::Sender::new(false) };
@@ -38,7 +38,7 @@ impl Relay {
         relay
     }
 
-    fn cut(&self, is_cut: bool) {
+    pub(super) fn cut(&self, is_cut: bool) {
         self.is_cut.send_replace(is_cut);
     }
 }
@@ -53,7 +53,7 @@ async fn pass_on(mut caller: TcpStream, target: SocketAddr, mut is_cut: watch::R
     drop(is_cut.wait_for(|is_cut| !is_cut).await);
 }
 
-fn start_through(relay: &Relay, bucket: &Bucket, name: &str) -> Host {
+pub(super) fn start_through(relay: &Relay, bucket: &Bucket, name: &str) -> Host {
     let direct = bucket.address().to_string();
     let journal = bucket.journal_flag().replace(&direct, &relay.address.to_string());
     Host::start(&[&journal, REGION, &format!("--name={name}")])

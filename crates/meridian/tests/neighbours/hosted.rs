@@ -98,7 +98,7 @@ impl Loaded {
         let entered = door.clone();
         connection.spawn(async move {
             let (socket, _) = listener.accept().await.unwrap();
-            let peer = Peer { address: None, certificate: Some(Arc::default()) };
+            let peer = Peer { certificate: Some(Arc::default()), ..Peer::default() };
             entered.serve_client(Box::new(socket), peer, pending()).await;
         });
         Self { door, client: Client::of(address).await, stop, ended, connection }

@@ -65,7 +65,8 @@ async fn name_seen_for(certificate: Option<ClientCertificate>) -> String {
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         let (socket, from) = listener.accept().await.unwrap();
-        let peer = Peer { address: Some(from), certificate: certificate.map(Arc::new) };
+        let peer =
+            Peer { address: Some(from), certificate: certificate.map(Arc::new), login: None };
         let pages = Pages::new(services.clone());
         let settings = Settings::default();
         drop(serve_connection(socket, peer, WhoAmI(services), pages, settings, pending()).await);

@@ -121,7 +121,7 @@ impl Entrance {
 
         match opened {
             Ok((stream, certificate)) => {
-                Some(Opened { stream, peer: Peer { address, certificate }, permit })
+                Some(Opened { stream, peer: Peer { address, certificate, login: None }, permit })
             }
             Err(rejection) => {
                 self.limits.rejections.log(self.traffic, address, &rejection);

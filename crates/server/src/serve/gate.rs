@@ -83,7 +83,7 @@ impl Caller {
 
         let admitted = opened.and_then(|(stream, certificate)| {
             let admission = admit().map_err(|why| rejection("refused after the handshake", why))?;
-            let peer = Peer { address, certificate };
+            let peer = Peer { address, certificate, login: None };
             Ok((Connection { stream: Box::new(stream), peer, permit }, admission))
         });
         admitted.inspect_err(|why| self.limits.rejections.log(self.traffic, address, why)).ok()
@@ -102,7 +102,11 @@ impl Caller {
         let logged =
             opened.inspect_err(|why| self.limits.rejections.log(self.traffic, address, why));
         let (stream, certificate) = logged.ok()?;
-        Some(Connection { stream: Box::new(stream), peer: Peer { address, certificate }, permit })
+        Some(Connection {
+            stream: Box::new(stream),
+            peer: Peer { address, certificate, login: None },
+            permit,
+        })
     }
 
     /// Closes the connection without a handshake, and logs `reason`.

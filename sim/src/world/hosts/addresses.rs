@@ -10,3 +10,7 @@ pub(super) const CLIENTS_EACH: u8 = WORKERS + 1;
 pub(super) fn account_of(client: Node) -> usize {
     usize::from((client.0 - CLIENTS.0 - 1) / CLIENTS_EACH)
 }
+
+pub(super) fn account_name(number: usize) -> String {
+    format!("a{number}")
+}

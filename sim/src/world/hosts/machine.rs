@@ -10,14 +10,14 @@ use std::time::Duration;
 use account::{AccountId, Presence};
 use engine::Engine;
 use grpc::Peer;
-use host::{Host, Parts, ResidentState};
+use host::{Host, Parts, ResidentState, Roster};
 use parking_lot::Mutex;
 use server::hosted::StoreName;
 use server::serve::VirtualListener;
 use state::Level;
 use tokio::sync::oneshot;
 
-use super::addresses::account_of;
+use super::addresses::{account_name, account_of};
 use super::site::{Folders, Site, Stores};
 use crate::machine::addresses::{CLIENT_PORT, PEER_PORT, client_url, peer_url};
 use crate::machine::net::Net;
@@ -31,6 +31,8 @@ use crate::runtime::rng::Rng;
 use crate::runtime::time::{Nanos, SECOND};
 
 pub(super) const UNLOAD_AFTER: Duration = Duration::from_secs(3);
+/// The default of `--access-timeout`.
+pub(super) const ACCESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time until a process that has ended is started again.
 const RESTART_DELAY: Nanos = 8 * SECOND;
 
@@ -184,6 +186,7 @@ impl Machine {
                 domain: None,
                 memory_limit: self.stores.memory.limit(),
                 unload_after: UNLOAD_AFTER,
+                access_timeout: ACCESS_TIMEOUT,
                 runs_followers: true,
                 incoming_links: usize::MAX,
             })
@@ -191,13 +194,11 @@ impl Machine {
 
         let (terminate, terminated) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let accounts = self.stores.accounts().to_vec();
+        let roster = Arc::new(runtime.enter(|| Roster::new(host.clone(), 1 << 20)));
+        let following = Arc::clone(&roster);
+        runtime.spawn(async move { match following.follow().await {} });
         runtime.spawn(accept_links(host.clone(), Port::listen(net, *node, PEER_PORT)));
-        runtime.spawn(accept_clients(
-            host.clone(),
-            Port::listen(net, *node, CLIENT_PORT),
-            accounts,
-        ));
+        runtime.spawn(accept_clients(host.clone(), roster, Port::listen(net, *node, CLIENT_PORT)));
         runtime.spawn(serve(host.clone(), terminated, end));
         self.process = Some(Process { host, runtime, spawner, terminate: Some(terminate), ended });
     }
@@ -257,13 +258,15 @@ async fn accept_links(host: Host, port: Port) {
     }
 }
 
-async fn accept_clients(host: Host, port: Port, accounts: Vec<AccountId>) {
+/// There is no TLS, so the roster knows a client only by the account that it asks for. The member
+/// takes it for one with a certificate, which need not log in.
+async fn accept_clients(host: Host, roster: Arc<Roster>, port: Port) {
     host.ready().await;
     while let Ok((stream, address)) = port.next().await {
         let Some(IpAddr::V4(client)) = address.as_ref().map(SocketAddr::ip) else { continue };
-        let id = accounts[account_of(Node(client.octets()[3]))];
-        let peer = Peer { address, certificate: None };
-        let host = host.clone();
-        tokio::spawn(async move { host.serve_client(id, stream, peer).await });
+        let name = account_name(account_of(Node(client.octets()[3])));
+        let peer = Peer { address, certificate: Some(Arc::default()), login: None };
+        let roster = Arc::clone(&roster);
+        tokio::spawn(async move { roster.serve_stranger(&name, stream, peer).await });
     }
 }

@@ -17,6 +17,7 @@ mod nemesis;
 mod service;
 mod site;
 mod tenancy;
+mod withdrawal;
 
 use self::service::Service;
 use self::tenancy::Tenancy;
@@ -37,6 +38,9 @@ pub(super) fn run(plan: Plan, trace: &Trace) -> Report {
 
     if plan.is_lasting {
         lasting::run(&mut service, plan.seed);
+    }
+    if plan.is_lasting && service.findings.is_empty() {
+        withdrawal::run(&mut service, plan.seed);
     }
     let until = plan.end_of_random_faults();
     while service.now() < until && service.findings.is_empty() {

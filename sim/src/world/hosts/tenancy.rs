@@ -4,7 +4,7 @@ use account::place::Place;
 use account::{Account, AccountId, Change, Contents, Document};
 use host::CatalogueError;
 
-use super::addresses::{CLIENTS_EACH, WORKERS};
+use super::addresses::{CLIENTS_EACH, WORKERS, account_name};
 use super::machine::Machine;
 use super::site::backend_of;
 use crate::clients::watcher::Watcher;
@@ -32,11 +32,12 @@ impl Tenancy {
         workload: Workload,
         mut rng: Rng,
     ) -> Self {
-        let mut document = Document::new(format!("a{number}").parse().expect("a name"));
+        let mut document = Document::new(account_name(number).parse().expect("a name"));
+        document.clients.passwords = true;
         document.copies = *rng.pick(&[1, 1, 1, 2]);
         document.backend = Some(backend_of(number).to_owned());
-        // No size is past this, so none is admitted beyond the room.
-        document.memory_bytes = Some(64 << 20);
+        // No size is past this, so none is admitted beyond the room. No host can reserve as much.
+        document.memory_bytes = Some(96 << 20);
         // The oracle expects a client's call behind every compaction.
         document.retention.history_seconds = 0;
 

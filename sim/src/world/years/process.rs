@@ -88,6 +88,7 @@ async fn run(
         domain: None,
         memory_limit: site.memory_limit(),
         unload_after: settings.unload_after,
+        access_timeout: settings.access_timeout,
         runs_followers: settings.warm_followers,
         incoming_links: usize::MAX,
     });

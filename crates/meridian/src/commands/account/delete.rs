@@ -9,7 +9,7 @@ use admin::model::AccountView;
 use admin::{AdminClient, ApiError, ClientError, Code, Request};
 use serde::Serialize;
 
-use crate::commands::admin_task::{Task, warn, warn_of_absent_hosts};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 const DELETE_EXAMPLES: &str = "\
@@ -74,7 +74,7 @@ impl Task for Delete {
             confirm(&account, console)?;
         }
         let view: AccountView = admin.call(Request::delete(path))?;
-        warn_of_absent_hosts(admin, console);
+        warn(console, &view.warnings);
 
         let Some(erase_at) = &view.erase_at else {
             wait_until_erased(admin, &view, console)?;

@@ -8,7 +8,7 @@ use admin::model::{AccountView, Issued, Revocation};
 use admin::{AdminClient, Request};
 use clap::ValueHint;
 
-use crate::commands::admin_task::{Task, warn, warn_of_absent_hosts};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 
@@ -72,7 +72,7 @@ impl Task for Revoke {
         };
         let request = Request::post(format!("/v1/accounts/{name}/revoke"));
         let view: AccountView = admin.call(request.json(&revocation))?;
-        warn_of_absent_hosts(admin, console);
+        warn(console, &view.warnings);
 
         let Some(issued) = revocation.issued else {
             // OpenSSL marks many a client's certificate as a CA, so the service cannot refuse it.

@@ -4,7 +4,7 @@ use account::Name;
 use admin::model::AccountView;
 use admin::{AdminClient, Request};
 
-use crate::commands::admin_task::{Task, warn_of_absent_hosts};
+use crate::commands::admin_task::{Task, warn};
 use crate::commands::output::Console;
 
 /// Close an account to all clients
@@ -31,7 +31,7 @@ impl Task for Suspend {
         let name = &self.name;
         let view: AccountView =
             admin.call(Request::post(format!("/v1/accounts/{name}/suspend")))?;
-        warn_of_absent_hosts(admin, console);
+        warn(console, &view.warnings);
         let text = format!(
             "Suspended the account {name}. To let it take clients again:\n\n  \
              meridian account resume {name}{}",

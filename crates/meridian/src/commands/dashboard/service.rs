@@ -4,6 +4,7 @@
 //! path: each call stands for one `GET`. The page is this program's own, and not the host's as a
 //! member's is, because the API stays the same between releases.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use account::Name;
@@ -13,6 +14,7 @@ use dashboard::{Api, Call};
 use futures::future::BoxFuture;
 use remote::dashboard::{INDEX, tagged};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use wire::grpc::{Code, Status};
 
@@ -46,7 +48,7 @@ struct Session<'a> {
 impl ServiceSite {
     /// Returns the name of the host that answers at the address of `admin`.
     pub(super) async fn reach(admin: &AdminClient) -> Result<String, ClientError> {
-        let found: admin::report::Diagnosis = admin.send(Request::get(DIAGNOSIS)).await?;
+        let found: admin::report::Diagnosis = diagnose(admin).await?;
         Ok(found.examined_by)
     }
 
@@ -66,15 +68,27 @@ impl ServiceSite {
                 };
                 return Ok(json!(session));
             }
-            ("service", None) => DIAGNOSIS.to_owned(),
+            ("service", None) => return diagnose(&self.admin).await.map_err(unavailable),
             ("service", Some(name)) => format!("{DIAGNOSIS}&account={name}"),
             ("account", Some(name)) => format!("/v1/accounts/{name}"),
             ("record", Some(name)) => format!("/v1/accounts/{name}/record"),
             _ => return Err(UNKNOWN_CALL),
         };
-        let answer = self.admin.send(Request::get(path)).await;
-        answer.map_err(|why| Status::new(Code::Unavailable, why.to_string()))
+        self.admin.send(Request::get(path)).await.map_err(unavailable)
     }
+}
+
+/// The diagnosis of the service, or for a limited administrator that of their own accounts.
+async fn diagnose<T: DeserializeOwned>(admin: &AdminClient) -> Result<T, ClientError> {
+    match admin.send(Request::get(DIAGNOSIS)).await {
+        Err(ClientError::Refused(error)) if error.code == admin::Code::Forbidden => {}
+        answer => return answer,
+    }
+    admin.send(Request::get(format!("{DIAGNOSIS}&own=true"))).await
+}
+
+fn unavailable(why: impl Display) -> Status {
+    Status::new(Code::Unavailable, why.to_string())
 }
 
 /// The account that a call names. A [`Name`] has no character that means anything in a URL.

@@ -46,10 +46,10 @@ impl Backends {
             Admission::Granted => Ok(()),
             Admission::Refused => Err(StartError::Flags(format!(
                 "this catalogue is a copy from the middle of a move, and {address} belongs to the \
-                 original. To join the original, wait until its move has ended, and start a host \
-                 with that --journal and an empty --data-dir. To use the copy, give it a database or \
-                 a --data-dir whose address the original has not had. Only if this is the original, \
-                 stop the copy, and start this host again"
+                 original. To join the original, wait until its move has ended, and start a \
+                 host with that --journal and an empty --data-dir. To use the copy, give it a \
+                 database or a --data-dir whose address the original has not had. Only if this \
+                 is the original, stop the copy, and start this host again"
             ))),
         }
     }

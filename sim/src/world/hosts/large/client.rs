@@ -89,7 +89,7 @@ impl tower_service::Service<Uri> for Entrance {
     fn call(&mut self, _: Uri) -> Self::Future {
         let (near, far) = tokio::io::duplex(PIPE_BYTES);
         let Self { host, id } = self.clone();
-        let peer = Peer { address: None, certificate: None };
+        let peer = Peer { certificate: Some(std::sync::Arc::default()), ..Peer::default() };
         tokio::spawn(async move { host.serve_client(id, Box::new(far), peer).await });
         ready(Ok(TokioIo::new(near)))
     }
