@@ -56,9 +56,10 @@ class Fleet:
         self.processes = Processes(folder, folder, patience)
         owner.callback(self.processes.close)
         self.stores = ACCOUNTS if has_hosts else ["store"]
-        self.nodes = [
-            Node(name, folder / name, *(ports.reserve(owner) for _ in range(3))) for name in NAMES
-        ]
+        self.nodes: list[Node] = []
+        for name in NAMES:
+            client, peer, admin = (ports.reserve(owner) for _ in range(3))
+            self.nodes.append(Node(name, folder / name, client, peer, admin))
 
     def endpoint(self, node: Node, store: str) -> Endpoint:
         return Endpoint(node.client_port, self._credentials.get(store))

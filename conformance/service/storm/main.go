@@ -131,9 +131,10 @@ func Main(ctx context.Context) (err error) {
 	r.populate(ctx)
 
 	fmt.Printf("%s the storm begins: seed %d, %v, %d accounts, --memory-limit %v\n", clock(), r.Seed, r.duration, r.accounts, r.limit)
+	before := must.Get(r.unavailable(ctx))
 	stormed := r.storm(ctx)
 	verified := r.verify(ctx)
-	return errors.Join(stormed, verified, r.report())
+	return errors.Join(stormed, verified, r.report(), r.compareRecords(ctx, before))
 }
 
 // random is a source of its own for each purpose, so that the draws of one do not depend on the timing of another.

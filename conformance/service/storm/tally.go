@@ -42,11 +42,13 @@ type tally struct {
 	elsewhere        count
 	elsewhereByPhase map[string]count
 	// failed are the requests whose first call has failed.
-	failed []record
+	failed    []record
+	byAccount map[string]*experience
 }
 
 func newTally() *tally {
-	return &tally{byPhase: map[string]count{}, byError: map[string]count{}, elsewhereByPhase: map[string]count{}}
+	return &tally{byPhase: map[string]count{}, byError: map[string]count{}, elsewhereByPhase: map[string]count{},
+		byAccount: map[string]*experience{}}
 }
 
 func (t *tally) note(r record) {
@@ -65,6 +67,10 @@ func (t *tally) note(r record) {
 		gist := hosts.Gist(o.first.err)
 		t.byError[gist] = t.byError[gist].with(o)
 	}
+	if t.byAccount[r.account] == nil {
+		t.byAccount[r.account] = &experience{}
+	}
+	t.byAccount[r.account].note(r)
 	t.longestLag = max(t.longestLag, o.lag)
 }
 
