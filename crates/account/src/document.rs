@@ -64,6 +64,15 @@ pub struct Clients {
 }
 
 impl Clients {
+    /// True if these have every certificate, CA and name of `other`, as they are written there.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        let has_ca = |ca: &String| self.ca.as_ref().is_some_and(|own| own.contains(ca.trim()));
+        let has_names = self.names.is_empty()
+            || (!other.admits_whole_ca() && other.names.iter().all(|it| self.names.contains(it)));
+        let has_pins = other.certificates.iter().all(|it| self.certificates.contains(it));
+        has_pins && has_names && other.ca.as_ref().is_none_or(has_ca)
+    }
+
     /// True if every client certificate of `ca` is trusted, whatever its common name.
     #[must_use]
     pub fn admits_whole_ca(&self) -> bool {

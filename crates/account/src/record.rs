@@ -79,7 +79,10 @@ pub struct Account {
 pub struct KnownClient {
     /// A hash of its name and its issuer's key.
     pub id: String,
-    /// The revision of the first change to the account's `clients` since it was last admitted.
+    /// The same for the keys of the CAs further up that it has presented.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub above: Vec<String>,
+    /// The first revision to remove anything from the account's `clients` since it was admitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubted_at: Option<i64>,
 }
@@ -201,7 +204,7 @@ impl Account {
     pub fn with_document(&self, document: Document, revision: i64) -> Self {
         let (before, now) = (&self.document.clients, &document.clients);
         let mut known_clients = self.known_clients.clone();
-        for client in known_clients.iter_mut().filter(|_| before != now) {
+        for client in known_clients.iter_mut().filter(|_| !now.includes(before)) {
             client.doubted_at.get_or_insert(revision);
         }
         let trusted_since = self.trusted_since.after(before, now, revision);
@@ -209,9 +212,14 @@ impl Account {
     }
 
     /// This account with a client that it has just admitted. `None` if that changes nothing.
-    pub(crate) fn with_client(&self, id: String) -> Option<Self> {
-        let client = KnownClient { id, doubted_at: None };
-        if self.known_clients.contains(&client) {
+    pub(crate) fn with_client(&self, id: String, above: Vec<String>) -> Option<Self> {
+        let client = KnownClient { id, above, doubted_at: None };
+        let has_it = |known: &KnownClient| {
+            known.id == client.id
+                && known.doubted_at.is_none()
+                && known.above.len() >= client.above.len()
+        };
+        if self.known_clients.iter().any(has_it) {
             return None;
         }
 

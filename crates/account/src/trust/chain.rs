@@ -24,16 +24,18 @@ pub(super) fn steps<'a>(chain: &'a [Certificate<'_>]) -> impl Iterator<Item = Ve
     })
 }
 
-/// A hash of the client's name and its issuer's key, which a renewed certificate has too.
+/// For each step above the client, a hash of its name and of that CA's key. The first one is its
+/// *identity*, which a renewed certificate has too. The others outlast a new key of its issuer.
 ///
-/// `None` if the client does not present its issuer. Only that very CA or a pin admits it then, and
-/// documents show such an overlap.
-pub(super) fn identity(chain: &[Certificate<'_>]) -> Option<String> {
-    let (leaf, others) = chain.split_first()?;
-    let issuer = others.iter().find(|ca| leaf.is_signed_by(ca))?;
-
-    let mut hash = Context::new(&SHA256);
-    hash.update(issuer.public_key());
-    hash.update(leaf.subject().common_name().unwrap_or_default().as_bytes());
-    Some(STANDARD.encode(&hash.finish().as_ref()[..18]))
+/// There is none if the client does not present its issuer. Only that very CA or a pin admits it
+/// then, and documents show such an overlap.
+pub(super) fn lineage(chain: &[Certificate<'_>]) -> Vec<String> {
+    let name = chain[0].subject().common_name().unwrap_or_default();
+    let hash_of = |step: Vec<usize>| {
+        let mut hash = Context::new(&SHA256);
+        hash.update(chain[step[0]].public_key());
+        hash.update(name.as_bytes());
+        STANDARD.encode(&hash.finish().as_ref()[..18])
+    };
+    steps(chain).skip(1).map(hash_of).collect()
 }

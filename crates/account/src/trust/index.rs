@@ -24,7 +24,7 @@ use std::sync::Arc;
 use rustls::pki_types::CertificateDer;
 use tls::{Certificate, Seconds, VerifyError};
 
-use super::chain::{identity, steps};
+use super::chain::{lineage, steps};
 use super::rules::{Trust, read};
 use crate::authority;
 use crate::contents::Contents;
@@ -76,7 +76,8 @@ struct Claim {
     account: AccountId,
     /// The revision of the catalogue that has made it. It is 0 if that is not known.
     since: i64,
-    is_pin: bool,
+    /// The steps from the certificate up to the CA. It is 0 for a pin.
+    distance: usize,
 }
 
 impl Claim {
@@ -99,7 +100,7 @@ fn settled(claims: &[Claim], knowing: &Knowing) -> Option<Vec<Claim>> {
 enum Clue<'a> {
     /// The certificate is exactly this one.
     Whole(&'a [u8]),
-    /// The account has admitted a client with this [`identity`].
+    /// The account has admitted a client with this hash in its [`lineage`].
     Known(&'a str),
     /// Its chain names this issuer.
     Issuer {
@@ -135,13 +136,14 @@ pub enum Refusal {
     /// These two accounts both trust it.
     #[error(
         "the accounts {0} and {1} both trust its certificate; give each its own CA, \
-         or clients.names with no name in common, or have the client name its account"
+         or clients.names with no name in common. Only a client that neither has admitted may \
+         choose by the account's host name"
     )]
     Ambiguous(Name, Name),
     /// One account has admitted it before and no longer does, and another trusts its CA.
     #[error(
-        "it was a client of the account {former}, so it does not get into {trusting} unasked; have \
-         it name that account, or change the clients of the first and then declare it anew"
+        "it was a client of the account {former}, so it does not get into {trusting} unasked; \
+         declare it in the first, or have it name the second"
     )]
     OfAnother {
         /// The first of them.
@@ -221,7 +223,7 @@ impl Index {
         // The name must not let the clients of another account into one that trusts their root.
         let claims = self.claims(chain, Some(home), search)?;
         let Some(at) = claims.iter().position(|it| it.account == home) else { return Ok(*id) };
-        let knowing = self.knowing(chain)?;
+        let knowing = self.knowing(lineage(&parse(chain)?).iter().take(1));
         let rival = match settled(&claims, &knowing) {
             Some(settled) => settled.iter().all(|it| it.account != home).then(|| settled[0]),
             None => claims[..at].iter().copied().find(|nearer| nearer.since <= claims[at].since),
@@ -316,15 +318,17 @@ impl Index {
         search: Search,
     ) -> Result<Option<AccountId>, Refusal> {
         let claims = self.claims(chain, None, search)?;
-        let knowing = self.knowing(chain)?;
+        let lineage = lineage(&parse(chain)?);
+        let knowing = self.knowing(lineage.iter().take(1));
         let claims = settled(&claims, &knowing).unwrap_or(claims);
         let Some((nearest, further)) = claims.split_first() else { return Ok(None) };
 
-        // A claim that has lain in wait does not get the client when its own account drops it.
+        // A claim that has lain in wait does not get the client when its own account drops it, or
+        // has yet to declare the new key of its issuer.
         let own = knowing.get(&nearest.account).copied().unwrap_or(0).max(nearest.since);
-        if let Some((former, _)) = knowing.iter().find(|(_, until)| **until > own)
-            && !nearest.is_pin
-        {
+        let below = self.knowing(lineage.iter().take(nearest.distance));
+        let is_later = |(id, until): &(&AccountId, &i64)| **id != nearest.account && **until > own;
+        if let Some((former, _)) = below.iter().find(is_later) {
             let name = |id: &AccountId| self.entries[id].account.name().clone();
             return Err(Refusal::OfAnother {
                 former: name(former),
@@ -338,13 +342,19 @@ impl Index {
         }
     }
 
-    fn knowing(&self, chain: &[CertificateDer<'_>]) -> Result<Knowing, Refusal> {
-        let Some(id) = identity(&parse(chain)?) else { return Ok(Knowing::new()) };
-        let until_of = |account: AccountId| {
-            let mut known = self.entries[&account].account.known_clients.iter();
-            Some((account, known.find(|client| client.id == id)?.doubted_at.unwrap_or(i64::MAX)))
-        };
-        Ok(self.filed(&Clue::Known(&id)).filter_map(until_of).collect())
+    /// The accounts that know a client with any of these hashes.
+    fn knowing<'a>(&self, hashes: impl Iterator<Item = &'a String>) -> Knowing {
+        let mut knowing = Knowing::new();
+        for hash in hashes {
+            for account in self.filed(&Clue::Known(hash)) {
+                let known = self.entries[&account].account.known_clients.iter();
+                for client in known.filter(|it| it.id == *hash || it.above.contains(hash)) {
+                    let until = knowing.entry(account).or_default();
+                    *until = client.doubted_at.unwrap_or(i64::MAX).max(*until);
+                }
+            }
+        }
+        knowing
     }
 
     /// The claims on a certificate, the nearest first. `likely` is tried first for its issuer,
@@ -363,7 +373,7 @@ impl Index {
         let pin_of = |account: AccountId| {
             let Entry { account: record, trust } = &self.entries[&account];
             let since = record.trusted_since.of_certificate(&encoded[0]);
-            trust.pinned.contains(&encoded[0]).then_some(Claim { account, since, is_pin: true })
+            trust.pinned.contains(&encoded[0]).then_some(Claim { account, since, distance: 0 })
         };
         let mut claims = Vec::from_iter(self.filed(&Clue::Whole(&encoded[0])).filter_map(pin_of));
 
@@ -377,7 +387,7 @@ impl Index {
                 let ca = &step.iter().find_map(|it| trust.issuer_of(it, &name))?.certificate;
                 let ages = &record.trusted_since;
                 let since = ages.of_certificate(ca).max(ages.of_name(&name));
-                Some(Claim { account, since, is_pin: false })
+                Some(Claim { account, since, distance: nth + 1 })
             };
 
             // No two accounts can declare one issuer for the same name.
@@ -401,7 +411,8 @@ impl Index {
         at: Seconds,
     ) -> Option<Account> {
         let entry = self.entries.get(&id).filter(|_| chain.len() > 1)?;
-        let noted = entry.account.with_client(identity(&parse(chain).ok()?)?)?;
+        let mut lineage = lineage(&parse(chain).ok()?).into_iter();
+        let noted = entry.account.with_client(lineage.next()?, lineage.collect())?;
         entry.trust.verify(chain, at).is_ok().then_some(noted)
     }
 
@@ -496,7 +507,9 @@ impl Index {
     /// The hashes of the clues under which an account is filed.
     fn clues(&self, account: &Account, trust: &Trust) -> Vec<u64> {
         let mut clues: Vec<_> = trust.pinned.iter().map(|der| Clue::Whole(der)).collect();
-        clues.extend(account.known_clients.iter().map(|client| Clue::Known(&client.id)));
+        for client in &account.known_clients {
+            clues.extend(client.above.iter().chain([&client.id]).map(|hash| Clue::Known(hash)));
+        }
         for signer in &trust.signers {
             let Ok(ca) = Certificate::parse(&signer.certificate) else { continue };
             let subject = ca.subject().encoded();

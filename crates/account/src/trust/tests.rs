@@ -361,3 +361,30 @@ fn nothing_that_is_done_to_one_account_moves_the_clients_of_another() {
     }
     assert!(arrivals > 1000, "only {arrivals} clients were checked");
 }
+
+#[test]
+fn a_new_certificate_that_its_account_has_yet_to_declare_does_not_get_into_that_of_its_root() {
+    let root = ca("root", None);
+    let policy = ca("policy", Some(&root));
+    let [issuing, successor] = [(); 2].map(|()| ca("issuing", Some(&policy)));
+    let issue = |name, ca: &Ca| chain(&(client(&named(name), ca) + &ca.pem() + &policy.pem()));
+    let declare = |account: &Account, clients, revision| {
+        account.with_document(Document { clients, ..account.document.clone() }, revision)
+    };
+
+    // The bank pins its client, which connects. Another change to its clients removes nothing.
+    let leaf = client(&named("x"), &issuing);
+    let first = chain(&(leaf.clone() + &issuing.pem() + &policy.pem()));
+    let bank = declare(&account("bank", Clients::default()), pinning(&leaf), 1);
+    let bank = index([&bank]).with_client(bank.id, &first, now()).unwrap();
+    let more = Clients { ca: Some(ca("other", None).pem()), ..pinning(&leaf) };
+    let bank = declare(&bank, more, 2);
+
+    let shop = declare(&account("shop", Clients::default()), trusting(&root, &[]), 3);
+    let index = index([&bank, &shop]);
+    for renewed in [issue("x", &issuing), issue("x", &successor)] {
+        assert!(matches!(index.find(&renewed, now(), Narrow), Err(Refusal::OfAnother { .. })));
+    }
+    assert_eq!(index.find(&first, now(), Narrow), Ok(bank.id));
+    assert_eq!(index.find(&issue("y", &successor), now(), Narrow), Ok(shop.id));
+}
