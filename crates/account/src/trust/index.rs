@@ -89,9 +89,10 @@ impl Claim {
 /// The accounts that know a client, each with the revision until which it has surely trusted that.
 type Knowing = BTreeMap<AccountId, i64>;
 
-/// The claims of the accounts that have admitted a client most recently, if those have any.
+/// The claims of the accounts that have admitted a client most recently, if those have any. One
+/// that has admitted it at any time, and pins this very certificate, comes before all.
 fn settled(claims: &[Claim], knowing: &Knowing) -> Option<Vec<Claim>> {
-    let recency = |claim: &Claim| knowing.get(&claim.account).copied();
+    let recency = |claim: &Claim| Some((claim.distance == 0, *knowing.get(&claim.account)?));
     let latest = claims.iter().filter_map(recency).max()?;
     Some(claims.iter().copied().filter(|claim| recency(claim) == Some(latest)).collect())
 }
@@ -136,8 +137,8 @@ pub enum Refusal {
     /// These two accounts both trust it.
     #[error(
         "the accounts {0} and {1} both trust its certificate; give each its own CA, \
-         or clients.names with no name in common. Only a client that neither has admitted may \
-         choose by the account's host name"
+         or clients.names with no name in common. If the client is new, or has a new issuer, it \
+         may also connect once by its account's host name"
     )]
     Ambiguous(Name, Name),
     /// One account has admitted it before and no longer does, and another trusts its CA.

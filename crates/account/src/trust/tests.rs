@@ -387,4 +387,11 @@ fn a_new_certificate_that_its_account_has_yet_to_declare_does_not_get_into_that_
     }
     assert_eq!(index.find(&first, now(), Narrow), Ok(bank.id));
     assert_eq!(index.find(&issue("y", &successor), now(), Narrow), Ok(shop.id));
+
+    // The bank pins the next certificate early, and the old one has got into the shop meanwhile.
+    let next = client(&named("x"), &issuing);
+    let bank = declare(&bank, pinning(&next), 4);
+    let shop = index.with_client(shop.id, &first, now()).unwrap();
+    let next = chain(&(next + &issuing.pem() + &policy.pem()));
+    assert_eq!(self::index([&bank, &shop]).find(&next, now(), Narrow), Ok(bank.id));
 }
