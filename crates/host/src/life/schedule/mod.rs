@@ -5,7 +5,7 @@
 //! record, and is due again for as long as those call for it. So a crash loses nothing, and a job
 //! that was interrupted is found by whichever host is responsible then.
 //!
-//! `queue` adds what all jobs need: limits, retries and progress. [`Schedule`] keeps the two up to
+//! `queue` adds what all jobs need: limits, retries and progress. `Schedule` keeps the two up to
 //! date, and `life::runner` does what it hands out.
 
 mod next;

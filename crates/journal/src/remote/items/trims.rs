@@ -43,7 +43,7 @@ pub(super) struct TrimHistory {
     pub(super) removed: u64,
 }
 
-/// The [`TrimHistory`] of one log. Clones share it.
+/// The `TrimHistory` of one log. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Trims(Arc<Mutex<TrimHistory>>);
 
