@@ -202,11 +202,17 @@ impl Account {
     /// This account with the document that the catalogue's `revision` gives it.
     #[must_use]
     pub fn with_document(&self, document: Document, revision: i64) -> Self {
-        let (before, now) = (&self.document.clients, &document.clients);
+        let before = &self.document.clients;
+        let now = &document.clients;
+
+        // Only hashes are kept of the clients, so a removal puts all of them in doubt.
         let mut known_clients = self.known_clients.clone();
-        for client in known_clients.iter_mut().filter(|_| !now.includes(before)) {
-            client.doubted_at.get_or_insert(revision);
+        if !now.includes(before) {
+            for client in &mut known_clients {
+                client.doubted_at.get_or_insert(revision);
+            }
         }
+
         let trusted_since = self.trusted_since.after(before, now, revision);
         Self { document, trusted_since, known_clients, ..self.clone() }
     }

@@ -28,8 +28,8 @@ impl Seniority {
         self.keys.is_empty() && self.names.is_empty()
     }
 
-    /// That of an account whose clients change from `before` to `now` at `revision`. What it has
-    /// trusted before keeps its age.
+    /// The seniority once the account's clients have changed from `before` to `now` at `revision`.
+    /// What the account has trusted before keeps its age.
     #[must_use]
     pub fn after(&self, before: &Clients, now: &Clients, revision: i64) -> Self {
         if before == now {
@@ -49,8 +49,11 @@ impl Seniority {
         // A CA that is opened to all names has had some of them for longer.
         let mut names = Vec::from_iter(now.names.iter().map(String::as_str));
         if now.admits_whole_ca() {
-            let older = self.names.keys().filter(|_| before.admits_whole_ca()).chain(&before.names);
-            names.extend(older.map(String::as_str).chain([ALL_NAMES]));
+            if before.admits_whole_ca() {
+                names.extend(self.names.keys().map(String::as_str));
+            }
+            names.extend(before.names.iter().map(String::as_str));
+            names.push(ALL_NAMES);
         }
         Self {
             keys: keys(now).map(age_of_key).collect(),

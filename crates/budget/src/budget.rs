@@ -232,7 +232,7 @@ impl MemoryBudget {
         }
     }
 
-    /// What that has kept.
+    /// The memory that [`MemoryBudget::guarantee`] has kept.
     #[must_use]
     pub fn guaranteed(&self) -> u64 {
         self.0.data.lock().guaranteed

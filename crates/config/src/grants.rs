@@ -19,8 +19,8 @@ pub struct Grant {
 pub enum Access {
     /// It looks at settings and states, and gets neither data nor credentials.
     Read,
-    /// It issues or revokes an account's credentials, or takes or rolls back its data. It changes
-    /// no document, and nothing else that the operator has decided.
+    /// The request issues or revokes an account's credentials, or takes or rolls back its data. It
+    /// changes no document, and nothing else that the operator has decided.
     Manage,
     /// Anything else.
     Write,

@@ -41,9 +41,9 @@ const MAX_CHAIN: usize = 8;
 /// How much work the search for a certificate's account may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Search {
-    /// It ends with [`Refusal::TooManyCandidates`] if many CAs have the name of an issuer.
+    /// Gives up with [`Refusal::TooManyCandidates`] if many CAs have the name of an issuer.
     Narrow,
-    /// It checks a signature for each of those CAs.
+    /// Checks a signature for every CA that has the name of an issuer.
     Wide,
 }
 
@@ -81,6 +81,7 @@ struct Claim {
 }
 
 impl Claim {
+    /// True if this claim may win over a further one. Two of unknown age do not decide anything.
     fn precedes(self, other: Self) -> bool {
         self.account == other.account || (self.since <= other.since && other.since > 0)
     }
@@ -343,7 +344,7 @@ impl Index {
         }
     }
 
-    /// The accounts that know a client with any of these hashes.
+    /// The accounts that know a client with any of these hashes of a [`lineage`].
     fn knowing<'a>(&self, hashes: impl Iterator<Item = &'a String>) -> Knowing {
         let mut knowing = Knowing::new();
         for hash in hashes {
@@ -392,12 +393,12 @@ impl Index {
             };
 
             // No two accounts can declare one issuer for the same name.
-            if let Some(claim) = likely.filter(|_| nth == 0).and_then(claim_of) {
+            let of_likely = if nth == 0 { likely.and_then(claim_of) } else { None };
+            if let Some(claim) = of_likely {
                 claims.push(claim);
             } else {
-                claims.extend(
-                    self.candidates(&step, &name, search)?.into_iter().filter_map(claim_of),
-                );
+                let candidates = self.candidates(&step, &name, search)?;
+                claims.extend(candidates.into_iter().filter_map(claim_of));
             }
         }
         Ok(claims)
@@ -411,7 +412,12 @@ impl Index {
         chain: &[CertificateDer<'_>],
         at: Seconds,
     ) -> Option<Account> {
-        let entry = self.entries.get(&id).filter(|_| chain.len() > 1)?;
+        // Most clients present no CA, and are spared the parsing.
+        if chain.len() < 2 {
+            return None;
+        }
+
+        let entry = self.entries.get(&id)?;
         let mut lineage = lineage(&parse(chain).ok()?).into_iter();
         let noted = entry.account.with_client(lineage.next()?, lineage.collect())?;
         entry.trust.verify(chain, at).is_ok().then_some(noted)

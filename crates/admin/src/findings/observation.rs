@@ -42,7 +42,7 @@ pub(crate) struct Observation {
     /// The names of the hosts that it reaches only through another.
     #[serde(default)]
     pub(crate) bypassed: Vec<String>,
-    /// Its accounts whose declared memory it has not reserved.
+    /// The accounts whose declared memory the host has not reserved.
     #[serde(default)]
     pub(crate) unreserved: BTreeSet<AccountId>,
     /// The names of its accounts that the backend alone could not load.

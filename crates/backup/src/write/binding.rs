@@ -133,9 +133,15 @@ impl Binding {
     ) -> Result<bool, Error> {
         let position = self.position(present.revision(), present.compact_revision());
         let lineage = Lineage::find(catalog, journal, position).await?;
-        let refusal = Refusal::behind(catalog, &lineage, present.revision());
-        let refusal = refusal.filter(|_| self.lacks_own_entries(catalog, &lineage));
-        Ok(refusal.map(|refusal| self.clearance.decide(Some(refusal))).is_some())
+        if !self.lacks_own_entries(catalog, &lineage) {
+            return Ok(false);
+        }
+
+        let Some(refusal) = Refusal::behind(catalog, &lineage, present.revision()) else {
+            return Ok(false);
+        };
+        self.clearance.decide(Some(refusal));
+        Ok(true)
     }
 
     /// True if the archive has entries that this very store has lost. Those of a drill do not

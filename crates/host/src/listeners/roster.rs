@@ -222,7 +222,8 @@ impl Roster {
         Ok((Pass { verdict, changes }, place))
     }
 
-    /// Serves a connection whose client has shown no certificate, and has asked for `name`.
+    /// Serves a connection to the account `name` as if its client had shown no certificate. The
+    /// simulator enters here, because it has no TLS.
     #[boxed]
     pub async fn serve_stranger(self: &Arc<Self>, name: &str, stream: Stream, peer: Peer) {
         if let Some(Ok((pass, place))) = self.judge_stranger(name).map(|it| self.enter(it)) {

@@ -32,7 +32,7 @@ struct Heard {
     answered: Option<Instant>,
     /// The same for an answer without a newer record of an account.
     had_no_news: Option<Instant>,
-    /// Its address has refused a connection since its last answer.
+    /// The process's address has refused a connection since its last answer.
     has_ended: bool,
 }
 

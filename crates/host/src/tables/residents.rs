@@ -26,7 +26,7 @@ pub struct Resident {
     pub state: ResidentState,
     /// The connections of clients that it serves.
     pub connections: usize,
-    /// Those of them that have entered at this host.
+    /// The connections that have entered at this host, and were not forwarded to it.
     pub direct_connections: usize,
     /// It is a warm follower, and lives on spare memory.
     pub is_spare: bool,

@@ -61,7 +61,7 @@ pub const IN_DIRECTORY: &[Place] = &[Place::Member, Place::Scratch, Place::Direc
 pub enum Name {
     /// The whole name.
     Is(&'static str),
-    /// Its beginning.
+    /// The beginning of the name.
     Begins(&'static str),
     /// Its end.
     Ends(&'static str),

@@ -1,5 +1,6 @@
 //! Tests of `meridian host` and its accounts, through the admin API and the client port.
 
+mod admins;
 mod api;
 mod backends;
 mod commands;

@@ -5,12 +5,12 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use super::admins::Admins;
 use super::commands::{meridian, opens, read_credentials, refuses, says};
 use super::isolation::watch_everything;
 use super::support::{Credentials, Host, REGION, get};
 use super::writer::Writer;
 use crate::flags::bucket::Bucket;
-use crate::process::running::free_address;
 use crate::support::soon;
 use crate::tls::support::{Ca, Leaf, TestPki};
 
@@ -243,28 +243,10 @@ async fn the_ca_of_the_service_is_rotated_without_a_failed_request() {
 
 #[test]
 fn an_administrator_is_limited_to_reading_or_to_some_accounts() {
-    let pki = TestPki::new();
-    let ca = pki.write("admins.crt", pki.ca.pem()).display().to_string();
-    let files = |name: &str, leaf: Leaf| {
-        let pair = pki.ca.sign(&leaf);
-        [("crt", pair.cert), ("key", pair.key)].map(|(ending, text)| {
-            pki.write(&format!("{name}.{ending}"), text).display().to_string()
-        })
-    };
-    let [cert, key] = files("api", Leaf::server());
-    let address = free_address();
-    let host = Host::start(&[
-        &format!("--listen-admin-urls=https://{address}"),
-        &format!("--admin-cert-file={cert}"),
-        &format!("--admin-key-file={key}"),
-        &format!("--admin-trusted-ca-file={ca}"),
-        "--admin-grants=ops=write,monitor=read,team=write:team-*,team=read:shop",
-    ]);
-    let run = |name: &str, line: &str| {
-        let [cert, key] = files(name, Leaf::named(name));
-        let admin = format!("--admin=https://{address} --admin-cacert={ca}");
-        meridian(&host, &format!("{line} {admin} --admin-cert={cert} --admin-key={key}"))
-    };
+    let admins =
+        Admins::start(&["--admin-grants=ops=write,monitor=read,team=write:team-*,team=read:shop"]);
+    let host = &admins.host;
+    let run = |name: &str, line: &str| admins.run(name, line);
     fs::write(host.setup.dir.path().join("both.yaml"), "- name: team-c\n- name: bank").unwrap();
 
     for (name, line, is_allowed) in [

@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 use wire::etcdserverpb as pb;
 
+use super::admins::Admins;
 use super::commands::{meridian, read_credentials, refuses, says};
 use super::door::opens;
 use super::isolation::{enable_authentication, watch_everything};
@@ -18,7 +19,7 @@ use crate::flags::bucket::Bucket;
 use crate::process::running::{free_address, run};
 use crate::support::soon;
 use crate::tls::served::{dial_as, grpc_as};
-use crate::tls::support::{Ca, Leaf, Pair, TestPki, client};
+use crate::tls::support::{Ca, Leaf, Pair, client};
 
 const NO_NAME: &str = "127.0.0.1";
 const SHOP: &str = "shop.etcd.test";
@@ -154,34 +155,17 @@ async fn connections_that_never_log_in_keep_nobody_out_and_are_closed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_manages_its_account_and_changes_nothing_that_the_operator_has_decided() {
-    let pki = TestPki::new();
-    let ca = pki.write("admins.crt", pki.ca.pem()).display().to_string();
-    let files = |name: &str, leaf: Leaf| {
-        let pair = pki.ca.sign(&leaf);
-        [("crt", pair.cert), ("key", pair.key)].map(|(ending, text)| {
-            pki.write(&format!("{name}.{ending}"), text).display().to_string()
-        })
-    };
-    let [cert, key] = files("api", Leaf::server());
-    let address = free_address();
     let archive = tempfile::tempdir().unwrap();
-    let host = Host::start(&[
+    let admins = Admins::start(&[
         &format!("--archive=file://{}", archive.path().display()),
-        &format!("--listen-admin-urls=https://{address}"),
-        &format!("--admin-cert-file={cert}"),
-        &format!("--admin-key-file={key}"),
-        &format!("--admin-trusted-ca-file={ca}"),
         "--admin-grants=ops=write,team=write:shop,tenant=manage:shop",
     ]);
-    let run = |name: &str, line: &str| {
-        let [cert, key] = files(name, Leaf::named(name));
-        let admin = format!("--admin=https://{address} --admin-cacert={ca}");
-        meridian(&host, &format!("{line} {admin} --admin-cert={cert} --admin-key={key}"))
-    };
+    let Admins { host, address, pki } = &admins;
+    let run = |name: &str, line: &str| admins.run(name, line);
     run("ops", "account create shop --protected").unwrap();
     run("ops", "account create bank").unwrap();
     run("tenant", "account credentials shop --out shop").unwrap();
-    let mut client = host.connect(&read_credentials(&host, "shop")).await;
+    let mut client = host.connect(&read_credentials(host, "shop")).await;
     client.put("order", "paid").await;
     client.put("order", "lost").await;
     soon(async { while !run("tenant", "account show shop").unwrap().contains("to revision 3") {} })
@@ -220,7 +204,7 @@ async fn a_tenant_manages_its_account_and_changes_nothing_that_the_operator_has_
     }
 
     let config = pki.client(Some(&pki.ca.sign(&Leaf::named("tenant"))));
-    let page = async |path| super::support::page(NO_NAME, address, config.clone(), path).await;
+    let page = async |path| super::support::page(NO_NAME, *address, config.clone(), path).await;
     assert!(page("/v1/diagnosis").await.unwrap().contains(" 403 "));
     let own = page("/v1/diagnosis?own=true").await.unwrap();
     assert!(own.contains(r#""name":"shop""#) && !own.contains("bank"), "{own}");

@@ -66,7 +66,8 @@ impl Backends {
         store: StoreName,
         journal: &JournalPlace,
     ) -> Result<(), StartError> {
-        let (token, place) = (store.token(&self.service), journal.to_string());
+        let token = store.token(&self.service);
+        let place = journal.to_string();
         let has_it = |name: &&str| {
             self.address(name).is_ok_and(|it| it.of_store(&token).place().to_string() == place)
         };
