@@ -30,7 +30,7 @@ pub use host::{Host, HostFault, Presence};
 pub use id::AccountId;
 pub use name::{Name, NameError};
 pub use record::{Account, AccountKey, IssuedCertificate, KeyPair, KnownClient, Phase, Secret};
-pub use seniority::Seniority;
+pub use seniority::{Declaration, Seniority};
 pub use serial::Serial;
 pub use service::{Rotation, Service};
 pub use usage::{Claim, Footprint, HostLoad, Size};

@@ -11,7 +11,7 @@ use crate::document::Document;
 use crate::id::AccountId;
 use crate::name::Name;
 use crate::place::Place;
-use crate::seniority::Seniority;
+use crate::seniority::{Declaration, Seniority};
 use crate::serial::Serial;
 
 /// One revocation ends two CAs at most, and every host keeps every record in memory.
@@ -199,9 +199,9 @@ impl Account {
         }
     }
 
-    /// This account with the document that the catalogue's `revision` gives it.
+    /// This account with the document that a change to the catalogue gives it.
     #[must_use]
-    pub fn with_document(&self, document: Document, revision: i64) -> Self {
+    pub fn with_document(&self, document: Document, by: Declaration) -> Self {
         let before = &self.document.clients;
         let now = &document.clients;
 
@@ -209,11 +209,11 @@ impl Account {
         let mut known_clients = self.known_clients.clone();
         if !now.includes(before) {
             for client in &mut known_clients {
-                client.doubted_at.get_or_insert(revision);
+                client.doubted_at.get_or_insert(by.revision);
             }
         }
 
-        let trusted_since = self.trusted_since.after(before, now, revision);
+        let trusted_since = self.trusted_since.after(before, now, by);
         Self { document, trusted_since, known_clients, ..self.clone() }
     }
 

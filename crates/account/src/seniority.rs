@@ -1,6 +1,6 @@
 //! Since when an account has declared each of its certificates, CAs and client names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
@@ -21,6 +21,18 @@ pub struct Seniority {
     /// By [`key_of`].
     keys: BTreeMap<String, i64>,
     names: BTreeMap<String, i64>,
+    /// Which of these revisions are changes by a limited administrator.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    limited: BTreeSet<i64>,
+}
+
+/// The change to the catalogue that gives an account a document.
+#[derive(Clone, Copy, Debug)]
+pub struct Declaration {
+    /// The revision of the catalogue that the change makes.
+    pub revision: i64,
+    /// True if its administrator may not change every account.
+    pub is_limited: bool,
 }
 
 impl Seniority {
@@ -28,14 +40,15 @@ impl Seniority {
         self.keys.is_empty() && self.names.is_empty()
     }
 
-    /// The seniority once the account's clients have changed from `before` to `now` at `revision`.
+    /// The seniority once the account's clients have changed from `before` to `now`.
     /// What the account has trusted before keeps its age.
     #[must_use]
-    pub fn after(&self, before: &Clients, now: &Clients, revision: i64) -> Self {
+    pub fn after(&self, before: &Clients, now: &Clients, by: Declaration) -> Self {
         if before == now {
             return self.clone();
         }
 
+        let revision = by.revision;
         let former = Vec::from_iter(keys(before));
         let age_of_key = |key: String| {
             let since = former.contains(&key).then(|| self.keys.get(&key).copied().unwrap_or(0));
@@ -55,10 +68,17 @@ impl Seniority {
             names.extend(before.names.iter().map(String::as_str));
             names.push(ALL_NAMES);
         }
-        Self {
-            keys: keys(now).map(age_of_key).collect(),
-            names: names.into_iter().map(age_of_name).collect(),
-        }
+        let keys = BTreeMap::from_iter(keys(now).map(age_of_key));
+        let names = BTreeMap::from_iter(names.into_iter().map(age_of_name));
+
+        let is_limited = |it: &i64| self.is_limited(*it) || (*it == revision && by.is_limited);
+        let limited = keys.values().chain(names.values()).copied().filter(is_limited).collect();
+        Self { keys, names, limited }
+    }
+
+    /// True if a limited administrator has made the declaration of this revision.
+    pub(crate) fn is_limited(&self, revision: i64) -> bool {
+        self.limited.contains(&revision)
     }
 
     pub(crate) fn of_certificate(&self, certificate: &CertificateDer<'_>) -> i64 {

@@ -3,21 +3,12 @@
 //! Each account is filed under *clues*: what a certificate that it trusts would say about itself.
 //! A clue only selects candidates. The account's [`Trust`] decides.
 //!
-//! Two accounts can have a [`Claim`] on one certificate, if one declares a root and the other a CA
-//! several steps below it. Either may have done so in order to get the other's clients. So:
-//!
-//! * A client stays with the account that has admitted it before. If that stops trusting it, only a
-//!   pin or a later declaration takes it elsewhere.
-//! * A new client gets into the account whose claim is both nearer and older. If there is none, it
-//!   has to name its account.
-//!
-//! A claim holds whatever the account's phase and the certificate's dates are, and also if it was
-//! revoked. So a client that its own account refuses does not arrive at the other.
+//! Where several accounts trust a certificate, the module `claims` chooses between them.
 //!
 //! Another account can make its clients *guests*, with `clients.of`. A guest must ask for that
 //! account by name, and cannot be passed on to a third.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
@@ -25,6 +16,7 @@ use rustls::pki_types::CertificateDer;
 use tls::{Certificate, Seconds, VerifyError};
 
 use super::chain::{lineage, steps};
+use super::claims::{self, Choice, Claim, Knowing};
 use super::rules::{Trust, read};
 use crate::authority;
 use crate::contents::Contents;
@@ -68,34 +60,6 @@ impl Entry {
     fn guests_of(&self) -> Option<&Name> {
         self.account.document.clients.of.as_ref()
     }
-}
-
-/// An account pins a client's certificate, or declares a CA above it.
-#[derive(Clone, Copy, Debug)]
-struct Claim {
-    account: AccountId,
-    /// The revision of the catalogue that has made it. It is 0 if that is not known.
-    since: i64,
-    /// The steps from the certificate up to the CA. It is 0 for a pin.
-    distance: usize,
-}
-
-impl Claim {
-    /// True if this claim may win over a further one. Two of unknown age do not decide anything.
-    fn precedes(self, other: Self) -> bool {
-        self.account == other.account || (self.since <= other.since && other.since > 0)
-    }
-}
-
-/// The accounts that know a client, each with the revision until which it has surely trusted that.
-type Knowing = BTreeMap<AccountId, i64>;
-
-/// The claims of the accounts that have admitted a client most recently, if those have any. One
-/// that has admitted it at any time, and pins this very certificate, comes before all.
-fn settled(claims: &[Claim], knowing: &Knowing) -> Option<Vec<Claim>> {
-    let recency = |claim: &Claim| Some((claim.distance == 0, *knowing.get(&claim.account)?));
-    let latest = claims.iter().filter_map(recency).max()?;
-    Some(claims.iter().copied().filter(|claim| recency(claim) == Some(latest)).collect())
 }
 
 #[derive(Hash)]
@@ -153,6 +117,12 @@ pub enum Refusal {
         /// The second.
         trusting: Name,
     },
+    /// The client has named no account, and this one's claim on it needs the name.
+    #[error(
+        "the account {0} trusts a CA above its issuer, which a limited administrator has \
+         declared; add the issuer itself to clients.ca, or have the client name its account"
+    )]
+    OnlyByName(Name),
     /// The client has no certificate, and this account does not take passwords.
     #[error("the account {0} does not have clients.passwords, so its clients need a certificate")]
     NoCertificate(Name),
@@ -224,13 +194,12 @@ impl Index {
 
         // The name must not let the clients of another account into one that trusts their root.
         let claims = self.claims(chain, Some(home), search)?;
-        let Some(at) = claims.iter().position(|it| it.account == home) else { return Ok(*id) };
+        if claims.iter().all(|it| it.account == home) {
+            return Ok(*id);
+        }
         let knowing = self.knowing(lineage(&parse(chain)?).iter().take(1));
-        let rival = match settled(&claims, &knowing) {
-            Some(settled) => settled.iter().all(|it| it.account != home).then(|| settled[0]),
-            None => claims[..at].iter().copied().find(|nearer| nearer.since <= claims[at].since),
-        };
-        rival.map_or(Ok(*id), |rival| Err(self.ambiguous(home, rival.account)))
+        let rival = claims::rival(&claims, &knowing, home);
+        rival.map_or(Ok(*id), |rival| Err(self.ambiguous(home, rival)))
     }
 
     /// The account `name`, if it admits a client without a certificate.
@@ -321,26 +290,16 @@ impl Index {
     ) -> Result<Option<AccountId>, Refusal> {
         let claims = self.claims(chain, None, search)?;
         let lineage = lineage(&parse(chain)?);
-        let knowing = self.knowing(lineage.iter().take(1));
-        let claims = settled(&claims, &knowing).unwrap_or(claims);
-        let Some((nearest, further)) = claims.split_first() else { return Ok(None) };
+        let name = |id: AccountId| self.entries[&id].account.name().clone();
 
-        // A claim that has lain in wait does not get the client when its own account drops it, or
-        // has yet to declare the new key of its issuer.
-        let own = knowing.get(&nearest.account).copied().unwrap_or(0).max(nearest.since);
-        let below = self.knowing(lineage.iter().take(nearest.distance));
-        let is_later = |(id, until): &(&AccountId, &i64)| **id != nearest.account && **until > own;
-        if let Some((former, _)) = below.iter().find(is_later) {
-            let name = |id: &AccountId| self.entries[id].account.name().clone();
-            return Err(Refusal::OfAnother {
-                former: name(former),
-                trusting: name(&nearest.account),
-            });
-        }
-
-        match further.iter().find(|other| !nearest.precedes(**other)) {
-            Some(other) => Err(self.ambiguous(other.account, nearest.account)),
-            None => Ok(Some(nearest.account)),
+        match claims::choose(claims, |steps| self.knowing(lineage.iter().take(steps))) {
+            Choice::Nobody => Ok(None),
+            Choice::Owner(id) => Ok(Some(id)),
+            Choice::OnlyByName(id) => Err(Refusal::OnlyByName(name(id))),
+            Choice::Contested { nearest, other } => Err(self.ambiguous(other, nearest)),
+            Choice::OfAnother { former, trusting } => {
+                Err(Refusal::OfAnother { former: name(former), trusting: name(trusting) })
+            }
         }
     }
 
@@ -375,7 +334,8 @@ impl Index {
         let pin_of = |account: AccountId| {
             let Entry { account: record, trust } = &self.entries[&account];
             let since = record.trusted_since.of_certificate(&encoded[0]);
-            trust.pinned.contains(&encoded[0]).then_some(Claim { account, since, distance: 0 })
+            let claim = Claim { account, since, distance: 0, needs_name: false };
+            trust.pinned.contains(&encoded[0]).then_some(claim)
         };
         let mut claims = Vec::from_iter(self.filed(&Clue::Whole(&encoded[0])).filter_map(pin_of));
 
@@ -388,8 +348,13 @@ impl Index {
                 let Entry { account: record, trust } = self.entries.get(&account)?;
                 let ca = &step.iter().find_map(|it| trust.issuer_of(it, &name))?.certificate;
                 let ages = &record.trusted_since;
-                let since = ages.of_certificate(ca).max(ages.of_name(&name));
-                Some(Claim { account, since, distance: nth + 1 })
+                let revisions = [ages.of_certificate(ca), ages.of_name(&name)];
+                Some(Claim {
+                    account,
+                    since: revisions[0].max(revisions[1]),
+                    distance: nth + 1,
+                    needs_name: nth > 0 && revisions.iter().any(|it| ages.is_limited(*it)),
+                })
             };
 
             // No two accounts can declare one issuer for the same name.

@@ -4,6 +4,7 @@
 //! accounts, and finds the account of a certificate.
 
 mod chain;
+mod claims;
 mod index;
 mod rules;
 #[cfg(test)]

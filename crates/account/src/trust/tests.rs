@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use super::Search::{Narrow, Wide};
 use super::*;
 use crate::authority::{self, HostUse};
-use crate::{Account, Change, Clients, Contents, Document, Phase, Serial};
+use crate::{Account, Change, Clients, Contents, Declaration, Document, Phase, Serial};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -271,8 +271,10 @@ fn draw_change(
     leaves: &[String],
     step: i64,
 ) -> Account {
+    // The account "c" is a tenant's.
+    let by = Declaration { revision: step, is_limited: old.name().as_str() == "c" };
     let with_clients =
-        |clients| old.with_document(Document { clients, ..old.document.clone() }, step);
+        |clients| old.with_document(Document { clients, ..old.document.clone() }, by);
     let mut new = old.clone();
     let names = *[&[][..], &[], &["x"], &["y"], &["x", "y"]].choose(rng).unwrap();
     match rng.random_range(0..8) {
@@ -345,8 +347,14 @@ fn nothing_that_is_done_to_one_account_moves_the_clients_of_another() {
                 pins.any(|pin| chain(pin)[0] == presented[0])
             };
             for (chain, before) in chains.iter().zip(before) {
-                let Some(id) = before else { continue };
                 let after = known.find(chain, now(), Narrow).ok();
+                if after == Some(accounts[2].id) {
+                    // The tenant gets only what it would also trust without the CAs in between.
+                    let alone = index([&accounts[2]]).find(&chain[..1], now(), Narrow);
+                    assert_eq!(alone.ok(), after, "seed {seed}, step {step}");
+                }
+
+                let Some(id) = before else { continue };
                 let name = accounts.iter().find(|it| it.id == id).unwrap().name();
                 if id != changed {
                     arrivals += 1;
@@ -369,7 +377,8 @@ fn a_new_certificate_that_its_account_has_yet_to_declare_does_not_get_into_that_
     let [issuing, successor] = [(); 2].map(|()| ca("issuing", Some(&policy)));
     let issue = |name, ca: &Ca| chain(&(client(&named(name), ca) + &ca.pem() + &policy.pem()));
     let declare = |account: &Account, clients, revision| {
-        account.with_document(Document { clients, ..account.document.clone() }, revision)
+        let by = Declaration { revision, is_limited: false };
+        account.with_document(Document { clients, ..account.document.clone() }, by)
     };
 
     // The bank pins its client, which connects. Another change to its clients removes nothing.
@@ -394,4 +403,35 @@ fn a_new_certificate_that_its_account_has_yet_to_declare_does_not_get_into_that_
     let shop = index.with_client(shop.id, &first, now()).unwrap();
     let next = chain(&(next + &issuing.pem() + &policy.pem()));
     assert_eq!(self::index([&bank, &shop]).find(&next, now(), Narrow), Ok(bank.id));
+}
+
+#[test]
+fn the_root_of_a_limited_administrator_neither_gets_nor_locks_out_a_client_that_names_no_account() {
+    let root = ca("root", None);
+    let policy = ca("policy", Some(&root));
+    let issuing = ca("issuing", Some(&policy));
+    let deep = |name| chain(&(client(&named(name), &issuing) + &issuing.pem() + &policy.pem()));
+    let declare = |account: &Account, clients, revision, is_limited| {
+        let document = Document { clients, ..account.document.clone() };
+        account.with_document(document, Declaration { revision, is_limited })
+    };
+    let only_by_name = |account: &Account| Err(Refusal::OnlyByName(account.name().clone()));
+
+    let team = declare(&account("team", Clients::default()), trusting(&root, &[]), 1, true);
+    let bank = declare(&account("bank", Clients::default()), trusting(&issuing, &["x"]), 2, false);
+    let both = index([&team, &bank]);
+    assert_eq!(both.find(&deep("x"), now(), Narrow), Ok(bank.id));
+    assert_eq!(both.find(&deep("undeclared"), now(), Narrow), only_by_name(&team));
+    assert_eq!(both.open("team", &deep("own"), now(), Narrow), Ok(team.id));
+    assert_eq!(both.find(&chain(&client(&named("own"), &root)), now(), Narrow), Ok(team.id));
+
+    // The bank is erased. The operator's later change endorses nothing that the tenant declared.
+    let team = declare(&team, trusting(&root, &["x"]), 3, false);
+    assert_eq!(index([&team]).find(&deep("x"), now(), Narrow), only_by_name(&team));
+
+    // A name that the tenant adds to the operator's root is the tenant's declaration.
+    let shop = declare(&account("shop", Clients::default()), trusting(&root, &["y"]), 4, false);
+    let shop = declare(&shop, trusting(&root, &["x", "y"]), 5, true);
+    assert_eq!(index([&shop]).find(&deep("y"), now(), Narrow), Ok(shop.id));
+    assert_eq!(index([&shop]).find(&deep("x"), now(), Narrow), only_by_name(&shop));
 }

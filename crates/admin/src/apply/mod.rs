@@ -174,7 +174,7 @@ async fn carry_out(
     let contents = call.api.fresh().await?;
     let mut warnings = warnings::of(&call.api, &contents, &request);
 
-    let mut planner = Planner::new(Arc::clone(&call.api), existing, &request);
+    let mut planner = Planner::new(call, existing, &request);
     let documents: Vec<Document> = request.into_iter().map(|located| located.document).collect();
     let planned = off_the_runtime(move || {
         let steps = planner.plan(&contents, &documents)?;

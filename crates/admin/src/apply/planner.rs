@@ -6,8 +6,10 @@ use std::sync::Arc;
 use account::allotment::Rooms;
 use account::place;
 use account::{
-    Account, AccountId, Change, Clients, Contents, Document, Name, Phase, Seniority, trust,
+    Account, AccountId, Change, Clients, Contents, Declaration, Document, Name, Phase, Seniority,
+    trust,
 };
+use config::grants::Access;
 use host::CatalogueError;
 use host::life::guests;
 use host::life::records::{
@@ -16,6 +18,7 @@ use host::life::records::{
 
 use super::neighbours::Neighbours;
 use crate::api::{Api, unheeded};
+use crate::call::Call;
 use crate::document::{self, Located, NoNames};
 use crate::error::ApiError;
 use crate::model::{Action, PlannedAccount};
@@ -44,6 +47,8 @@ pub(super) struct Step {
 pub(super) struct Planner {
     api: Arc<Api>,
     existing: Existing,
+    /// True if the administrator may not change every account.
+    is_limited: bool,
     /// The records of new accounts, with their keys.
     made: HashMap<Name, Account>,
     neighbours: Neighbours,
@@ -54,10 +59,11 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    pub(super) fn new(api: Arc<Api>, existing: Existing, request: &[Located]) -> Self {
+    pub(super) fn new(call: &Call, existing: Existing, request: &[Located]) -> Self {
         Self {
-            api,
+            api: Arc::clone(&call.api),
             existing,
+            is_limited: !call.rights.permit(Access::Write, None),
             made: HashMap::new(),
             neighbours: Neighbours::default(),
             no_names: request.iter().map(|it| (it.document.name.clone(), it.no_names)).collect(),
@@ -138,6 +144,7 @@ impl Planner {
         let old_clients = old.map(|old| &old.document.clients);
         check_names(old_clients, document, self.no_names[&document.name])?;
 
+        let by = Declaration { revision: contents.revision + 1, is_limited: self.is_limited };
         let may_change = |old: &&Arc<Account>| match self.existing {
             Existing::Refused => false,
             Existing::Filling => old.phase == Phase::Filling && !old.is_founded,
@@ -145,7 +152,7 @@ impl Planner {
         };
         if let Some(old) = old.filter(may_change) {
             check_not_deleted(old)?;
-            let new = old.with_document(document.clone(), contents.revision + 1);
+            let new = old.with_document(document.clone(), by);
             return Ok(Step { old: Some(Arc::clone(old)), new });
         }
 
@@ -158,11 +165,7 @@ impl Planner {
             new.phase = Phase::Filling;
         }
         new.place = rooms.take(document);
-        new.trusted_since = Seniority::default().after(
-            &Clients::default(),
-            &document.clients,
-            contents.revision + 1,
-        );
+        new.trusted_since = Seniority::default().after(&Clients::default(), &document.clients, by);
         self.made.insert(document.name.clone(), new.clone());
         Ok(Step { old: None, new })
     }

@@ -107,6 +107,28 @@ async fn a_root_neither_locks_out_nor_receives_the_clients_of_a_ca_below_it() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_root_that_a_limited_administrator_declares_gets_no_client_that_names_no_account() {
+    let admins = Admins::start(&["--admin-grants=ops=write,team=write:team"]);
+    let (root, issuing, pair) = hierarchy();
+    let declare = |who: &str, name: &str, ca: &Ca| {
+        let file = admins.pki.write("clients.crt", ca.pem());
+        let line = format!("account create {name} --client-ca {}", file.display());
+        admins.run(who, &line).unwrap();
+    };
+
+    declare("team", "team", &root);
+    admins.run("team", "account credentials team --out team").unwrap();
+    let of_bank = read_credentials(&admins.host, "team").with(pair);
+    assert!(!opens(&admins.host, NO_NAME, &of_bank).await);
+    admins.host.process.says(&["add the issuer itself to clients.ca"]);
+
+    declare("ops", "bank", &issuing);
+    admins.host.connect(&of_bank).await.put("whose", "bank").await;
+    let mut team = admins.host.connect(&read_credentials(&admins.host, "team")).await;
+    assert_eq!(get(&mut team, "whose").await, None);
+}
+
 #[tokio::test]
 async fn a_client_stays_with_its_account_whatever_another_declares_and_its_own_changes() {
     let host = Host::start(&[]);

@@ -3,17 +3,18 @@
 //! A host that is cut off, or was frozen, may have missed a revocation. So a connection is served
 //! only while the host's `standing` allows that.
 
+mod notes;
+
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use account::place::DEFAULT;
 use account::trust::{Index, Refusal, Search};
-use account::{AccountId, Change, Contents};
+use account::{AccountId, Contents};
 use boxed::boxed;
 use grpc::Peer;
 use parking_lot::{Mutex, RwLock};
@@ -21,11 +22,10 @@ use rustls::pki_types::CertificateDer;
 use tls::Seconds;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::catch_up::CatchUp;
 use super::standing;
-use crate::catalogue::CatalogueError;
 use crate::detector::Thaw;
 use crate::detector::times::LONGEST_WAIT;
 use crate::host::Host;
@@ -34,11 +34,6 @@ use crate::links::shares::{Place, Shares};
 use crate::tables::call_log::Waiting;
 use crate::tables::freshness::Standing;
 use crate::tables::refusals::RefusalReason;
-
-/// A tenant with a CA must not keep the catalogue busy with ever new clients. So only this many
-/// wait to be noted, and once they displace others, there is a pause after each.
-const MAX_UNNOTED: usize = 32;
-const NOTING_PAUSE: Duration = Duration::from_secs(5);
 
 type Chain = Vec<CertificateDer<'static>>;
 
@@ -287,52 +282,6 @@ impl Roster {
 
         let _waiting = Waiting::new(&context.call_log, account);
         timeout(LONGEST_WAIT, standing.wait_for(is_current)).await.ok()?.ok().map(|_| thaw)
-    }
-
-    /// Has the catalogue note a client as one of its account's, unless it has that. If this fails,
-    /// the next connection tries again.
-    fn note_client(self: &Arc<Self>, Verdict { account, chain, at, .. }: &Verdict) {
-        let id = *account;
-        let Some(noted) = self.known.read().index.with_client(id, chain, *at) else { return };
-        {
-            let mut waiting = self.unnoted.lock();
-            let waiting = waiting.entry(id).or_default();
-            if waiting.len() == MAX_UNNOTED || waiting.iter().any(|(it, _)| it == chain) {
-                return;
-            }
-            waiting.push_back((chain.clone(), *at));
-            if waiting.len() > 1 {
-                return;
-            }
-        }
-
-        let pause = if noted.knows_most_clients() { NOTING_PAUSE } else { Duration::ZERO };
-        self.runtime.spawn(Arc::clone(self).note_clients(id, pause));
-    }
-
-    /// Notes the clients of an account that wait for it, one after the other.
-    async fn note_clients(self: Arc<Self>, id: AccountId, pause: Duration) {
-        let mut next = self.unnoted.lock()[&id].front().cloned();
-        while let Some((chain, at)) = next {
-            let plan = |_: &Contents| {
-                self.update();
-                let noted = self.known.read().index.with_client(id, &chain, at);
-                let is_new = noted.is_some();
-                Ok::<_, CatalogueError>((Vec::from_iter(noted.map(Change::account)), is_new))
-            };
-            if self.host.catalogue().change(plan).await == Ok(true) {
-                tracing::info!(account = self.name_of(id), "noted a client of an account");
-            }
-            sleep(pause).await;
-
-            let mut unnoted = self.unnoted.lock();
-            let waiting = unnoted.entry(id).or_default();
-            waiting.pop_front();
-            next = waiting.front().cloned();
-            if next.is_none() {
-                unnoted.remove(&id);
-            }
-        }
     }
 
     /// Completes when the account no longer trusts the certificate of `pass`, or is not active.
