@@ -76,6 +76,12 @@ impl Seniority {
         Self { keys, names, limited }
     }
 
+    /// True if a limited administrator has declared any of what the account trusts now.
+    #[must_use]
+    pub fn has_limited(&self) -> bool {
+        !self.limited.is_empty()
+    }
+
     /// True if a limited administrator has made the declaration of this revision.
     pub(crate) fn is_limited(&self, revision: i64) -> bool {
         self.limited.contains(&revision)

@@ -171,7 +171,7 @@ impl Survey {
             name: account.name().to_string(),
             id: account.id,
             state,
-            document: (&account.document).into(),
+            document: account.into(),
             created: time_text(account.created),
             erase_at: match account.phase {
                 Phase::Deleted { erase_at, .. } => Some(time_text(erase_at)),

@@ -61,6 +61,8 @@ pub(super) enum Choice {
 /// Chooses for a client that names no account. `claims` has the nearest first. `known_within` gives
 /// the accounts that know the client by any of that many CAs above it.
 pub(super) fn choose(claims: Vec<Claim>, known_within: impl Fn(usize) -> Knowing) -> Choice {
+    let all = claims.clone();
+    let known_within = |steps| binding(known_within(steps), &all, None);
     let knowing = known_within(1);
     let claims = settled(&claims, &knowing).unwrap_or(claims);
     let Some((nearest, further)) = claims.split_first() else { return Choice::Nobody };
@@ -81,14 +83,23 @@ pub(super) fn choose(claims: Vec<Claim>, known_within: impl Fn(usize) -> Knowing
 }
 
 /// The account that keeps a client out of `named`, which that client has asked for.
-pub(super) fn rival(claims: &[Claim], knowing: &Knowing, named: AccountId) -> Option<AccountId> {
+pub(super) fn rival(claims: &[Claim], knowing: Knowing, named: AccountId) -> Option<AccountId> {
     let at = claims.iter().position(|it| it.account == named)?;
-    if let Some(settled) = settled(claims, knowing) {
+    if let Some(settled) = settled(claims, &binding(knowing, claims, Some(named))) {
         return settled.iter().all(|it| it.account != named).then(|| settled[0].account);
     }
 
     let is_rival = |nearer: &&Claim| !nearer.needs_name && nearer.since <= claims[at].since;
     claims[..at].iter().find(is_rival).map(|it| it.account)
+}
+
+/// Leaves out the accounts whose claim needs their name, unless that is `named`. A client that has
+/// once asked for such an account must not be kept from its own.
+fn binding(mut knowing: Knowing, claims: &[Claim], named: Option<AccountId>) -> Knowing {
+    for claim in claims.iter().filter(|it| it.needs_name && Some(it.account) != named) {
+        knowing.remove(&claim.account);
+    }
+    knowing
 }
 
 /// The claims of the accounts that have admitted a client most recently, if those have any. One

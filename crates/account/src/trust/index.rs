@@ -119,10 +119,18 @@ pub enum Refusal {
     },
     /// The client has named no account, and this one's claim on it needs the name.
     #[error(
-        "the account {0} trusts a CA above its issuer, which a limited administrator has \
-         declared; add the issuer itself to clients.ca, or have the client name its account"
+        "no account declares the issuer ({issuer}) of its certificate ({subject}), and {account} \
+         trusts a CA above that only for clients that name it. Declare the issuer in the account \
+         that this client belongs to, or have the client name that account"
     )]
-    OnlyByName(Name),
+    OnlyByName {
+        /// The account that trusts the CA above.
+        account: Name,
+        /// The certificate's subject.
+        subject: String,
+        /// Its issuer.
+        issuer: String,
+    },
     /// The client has no certificate, and this account does not take passwords.
     #[error("the account {0} does not have clients.passwords, so its clients need a certificate")]
     NoCertificate(Name),
@@ -198,7 +206,7 @@ impl Index {
             return Ok(*id);
         }
         let knowing = self.knowing(lineage(&parse(chain)?).iter().take(1));
-        let rival = claims::rival(&claims, &knowing, home);
+        let rival = claims::rival(&claims, knowing, home);
         rival.map_or(Ok(*id), |rival| Err(self.ambiguous(home, rival)))
     }
 
@@ -289,13 +297,18 @@ impl Index {
         search: Search,
     ) -> Result<Option<AccountId>, Refusal> {
         let claims = self.claims(chain, None, search)?;
-        let lineage = lineage(&parse(chain)?);
+        let chain = parse(chain)?;
+        let lineage = lineage(&chain);
         let name = |id: AccountId| self.entries[&id].account.name().clone();
 
         match claims::choose(claims, |steps| self.knowing(lineage.iter().take(steps))) {
             Choice::Nobody => Ok(None),
             Choice::Owner(id) => Ok(Some(id)),
-            Choice::OnlyByName(id) => Err(Refusal::OnlyByName(name(id))),
+            Choice::OnlyByName(id) => Err(Refusal::OnlyByName {
+                account: name(id),
+                subject: chain[0].subject().to_string(),
+                issuer: chain[0].issuer().to_string(),
+            }),
             Choice::Contested { nearest, other } => Err(self.ambiguous(other, nearest)),
             Choice::OfAnother { former, trusting } => {
                 Err(Refusal::OfAnother { former: name(former), trusting: name(trusting) })

@@ -415,23 +415,34 @@ fn the_root_of_a_limited_administrator_neither_gets_nor_locks_out_a_client_that_
         let document = Document { clients, ..account.document.clone() };
         account.with_document(document, Declaration { revision, is_limited })
     };
-    let only_by_name = |account: &Account| Err(Refusal::OnlyByName(account.name().clone()));
+    let only_by_name = |account: &Account, client: &str| {
+        Err(Refusal::OnlyByName {
+            account: account.name().clone(),
+            subject: format!("CN={client}"),
+            issuer: "CN=issuing".to_owned(),
+        })
+    };
 
     let team = declare(&account("team", Clients::default()), trusting(&root, &[]), 1, true);
     let bank = declare(&account("bank", Clients::default()), trusting(&issuing, &["x"]), 2, false);
     let both = index([&team, &bank]);
     assert_eq!(both.find(&deep("x"), now(), Narrow), Ok(bank.id));
-    assert_eq!(both.find(&deep("undeclared"), now(), Narrow), only_by_name(&team));
+    assert_eq!(both.find(&deep("undeclared"), now(), Narrow), only_by_name(&team, "undeclared"));
     assert_eq!(both.open("team", &deep("own"), now(), Narrow), Ok(team.id));
     assert_eq!(both.find(&chain(&client(&named("own"), &root)), now(), Narrow), Ok(team.id));
 
+    // The bank's client has once asked for the wrong account.
+    let mistaken = index([&both.with_client(team.id, &deep("x"), now()).unwrap(), &bank]);
+    assert_eq!(mistaken.find(&deep("x"), now(), Narrow), Ok(bank.id));
+    assert_eq!(mistaken.open("bank", &deep("x"), now(), Narrow), Ok(bank.id));
+
     // The bank is erased. The operator's later change endorses nothing that the tenant declared.
     let team = declare(&team, trusting(&root, &["x"]), 3, false);
-    assert_eq!(index([&team]).find(&deep("x"), now(), Narrow), only_by_name(&team));
+    assert_eq!(index([&team]).find(&deep("x"), now(), Narrow), only_by_name(&team, "x"));
 
     // A name that the tenant adds to the operator's root is the tenant's declaration.
     let shop = declare(&account("shop", Clients::default()), trusting(&root, &["y"]), 4, false);
     let shop = declare(&shop, trusting(&root, &["x", "y"]), 5, true);
     assert_eq!(index([&shop]).find(&deep("y"), now(), Narrow), Ok(shop.id));
-    assert_eq!(index([&shop]).find(&deep("x"), now(), Narrow), only_by_name(&shop));
+    assert_eq!(index([&shop]).find(&deep("x"), now(), Narrow), only_by_name(&shop, "x"));
 }

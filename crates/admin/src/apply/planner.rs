@@ -47,8 +47,8 @@ pub(super) struct Step {
 pub(super) struct Planner {
     api: Arc<Api>,
     existing: Existing,
-    /// True if the administrator may not change every account.
-    is_limited: bool,
+    /// The documents that count as those of a limited administrator.
+    limited: HashSet<Name>,
     /// The records of new accounts, with their keys.
     made: HashMap<Name, Account>,
     neighbours: Neighbours,
@@ -60,10 +60,12 @@ pub(super) struct Planner {
 
 impl Planner {
     pub(super) fn new(call: &Call, existing: Existing, request: &[Located]) -> Self {
+        let is_operator = call.rights.permit(Access::Write, None);
+        let limited = request.iter().filter(|it| it.is_ca_limited || !is_operator);
         Self {
             api: Arc::clone(&call.api),
             existing,
-            is_limited: !call.rights.permit(Access::Write, None),
+            limited: limited.map(|it| it.document.name.clone()).collect(),
             made: HashMap::new(),
             neighbours: Neighbours::default(),
             no_names: request.iter().map(|it| (it.document.name.clone(), it.no_names)).collect(),
@@ -144,7 +146,8 @@ impl Planner {
         let old_clients = old.map(|old| &old.document.clients);
         check_names(old_clients, document, self.no_names[&document.name])?;
 
-        let by = Declaration { revision: contents.revision + 1, is_limited: self.is_limited };
+        let is_limited = self.limited.contains(&document.name);
+        let by = Declaration { revision: contents.revision + 1, is_limited };
         let may_change = |old: &&Arc<Account>| match self.existing {
             Existing::Refused => false,
             Existing::Filling => old.phase == Phase::Filling && !old.is_founded,

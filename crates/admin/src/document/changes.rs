@@ -52,6 +52,7 @@ pub fn summary(document: &Written) -> Vec<(&'static str, String)> {
         backend,
         retention,
         protected,
+        limited_ca: _,
     } = document;
     let names = if clients.admits_whole_ca() { "any".into() } else { list(&clients.names) };
     vec![

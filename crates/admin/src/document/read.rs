@@ -13,7 +13,7 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-pub(super) const FIELDS: [&str; 10] = [
+pub(super) const FIELDS: [&str; 11] = [
     "name",
     "clients",
     "quota",
@@ -24,6 +24,7 @@ pub(super) const FIELDS: [&str; 10] = [
     "backend",
     "retention",
     "protected",
+    "limited_ca",
 ];
 
 /// No request could carry more. Many documents can name one file, so their size is no limit.
@@ -72,13 +73,16 @@ pub struct Located {
     pub line: u64,
     /// It counts only if the document has a CA and no names.
     pub no_names: NoNames,
+    /// What it adds to the account's clients counts as a limited administrator's.
+    pub is_ca_limited: bool,
 }
 
 impl Located {
     /// The JSON from which the API reads the same.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        Written::from(&self.document).to_json(self.no_names)
+        let written = Written { limited_ca: self.is_ca_limited, ..Written::from(&self.document) };
+        written.to_json(self.no_names)
     }
 }
 
@@ -172,7 +176,8 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     if let Some(field) = fields.get_even_if_null("protected") {
         document.is_protected = field.switch()?;
     }
-    Ok(Located { document, line: name.line(), no_names })
+    let is_ca_limited = fields.get("limited_ca").map_or(Ok(false), |field| field.switch())?;
+    Ok(Located { document, line: name.line(), no_names, is_ca_limited })
 }
 
 fn why_no_names(fields: &Section<'_>, clients: &Clients) -> Read<NoNames> {

@@ -30,8 +30,8 @@ impl JsonSchema for Written {
 
         json_schema!({
             "description": "What an operator declares. In an answer, every field is filled in, \
-                except clients.of, clients.passwords, memory, backend and protected if they are \
-                not set, and clients.unrestricted.",
+                except clients.of, clients.passwords, memory, backend, protected and limited_ca \
+                if they are not set, and clients.unrestricted.",
             "type": "object",
             "additionalProperties": false,
             "required": ["name"],
@@ -62,6 +62,11 @@ impl JsonSchema for Written {
                     "description": "The account cannot be deleted.",
                     "type": "boolean",
                     "default": default.protected,
+                },
+                "limited_ca": {
+                    "description": "A CA that this document adds counts as declared by a limited \
+                        administrator.",
+                    "type": "boolean",
                 },
             },
         })

@@ -1,6 +1,6 @@
 //! Writes a document so that reading it gives the same document.
 
-use account::{Clients, Document, Throughput};
+use account::{Account, Clients, Document, Throughput};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -34,6 +34,10 @@ pub struct Written {
     /// unless it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
+    /// `clients.ca` is a limited administrator's, and stays so in an account that is created from
+    /// this document. It is left out unless it is set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub limited_ca: bool,
 }
 
 /// How a document comes to have no `clients.names`, which admits every certificate of its CA.
@@ -77,6 +81,17 @@ impl From<&Document> for Written {
                 deleted: duration_text(retention.deleted_seconds),
             },
             protected: document.is_protected,
+            limited_ca: false,
+        }
+    }
+}
+
+impl From<&Account> for Written {
+    fn from(account: &Account) -> Self {
+        let has_ca = account.document.clients.ca.is_some();
+        Self {
+            limited_ca: has_ca && account.trusted_since.has_limited(),
+            ..Self::from(&account.document)
         }
     }
 }
@@ -144,6 +159,7 @@ impl Written {
         lines.extend(backup.as_ref().map(|backup| format!("  backup: {backup}")));
         lines.push(format!("  deleted: {deleted}"));
         lines.extend(self.protected.then(|| "protected: true".into()));
+        lines.extend(self.limited_ca.then(|| "limited_ca: true".into()));
         lines.join("\n")
     }
 }

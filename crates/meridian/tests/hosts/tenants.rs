@@ -121,11 +121,19 @@ async fn a_root_that_a_limited_administrator_declares_gets_no_client_that_names_
     admins.run("team", "account credentials team --out team").unwrap();
     let of_bank = read_credentials(&admins.host, "team").with(pair);
     assert!(!opens(&admins.host, NO_NAME, &of_bank).await);
-    admins.host.process.says(&["add the issuer itself to clients.ca"]);
+    admins.host.process.says(&["no account declares the issuer"]);
+
+    // The operator makes the account anew from its export.
+    let exported = admins.pki.write("team.yaml", admins.run("ops", "account export team").unwrap());
+    admins.run("ops", "account delete team --erase").unwrap();
+    admins.run("ops", &format!("account apply -f {}", exported.display())).unwrap();
+    admins.run("team", "account credentials team --out again").unwrap();
+    assert!(opens(&admins.host, NO_NAME, &read_credentials(&admins.host, "again")).await);
+    assert!(!opens(&admins.host, NO_NAME, &of_bank).await);
 
     declare("ops", "bank", &issuing);
     admins.host.connect(&of_bank).await.put("whose", "bank").await;
-    let mut team = admins.host.connect(&read_credentials(&admins.host, "team")).await;
+    let mut team = admins.host.connect(&read_credentials(&admins.host, "again")).await;
     assert_eq!(get(&mut team, "whose").await, None);
 }
 

@@ -112,6 +112,9 @@ spec:
                     The backend in which the account is to be, by its name in the hosts' file of
                     backends. Changing it moves the account while it serves.
                   type: string
+                limited_ca:
+                  description: A CA that is added counts as declared by a limited administrator.
+                  type: boolean
                 protected:
                   description: >-
                     The account cannot be deleted. Unless the deletionPolicy is Retain, a deleted
