@@ -342,10 +342,14 @@ impl Applier {
         }
     }
 
-    /// Saves what the next start or `meridian repair` needs, and waits for running jobs.
-    pub(super) async fn close(&mut self) {
+    /// Saves what the next start or a recovery needs, and waits for running jobs. A shared
+    /// journal that `is_silent` may be lost, and this member may have the last copy of the store.
+    pub(super) async fn close(&mut self, is_silent: bool) {
         // This goes first. After a loss, the record is what keeps the next start from serving.
         self.checkpointer.remember(self.last).await;
+        if is_silent && self.shared.diverged.get().is_none() && self.state.superseded().is_none() {
+            self.checkpointer.begin_last(&self.state, &self.mover).await;
+        }
         self.checkpointer.abandon().await;
         if self.mover.is_running() {
             self.mover.finished().await;

@@ -27,6 +27,13 @@ pub(crate) struct JournalAnswers {
     pub(crate) wait: Duration,
 }
 
+impl JournalAnswers {
+    /// True during an outage of the journal.
+    pub(super) fn are_overdue(self) -> bool {
+        self.wait > MAX_JOURNAL_WAIT
+    }
+}
+
 /// Finds outages as gaps between the ticks at which renewals were possible. One rule thereby covers
 /// a journal that is away, a commit loop that is busy or waits for the disk, and a process that is
 /// suspended.
@@ -64,7 +71,7 @@ impl Outages {
         now: Duration,
     ) -> Option<Duration> {
         // This tick is left out, and so becomes a part of the gap that the next one finds.
-        if journal.wait > MAX_JOURNAL_WAIT {
+        if journal.are_overdue() {
             return None;
         }
 

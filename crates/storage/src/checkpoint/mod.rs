@@ -529,6 +529,18 @@ impl Checkpointer {
         done
     }
 
+    /// Begins a last checkpoint that needs no backend, unless the newest one has all of `state`.
+    /// [`Checkpointer::abandon`] waits for it.
+    pub async fn begin_last(&mut self, state: &State, mover: &Mover) {
+        self.stopping.store(true, Ordering::Relaxed);
+        if self.job.is_some() {
+            drop(self.finished().await);
+        }
+        if state.slot() > self.last.slot {
+            self.begin(state, mover, false, Occasion::Bytes);
+        }
+    }
+
     /// Waits for the running job, so that no thread writes to the folder after shutdown.
     pub async fn abandon(&mut self) {
         self.stopping.store(true, Ordering::Relaxed);
