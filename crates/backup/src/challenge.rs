@@ -11,6 +11,7 @@ use boxed::boxed;
 
 use crate::catalog::Catalog;
 use crate::error::Error;
+use crate::heritage::Ends;
 use crate::name::TimelineId;
 use crate::note::Note;
 use crate::store::Store;
@@ -23,6 +24,18 @@ pub(crate) fn patience(interval: Duration) -> Duration {
 /// Writes the challenge that follows those in `catalog`.
 pub(crate) async fn issue(store: &Store, catalog: &Catalog) -> Result<(), Error> {
     store.write_note(Note::Challenge(catalog.next_challenge())).await
+}
+
+/// True if a running store writes the archive. `interval` is that at which leaders copy entries.
+///
+/// # Errors
+/// The archive cannot be written.
+#[boxed]
+pub async fn is_written(store: &Store, interval: Duration) -> Result<bool, Error> {
+    let before = store.catalog().await?;
+    issue(store, &before).await?;
+    tokio::time::sleep(patience(interval)).await;
+    Ok(Ends::of(&store.catalog().await?) != Ends::of(&before))
 }
 
 /// Notes that `timelines` no longer count: no restore chooses them by itself, no store is behind

@@ -25,7 +25,7 @@ pub enum Error {
     /// The archive has another owner. The operator has to name another one, or restore from it.
     #[error(
         "the archive is in use by another cluster: name another folder or prefix or, if this \
-         cluster has lost its data, stop it and run `meridian restore` with this URL first"
+         cluster has lost its data, stop it and run `meridian recover` with its flags"
     )]
     Foreign,
     /// The URL no longer leads to the archive in which the timeline was opened. The archiver opens

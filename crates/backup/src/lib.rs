@@ -40,7 +40,7 @@ mod write;
 
 pub use basics::Retention;
 pub use catalog::{Catalog, Checkpoint, Jump, Segment, Timeline};
-pub use challenge::abandon;
+pub use challenge::{abandon, is_written};
 pub use error::Error;
 pub use heritage::{Ends, Heritage};
 pub use keys::KeyInventory;
@@ -54,6 +54,6 @@ pub use read::{
 pub use store::Store;
 pub use succession::Succession;
 pub use write::{
-    Archiver, Binding, Clearance, HeldJournal, JobProgress, Options, Prover, Refusal, RunningTime,
-    Stats, Turns, until_expiry, until_test,
+    Archiver, Binding, Clearance, HeldJournal, JobProgress, Missing, Options, Prover, Refusal,
+    RunningTime, Stats, Turns, until_expiry, until_test,
 };

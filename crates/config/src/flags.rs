@@ -99,7 +99,8 @@ impl Flags {
             return false;
         };
         let name = body.strip_prefix('-').unwrap_or(body);
-        kind_of(Program::Server, name).is_ok_and(|kind| !kind.is_switch())
+        let kind = kind_of(Program::Server, name).or_else(|_| kind_of(Program::Host, name));
+        kind.is_ok_and(|kind| !kind.is_switch())
     }
 
     /// Parses and sets a flag by its current, experimental or obsolete name. Only paths may be

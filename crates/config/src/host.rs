@@ -60,6 +60,8 @@ pub struct HostSettings {
     pub access_timeout: Duration,
     /// Accounts whose clients enter at this host get a follower here, out of spare memory.
     pub warm_followers: bool,
+    /// The operator has given up the archive that the host has had.
+    pub forgets_archive: bool,
 }
 
 /// Completes the command-line `flags` from `env`, and validates the result.
@@ -88,7 +90,13 @@ pub(crate) fn load(
     let cipher_suites = tls::cipher_suites(&flags, tls_versions, about_suites)?;
     let listen_admin_urls = resolve::listen_addresses(flags.urls("listen-admin-urls"))?;
 
+    let forgets_archive = flags.switch("forget-archive");
+    if forgets_archive && member.archive.is_some() {
+        return Err("--forget-archive is for a host without --archive: remove one".into());
+    }
+
     let settings = HostSettings {
+        forgets_archive,
         admin_tls: admin_tls(&flags, &listen_admin_urls, tls_versions, &cipher_suites)?,
         admin_grants: admin_grants(&flags)?,
         service: service(&flags)?,

@@ -11,6 +11,7 @@ use boxed::boxed;
 use config::backends::Backends;
 use config::{HostSettings, Url};
 use futures::future::BoxFuture;
+use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use server::announce::{Origin, VERSION};
 use server::descriptors::connection_limit;
@@ -78,6 +79,9 @@ impl Running {
         let files = config.tls.as_ref().map(security::Credentials::open).transpose();
         let files = files.map_err(MemberError::refused)?;
 
+        if settings.forgets_archive {
+            DataDir::at(&config.data_dir).forget_archive().map_err(MemberError::refused)?;
+        }
         let site =
             Arc::new(Site::open(config, &settings.service, backends.unwrap_or_default()).await?);
         // The service may have left the files that --journal still names.

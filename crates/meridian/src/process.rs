@@ -26,6 +26,9 @@ pub(crate) trait Program: Send + 'static {
     /// Has the settings of the process, such as those of the log.
     fn config(&self) -> &Config;
 
+    /// The sentence that names `meridian recover` with these settings.
+    fn way_back(&self) -> String;
+
     /// Tells the log and the terminals what is about to run.
     fn announce(&self, terminals: &Terminals);
 
@@ -131,24 +134,24 @@ fn run(
     });
     // Do not wait for blocked threads, such as a DNS lookup.
     runtime.shutdown_background();
-    conclude(ended)
+    conclude(ended, &program.way_back())
 }
 
 /// Writes the last line of the log, and returns the exit code.
-fn conclude(ended: Result<&str, MemberError>) -> ExitCode {
+fn conclude(ended: Result<&str, MemberError>, way_back: &str) -> ExitCode {
     match ended {
         Ok(why) => {
             tracing::info!(target: LAST, reason = why, "stopped");
             ExitCode::SUCCESS
         }
         Err(error) => {
-            log_failure(&error);
+            log_failure(&error, way_back);
             error.exit_code().into()
         }
     }
 }
 
-fn log_failure(error: &MemberError) {
+fn log_failure(error: &MemberError, way_back: &str) {
     match error {
         MemberError::Failed(StoreFailure::Disk(reason)) => {
             tracing::error!(
@@ -160,6 +163,10 @@ fn log_failure(error: &MemberError) {
         }
         MemberError::Failed(reason @ StoreFailure::Panic { .. }) => {
             tracing::error!(target: LAST, severity = "panic", %reason, "stopping after a panic");
+        }
+        error if error.calls_for_recovery() => {
+            let error = format!("{error}. {way_back}");
+            tracing::error!(target: LAST, severity = "fatal", error, "stopped");
         }
         error => tracing::error!(target: LAST, severity = "fatal", %error, "stopped"),
     }
@@ -196,13 +203,13 @@ mod tests {
     fn nothing_is_logged_after_the_cause_of_the_end() {
         let cause = "the cause";
         assert_has_last_word(|| failed(cause));
-        assert_has_last_word(|| conclude(Ok(cause)));
+        assert_has_last_word(|| conclude(Ok(cause), ""));
         for error in [
             StartError::Log(std::io::Error::other(cause)).into(),
             MemberError::Failed(StoreFailure::Disk(cause.to_owned())),
             MemberError::Failed(StoreFailure::of_panic("a task", &cause)),
         ] {
-            assert_has_last_word(|| conclude(Err(error)));
+            assert_has_last_word(|| conclude(Err(error), ""));
         }
     }
 }

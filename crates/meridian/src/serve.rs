@@ -34,6 +34,10 @@ impl Program for SingleServer {
         &self.0
     }
 
+    fn way_back(&self) -> String {
+        server::start::way_back(&self.0, None)
+    }
+
     fn announce(&self, terminals: &Terminals) {
         server::announce::log_settings(&self.0);
         terminals.show(&summary::of_settings(&self.0));

@@ -29,6 +29,10 @@ impl Program for HostProgram {
         &self.0.member
     }
 
+    fn way_back(&self) -> String {
+        server::start::way_back(&self.0.member, Some(&self.0.service))
+    }
+
     fn announce(&self, terminals: &Terminals) {
         log_settings(&self.0);
         terminals.show(&summary::of_host_settings(&self.0));

@@ -41,6 +41,11 @@ impl<'a> Lines<'a> {
         drop(writeln!(self.out, "{line}"));
     }
 
+    /// The stream that the lines go to.
+    pub fn out(&mut self) -> &mut dyn io::Write {
+        self.out
+    }
+
     /// Writes a warning, and keeps it for the JSON document.
     pub fn warn(&mut self, warning: &str) {
         self.say(&format!("warning: {warning}"));

@@ -18,11 +18,11 @@ use journal::{Journal, Objects};
 use state::{
     Base, Checkpoint, Command, FirstRevision, Identity, Level, Slot, State, Superseded, Timeline,
 };
-use storage::DiskPath;
 use storage::checkpoint::base::{self, Bases};
 use storage::checkpoint::{self, Written, repaired};
 use storage::entries::tail;
 use storage::values::ValueFolder;
+use storage::{DiskPath, OpenError};
 
 use crate::restore::StoreError;
 
@@ -68,19 +68,46 @@ impl OpenStore {
     /// If the journal or its checkpoints cannot be read.
     #[boxed]
     pub async fn open(store: SharedStore, scratch: &Path) -> Result<Self, StoreError> {
-        let scratch = &DiskPath::real(scratch);
-        clear(scratch)?;
-        let found = recover::recover(
-            &*store.journal,
-            Some(scratch),
-            Some(&*store.objects),
-            Level::NEWEST,
-            &store.encryption,
-            &ValueFolder::temporary(),
-        )
-        .await;
-        clear(scratch)?;
-        Ok(Self { store, state: found?.state, scratch: scratch.to_owned() })
+        Ok(Self::read(store, scratch).await?)
+    }
+
+    /// As [`OpenStore::open`], for a caller that tells damage from other failures.
+    ///
+    /// # Errors
+    /// The same.
+    #[boxed]
+    pub async fn read(store: SharedStore, scratch: &Path) -> Result<Self, OpenError> {
+        let scratch = DiskPath::real(scratch);
+        let state = read_state(&store, &scratch).await?;
+        Ok(Self { store, state, scratch })
+    }
+
+    /// A second state like [`OpenStore::state`], with what members have appended since.
+    ///
+    /// # Errors
+    /// As [`OpenStore::open`].
+    #[boxed]
+    pub async fn read_again(&self) -> Result<State, StoreError> {
+        Ok(read_state(&self.store, &self.scratch).await?)
+    }
+
+    /// Applies what running members have appended since the store was opened.
+    ///
+    /// # Errors
+    /// If the journal cannot be read. This value is of no further use then.
+    #[boxed]
+    pub async fn catch_up(&mut self) -> Result<(), StoreError> {
+        let journal = &*self.store.journal;
+        if tail(journal).await?.0 > self.state.slot().0 + 1 {
+            let state = std::mem::take(&mut self.state);
+            let values = ValueFolder::temporary();
+            let written = Written::default();
+            let mut ignore = |_: &_, _: &_, _: &_| {};
+            let replay =
+                recover::replay(journal, state, values, written, Level::NEWEST, &mut ignore);
+            self.state = replay.await.map_err(failed)?.state;
+        }
+        Ok(())
     }
 
     /// The state at the end of the journal, as it was when the store was opened.
@@ -146,20 +173,10 @@ impl OpenStore {
 
     /// Appends `command` after whatever running members append. Returns the state just before it.
     async fn append(&mut self, command: Command) -> Result<Checkpoint, StoreError> {
-        let SharedStore { journal, clock, .. } = &self.store;
+        let SharedStore { journal, clock, .. } = &self.store.clone();
         let deadline = clock.monotonic() + CONTEST;
         while clock.monotonic() < deadline {
-            // Catch up first if a leader has appended meanwhile.
-            if tail(&**journal).await?.0 > self.state.slot().0 + 1 {
-                let state = std::mem::take(&mut self.state);
-                let values = ValueFolder::temporary();
-                let written = Written::default();
-                let mut ignore = |_: &_, _: &_, _: &_| {};
-                let replay =
-                    recover::replay(&**journal, state, values, written, Level::NEWEST, &mut ignore);
-                self.state = replay.await.map_err(failed)?.state;
-            }
-
+            self.catch_up().await?;
             if self.state.superseded().is_some() {
                 return Err(failed("another timeline has begun meanwhile"));
             }
@@ -208,6 +225,22 @@ impl OpenStore {
 
         repaired::announce(&**objects, timeline.first).await.map_err(unfinished)
     }
+}
+
+async fn read_state(store: &SharedStore, scratch: &DiskPath) -> Result<State, OpenError> {
+    let clear = || clear(scratch).map_err(|error| OpenError::Io(error.0));
+    clear()?;
+    let found = recover::recover(
+        &*store.journal,
+        Some(scratch),
+        Some(&*store.objects),
+        Level::NEWEST,
+        &store.encryption,
+        &ValueFolder::temporary(),
+    )
+    .await;
+    clear()?;
+    Ok(found?.state)
 }
 
 fn clear(scratch: &DiskPath) -> Result<(), StoreError> {

@@ -7,18 +7,22 @@
 //! 2. [`install()`] chooses the revision and the epoch at which the store goes on, and has one of
 //!    the [`targets`] take the state. Each does so in one step that can be repeated.
 //!
-//! Clients remember more than revisions. `sessions` ends the leases of those whose locks change,
+//! Clients remember more than revisions. `sessions` ends the leases of those that hold locks,
 //! and `takeover` makes every leader give up before a running store goes back. [`partial`] takes a
 //! part of the keys back by ordinary writes, and so installs nothing.
 //!
-//! [`sources`] reads the states that a restore begins with, and [`drill`] rehearses one.
+//! [`sources`] reads the states that a restore begins with, and [`drill`] rehearses one. If several
+//! states of a store are left, [`remains`] makes one of them the source, and [`proposal`] says which.
 
+mod access;
 mod difference;
 pub mod drill;
 mod install;
 mod kubernetes;
 pub mod partial;
 mod plan;
+pub mod proposal;
+pub mod remains;
 pub mod repair;
 pub mod risk;
 mod sessions;
@@ -28,6 +32,7 @@ mod takeover;
 pub mod targets;
 #[cfg(test)]
 mod tests;
+pub mod watchers;
 
 pub use self::difference::{Changes, Difference, PrefixChanges, Rest};
 pub use self::install::{Delivery, Installed, Target, WRONG_CLOCK, install};

@@ -6,8 +6,9 @@ use offline::restore::{StoreError, Transcribed};
 use state::{Auth, AuthChange, Checkpoint, Command, Identity, Revision, RevisionOverflow, State};
 
 use crate::difference::{Difference, Rest, differing};
+use crate::sessions::Change;
 use crate::takeover::Takeover;
-use crate::{kubernetes, sessions};
+use crate::{access, kubernetes, sessions};
 
 /// Leaves room for any jump to a new timeline.
 const MAX_KNOWN: Revision = Revision(i64::MAX / 2);
@@ -31,16 +32,24 @@ pub struct Source {
     pub highest: Revision,
     /// Lets the store go on in the archive that the content is from.
     pub heritage: Option<Heritage>,
-    /// For an earlier state of an archive, its newest one. That tells what clients hold and whether
-    /// they log in, which a target that is lost no longer does.
-    pub newest: Option<Checkpoint>,
+    /// States of the store that have something which the content lacks. They tell what clients hold
+    /// and whether they log in, which a target that is lost or behind does not.
+    pub given_up: Vec<Checkpoint>,
+    /// The content has all that the target has, so that nothing is taken back from there.
+    pub continues_target: bool,
 }
 
 impl Source {
     /// A content of which nothing else is known.
     #[must_use]
     pub fn of(content: Content) -> Self {
-        Self { content, highest: Revision::default(), heritage: None, newest: None }
+        Self {
+            content,
+            highest: Revision::default(),
+            heritage: None,
+            given_up: Vec::new(),
+            continues_target: false,
+        }
     }
 
     /// A state of an archive, with which a store goes on there. `owner` is that archive's.
@@ -48,7 +57,7 @@ impl Source {
     pub fn of_archive(restored: Restored, owner: Option<backup::owner::Owner>) -> Self {
         let Restored { state, highest_revision, ends, .. } = restored;
         let heritage = Some(Heritage { owner, ends });
-        Self { content: Content::Whole(state), highest: highest_revision, heritage, newest: None }
+        Self { highest: highest_revision, heritage, ..Self::of(Content::Whole(state)) }
     }
 
     /// Takes the result of [`backup::newest_intact`]. Damage is a reason to choose an earlier
@@ -56,7 +65,12 @@ impl Source {
     pub fn set_newest(&mut self, newest: Result<Restored, backup::Error>) -> Option<String> {
         let error = match newest {
             Ok(Restored { state, mut skipped, .. }) => {
-                self.newest = Some(state.checkpoint());
+                let end = |state: &State| (state.revision(), state.clock());
+                let is_same =
+                    matches!(&self.content, Content::Whole(own) if end(own) == end(&state));
+                if !is_same {
+                    self.given_up.push(state.checkpoint());
+                }
                 skipped.pop().filter(|_| !state.auth().is_enabled())?
             }
             Err(error) => error,
@@ -113,6 +127,8 @@ pub struct Plan {
     pub(crate) source: Source,
     pub(crate) revisions: Revisions,
     pub(crate) takeover: Takeover,
+    /// The users and roles that take the place of those of [`Content::OfTarget`].
+    pub(crate) access: Option<Auth>,
     present: Present,
     revision: Revision,
     warnings: Vec<String>,
@@ -149,34 +165,52 @@ pub fn plan(
 
     let mut warnings = Vec::new();
     let mut takeover = Takeover::default();
-    let newest = source.newest.take();
-    let last = present.state().into_iter().chain(&newest).max_by_key(|it| it.clock());
-    if let Content::Whole(state) = &mut source.content {
-        match (&present, last) {
-            (Present::Served(_), _) => check_complete(state)?,
-            (_, Some(last)) => warnings.extend(keep_authentication(state, last)),
-            (_, None) => {}
+    let given_up = std::mem::take(&mut source.given_up);
+    let last = present.state().into_iter().chain(&given_up).max_by_key(|it| it.clock());
+    let is_target_given_up =
+        !source.continues_target && !matches!(source.content, Content::OfTarget);
+    let of_target = present.state().into_iter().filter(|_| is_target_given_up);
+    let taken_back = Vec::from_iter(of_target.chain(&given_up));
+
+    let mut access = None;
+    match (&mut source.content, &present) {
+        (Content::Whole(state), Present::Served(_)) => check_complete(state)?,
+        (Content::Whole(state), _) => {
+            if let Some(auth) = access::keep(state.auth(), &taken_back, &mut warnings) {
+                state.set_auth(auth);
+            }
         }
+        (Content::OfTarget, Present::Stored(target)) => {
+            let own = target.auth().cloned().unwrap_or_default();
+            access = access::keep(&own, &taken_back, &mut warnings);
+        }
+        _ => {}
     }
 
     if let (Content::Whole(state), Revisions::NewTimeline) = (&mut source.content, revisions) {
-        let ended = sessions::end(state, last, revision);
+        let change = if taken_back.is_empty() { Change::Continued } else { Change::TakenBack };
+        let ended = sessions::end(state, last, revision, change);
         if ended > 0 {
             warnings.push(format!(
-                "{} will be ended, so that clients whose locks or elections change learn of it",
+                "{} will be ended, so that the holders of locks and elections read their keys again",
                 counted(ended, "lease")
             ));
+        }
+        if let (Some(last), Change::TakenBack) = (last, change)
+            && !matches!(present, Present::Served(_))
+        {
+            sessions::keep_locks_taken(state, last);
         }
 
         let view = state.view();
         if let Present::Served(present) = &present {
-            takeover = Takeover::of_whole(present, &view, &mut warnings);
+            takeover = Takeover::of_whole(present, &mut warnings);
         } else if !kubernetes::roots(&view).is_empty() {
             warnings.push(kubernetes::STOP_CONTROLLERS.to_owned());
         }
         warnings.extend(last.and_then(|it| kubernetes::lost_nodes(it.view(), &view)));
     }
-    Ok(Plan { source, revisions, takeover, present, revision, warnings })
+    Ok(Plan { source, revisions, takeover, access, present, revision, warnings })
 }
 
 /// Before its cut-over, an import has keys whose leases are still to come.
@@ -189,23 +223,6 @@ pub(crate) fn check_complete(state: &State) -> Result<(), StoreError> {
          users: choose a later moment",
         state.revision()
     )))
-}
-
-/// An earlier state must not open a store to everybody, so it takes the present users if it has
-/// authentication off. Returns the warning about that.
-fn keep_authentication(state: &mut State, present: &Checkpoint) -> Option<String> {
-    let is_earlier = state.clock() < present.clock();
-    let auth = present.auth().filter(|auth| auth.is_enabled())?;
-    if !is_earlier || state.auth().is_enabled() {
-        return None;
-    }
-
-    state.set_auth(Auth::clone(auth));
-    Some(
-        "the new state is from a time without authentication, so the latest users and roles \
-         stay, and authentication stays on. `etcdctl auth disable` turns it off"
-            .to_owned(),
-    )
 }
 
 impl Plan {
@@ -232,7 +249,8 @@ impl Plan {
                 state.checkpoint()
             }
             Content::OfTarget => {
-                return Difference::of(std::iter::empty(), Rest::between(old, old, old.auth()));
+                let auth = self.access.as_ref().or(old.auth());
+                return Difference::of(std::iter::empty(), Rest::between(old, old, auth));
             }
         };
 

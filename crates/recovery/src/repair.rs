@@ -10,19 +10,18 @@
 use std::path::Path;
 
 use boxed::boxed;
-use encryption::Encryption;
-use journal::remote::EntryId;
 use journal::stored;
-use journal::{Journal, JournalError};
 use offline::restore::StoreError;
 use offline::timeline::{Begun, OpenStore, SharedStore};
-use state::{KvRef, Revision, Slot, State, View};
+use state::{Revision, Slot, State};
 use storage::DiskPath;
-use storage::checkpoint::{self, PRESERVED, repaired};
+use storage::checkpoint::{self, repaired};
 
 use crate::difference::Difference;
 use crate::install::{Installed, install};
-use crate::plan::{Content, Plan, Present, Revisions, Source, plan};
+use crate::plan::{Plan, Present, Revisions, plan};
+use crate::remains::{Origin, Remains, common};
+use crate::sources::member::{applied_state, holds};
 use crate::targets::Cluster;
 
 /// The temporary folder for the database's state, among the member's checkpoints.
@@ -117,6 +116,7 @@ pub struct Repair {
     database: OpenStore,
     /// Present only if it is the state after the member's last applied entry.
     member: Option<State>,
+    is_journal_behind: bool,
     comparison: Comparison,
 }
 
@@ -138,7 +138,11 @@ impl Repair {
         let last_repair = last_repair.map_err(|error| StoreError(error.to_string()))?;
         let is_repaired = member.as_ref().is_some_and(|state| Some(state.revision()) < last_repair);
 
-        let journal = store.journal.clone();
+        let is_in_database = match last {
+            Some(last) => holds(&*store.journal, last).await?,
+            None => None,
+        };
+        let is_journal_behind = is_in_database == Some(false) && !is_repaired;
         let database = OpenStore::open(store, &folder.join(SCRATCH)).await?;
 
         let theirs = database.state().checkpoint();
@@ -148,10 +152,7 @@ impl Repair {
                 common: common(theirs.view(), &state.view()),
                 difference: Difference::between(&theirs, &state.checkpoint()),
             },
-            (None, Some(last)) => MemberSide::SlotOnly {
-                applied: last.slot,
-                is_in_database: holds(&*journal, last).await?,
-            },
+            (None, Some(last)) => MemberSide::SlotOnly { applied: last.slot, is_in_database },
             (None, None) => MemberSide::Empty,
         };
         let differ_in_access = match &member_side {
@@ -166,7 +167,7 @@ impl Repair {
             is_repaired,
             differ_in_access,
         };
-        Ok(Self { database, member, comparison })
+        Ok(Self { database, member, is_journal_behind, comparison })
     }
 
     /// The two states, as they were when the repair was opened.
@@ -181,66 +182,26 @@ impl Repair {
     /// [`StoreError`] if the member's state is not whole or is from before another repair, or if
     /// the database's is empty.
     pub fn plan(self, keep: Keep) -> Result<PlannedRepair, StoreError> {
-        // Whichever side is kept, the member's clients may have seen this revision.
-        let highest = self.member.as_ref().map(State::revision).unwrap_or_default();
-        let content = match (keep, self.member) {
+        let origin = match keep {
             // An empty journal is far more often a wrong address than a store that has lost
             // everything.
-            (Keep::Database, _) if self.comparison.database.slot == Slot(0) => return Err(empty()),
-            (Keep::Database, _) => Content::OfTarget,
-            (Keep::Member, _) if self.comparison.is_repaired => return Err(already_repaired()),
-            (Keep::Member, None) => return Err(not_whole()),
-            (Keep::Member, Some(state)) => Content::Whole(state),
+            Keep::Database if self.comparison.database.slot == Slot(0) => return Err(empty()),
+            Keep::Database => Origin::Journal,
+            Keep::Member if self.comparison.is_repaired => return Err(already_repaired()),
+            Keep::Member => Origin::Member,
         };
 
-        let source = Source { highest, ..Source::of(content) };
-        let present = Present::Stored(self.database.state().checkpoint());
-        let plan = plan(source, present, Revisions::NewTimeline)?;
+        let present = self.database.state().checkpoint();
+        let remains = Remains {
+            journal: Some(present.clone()),
+            member: self.member,
+            is_journal_behind: self.is_journal_behind,
+            ..Remains::default()
+        };
+        let source = remains.choose(origin).ok_or_else(not_whole)?;
+        let plan = plan(source, Present::Stored(present), Revisions::NewTimeline)?;
         Ok(PlannedRepair { plan, database: self.database })
     }
-}
-
-/// The state that [`Keep::Member`] would keep, of the stopped member with this checkpoint folder.
-///
-/// # Errors
-/// If the folder or the file with that state cannot be read.
-pub fn member_state(folder: &Path, keys: &Encryption) -> Result<Option<State>, StoreError> {
-    let folder = &DiskPath::real(folder);
-    applied_state(folder, checkpoint::read_applied(folder), &keys.for_other_store())
-}
-
-/// The state after the last entry that the member has applied, if a file has it.
-///
-/// That is the copy which the member kept when it noticed the loss, or a checkpoint after which it
-/// applied nothing. An older checkpoint will not do: the operator would be told that the member's
-/// state is kept, and lose the acknowledged writes after it.
-fn applied_state(
-    folder: &DiskPath,
-    last: Option<EntryId>,
-    encryption: &Encryption,
-) -> Result<Option<State>, StoreError> {
-    // Without that record, nothing tells whether the member has applied more after its checkpoint.
-    let own = last.map(|_| folder.to_owned());
-    let mut files = Vec::new();
-    for folder in own.into_iter().chain([folder.join(PRESERVED)]) {
-        let listing = checkpoint::list(&folder).map_err(|error| StoreError::io(&folder, &error))?;
-        files.extend(listing.checkpoints);
-    }
-
-    let applied = last.map(|last| last.slot);
-    let applied = if basics::planted("repair-takes-old-checkpoint") { None } else { applied };
-    files.retain(|path| checkpoint::slot_of(path) >= applied);
-    files.sort_by_key(|path| checkpoint::slot_of(path));
-
-    for path in files.iter().rev() {
-        let state = checkpoint::read(path, encryption)?;
-        // A copy from an earlier loss can have a later slot, because the journal has gone back
-        // since.
-        if state.revision() >= repaired::entered(folder) {
-            return Ok(Some(state));
-        }
-    }
-    Ok(None)
 }
 
 fn already_repaired() -> StoreError {
@@ -265,8 +226,9 @@ fn empty() -> StoreError {
 fn not_whole() -> StoreError {
     StoreError(
         "nothing has changed, because this data directory does not hold all that its member had \
-         applied. Run the command on a member that was running when the entries were lost, restore \
-         from the archive with `meridian restore --replace`, or use --keep=database. If the store \
+         applied. Run the command on a member that was running when the entries were lost, or \
+         run `meridian recover`, which also looks at the archive and at older checkpoints, or use \
+         --keep=database. If the store \
          has moved, just start the member with the new --journal"
             .to_owned(),
     )
@@ -282,44 +244,4 @@ fn side(state: &State) -> Side {
         users: auth.users().count(),
         roles: auth.roles().count(),
     }
-}
-
-/// Whether the journal has the entry `last`, if that can be told.
-async fn holds(journal: &dyn Journal, last: EntryId) -> Result<Option<bool>, StoreError> {
-    match journal.read(last.slot, 1).await {
-        Ok(records) => Ok(match records.first() {
-            Some(record) => last.nonce.map(|nonce| nonce == record.nonce),
-            None => Some(false),
-        }),
-        Err(JournalError::Trimmed { .. }) => Ok(None),
-        Err(error) => Err(StoreError(error.to_string())),
-    }
-}
-
-/// The newest revision up to which both have the same events.
-///
-/// What a compaction has removed cannot be compared, and the histories may part there. So after a
-/// compaction, the answer needs at least one revision that both have.
-fn common(one: &View, other: &View) -> Option<Revision> {
-    let compacted = one.compact_revision().max(other.compact_revision()).max(Revision::FIRST);
-    let mut ours = one.events(compacted.next()).ok()?;
-    let mut theirs = other.events(compacted.next()).ok()?;
-
-    let mut last_same = compacted;
-    let common = loop {
-        match (ours.next(), theirs.next()) {
-            (Some(our), Some(their)) if is_same_event(&our, &their) => last_same = our.mod_revision,
-            // If either has a further event of the same revision, the histories part within it.
-            (our, their) => {
-                let parts = our.iter().chain(&their).any(|event| event.mod_revision == last_same);
-                break Revision(last_same.0 - i64::from(parts));
-            }
-        }
-    };
-    (common > compacted || compacted == Revision::FIRST).then_some(common)
-}
-
-fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
-    (our.at(), our.key, our.value, our.tombstone)
-        == (their.at(), their.key, their.value, their.tombstone)
 }

@@ -23,14 +23,12 @@ use state::{
 use tokio::time::{Instant, sleep};
 
 use crate::kubernetes::{self, Election};
-use crate::sessions;
+use crate::sessions::{self, MAX_LOCK_WAIT};
 
 const RENEWAL: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 /// The longest wait for a controller. OpenShift's Leases last 137 s.
 const MAX_CONTROLLER_WAIT: Duration = Duration::from_secs(180);
-/// The longest wait for the holder of a lock: enough for the 60 s of a session in etcd's client.
-const MAX_LOCK_WAIT: Duration = Duration::from_secs(21);
 /// The time to live of the lease by which the rollback holds locks.
 const LOCK_SECONDS: i64 = 10;
 /// The holder of a Lease may renew it between a read and the write that takes it.
@@ -54,24 +52,16 @@ struct Lock {
 }
 
 impl Takeover {
-    /// For a store that goes from `present` to `earlier` as a whole.
-    pub(crate) fn of_whole(
-        present: &Checkpoint,
-        earlier: &View,
-        warnings: &mut Vec<String>,
-    ) -> Self {
+    /// For a store that goes back from `present` as a whole.
+    pub(crate) fn of_whole(present: &Checkpoint, warnings: &mut Vec<String>) -> Self {
         let view = present.view();
         let roots = kubernetes::roots(view);
         let leases = roots.iter().flat_map(|root| kubernetes::leases(view, root));
         let mut takeover = Self::of_controllers(view, &roots, leases.collect(), warnings);
 
         let mut slow = BTreeSet::new();
-        for kv in sessions::locks_only_in(view, earlier) {
-            let found = present.leases().binary_search_by_key(&kv.lease, |it| it.0);
-            let ttl = found.map_or(0, |index| present.leases()[index].1);
-
-            // etcd's clients renew a lease after a third of its time, and check twice a second.
-            let wait = Duration::from_secs(ttl.unsigned_abs().div_ceil(3) + 1);
+        for kv in sessions::locks(view) {
+            let wait = sessions::time_to_notice(present, kv.lease);
             if wait > MAX_LOCK_WAIT {
                 slow.insert(kv.lease);
             } else {
@@ -84,9 +74,10 @@ impl Takeover {
         if !takeover.locks.is_empty() {
             warnings.push(format!(
                 "the rollback first takes {} of locks or elections and ends their leases, and \
-                 waits {} s for the holders to notice",
+                 waits {} s for the holders to notice: {}",
                 counted(takeover.locks.len(), "key"),
-                takeover.lock_wait.as_secs()
+                takeover.lock_wait.as_secs(),
+                kubernetes::names(takeover.locks.iter().map(|lock| &lock.key[..]), usize::MAX)
             ));
         }
         if !slow.is_empty() {

@@ -8,6 +8,7 @@ use state::{
 
 use crate::kubernetes::Election;
 use crate::partial::{Partial, Previewed, Scope};
+use crate::remains::{Loss, Origin, Remains};
 use crate::{Changes, Content, Plan, Present, Revisions, Source, plan};
 
 const MANAGER: &str = "/registry/leases/kube-system/kube-controller-manager";
@@ -70,7 +71,7 @@ fn lease(holder: &str, seconds: u8) -> Vec<u8> {
 }
 
 #[test]
-fn the_leases_of_clients_whose_locks_change_are_ended() {
+fn a_rollback_ends_the_leases_of_all_holders_of_locks_and_no_others() {
     let mut first = Vec::from_iter((1..=7).map(grant));
     first.extend([put("kept/1", "", 1), put("released/2", "", 2), put("service", "", 5)]);
     first.extend([put("worker", "", 4), put("also", "", 3)]);
@@ -85,9 +86,62 @@ fn the_leases_of_clients_whose_locks_change_are_ended() {
     let [earlier, present] = history(&first, &then);
 
     let plan = back(earlier, Present::Served(present.checkpoint()));
-    assert_eq!(leases_of(&plan), [1, 5, 7]);
-    assert_eq!(plan.difference().rest.unwrap().leases.removed, 4);
-    assert_warns(plan.warnings(), &["takes 1 key of locks", "waits 11 s"]);
+    assert_eq!(leases_of(&plan), [5, 7]);
+    assert_eq!(plan.difference().rest.unwrap().leases.removed, 5);
+    assert_warns(plan.warnings(), &["takes 2 keys of locks", "waits 11 s", "kept/1, taken/3"]);
+}
+
+#[test]
+fn a_replacement_keeps_a_lock_from_others_until_its_holder_has_noticed() {
+    let [earlier, present] = history(&[grant(1), put("lock/1", "", 1)], &[put("a", "", 0)]);
+    let plan = back(earlier, Present::Stored(present.checkpoint()));
+    let Content::Whole(state) = &plan.source.content else { panic!("no state") };
+
+    let stand_in = state.view().get(b"lock/1").unwrap().lease;
+    assert_ne!(stand_in, LeaseId(1));
+    assert_eq!(Vec::from_iter(state.leases().iter()), [(stand_in, 11)]);
+}
+
+#[test]
+fn a_state_that_only_adds_lost_writes_leaves_the_holders_of_locks_alone() {
+    let [journal, member] = history(&[grant(1), put("lock/1", "", 1)], &[put("a", "", 0)]);
+    assert_eq!(leases_of(&keep(Origin::Member, &journal, member)), [1]);
+}
+
+/// The plan for a `journal` that lacks entries of a `member`.
+fn keep(origin: Origin, journal: &State, member: State) -> Plan {
+    let source = remains(journal, member).choose(origin).unwrap();
+    plan(source, Present::Stored(journal.checkpoint()), Revisions::NewTimeline).unwrap()
+}
+
+fn remains(journal: &State, member: State) -> Remains {
+    let journal = Some(journal.checkpoint());
+    Remains { journal, member: Some(member), is_journal_behind: true, ..Remains::default() }
+}
+
+#[test]
+fn each_state_is_told_what_it_lacks_of_the_other() {
+    let losses = |first: &[Command], of_journal: &[Command], of_member: &[Command]| {
+        let [_, journal] = history(first, of_journal);
+        let [_, member] = history(first, of_member);
+        let candidates = remains(&journal, member).candidates();
+        Vec::from_iter(candidates.into_iter().map(|it| it.losses.first().map(|(_, loss)| *loss)))
+    };
+    let revisions =
+        |first, last| Some(Loss::Revisions { first: Revision(first), last: Revision(last) });
+    let first = [put("a", "", 0)];
+    let lost = [put("b", "", 0), put("c", "", 0), put("d", "", 0)];
+    let compact = |revision| Command::Compact { revision: Revision(revision) };
+
+    assert_eq!(losses(&first, &[], &lost), [revisions(3, 5), None]);
+    assert_eq!(losses(&first, &[put("x", "", 0)], &lost), [revisions(3, 5), revisions(3, 3)]);
+    assert_eq!(losses(&first, &[], &enable()), [Some(Loss::Access), None]);
+
+    // After a compaction an old copy still loses nothing, but one that has gone on since does.
+    let compacted = [&lost[..], &[compact(5)]].concat();
+    assert_eq!(losses(&first, &[], &compacted), [Some(Loss::Keys(3)), None]);
+    let later = [put("x", "", 0), grant(1), grant(2), grant(3), grant(4)];
+    assert_eq!(losses(&first, &later, &compacted), [Some(Loss::Keys(4)); 2]);
 }
 
 #[test]
@@ -97,26 +151,80 @@ fn without_the_present_state_only_idle_users_of_locks_lose_their_leases() {
     assert_eq!(leases_of(&back(earlier, Present::Nothing)), [1, 3]);
 }
 
-#[test]
-fn an_earlier_state_does_not_turn_authentication_off_and_a_later_one_does() {
-    let password = PasswordHash::default();
-    let enable = [
-        AuthChange::UserAdd { name: "root".into(), password, no_password: true },
-        AuthChange::UserGrantRole { user: "root".into(), role: "root".into() },
-        AuthChange::Enable,
-    ];
-    let enable = enable.map(Command::Auth);
-    let [open, closed] = history(&[], &enable);
+fn add_user(name: &str) -> Command {
+    let change = AuthChange::UserAdd {
+        name: name.into(),
+        password: PasswordHash::default(),
+        no_password: true,
+    };
+    Command::Auth(change).by(state::Identity::Server)
+}
 
-    let plan = back(open, Present::Stored(closed.checkpoint()));
-    let rest = plan.difference().rest.unwrap();
-    assert!(rest.authentication_after && !rest.changes_access());
+fn enable() -> Vec<Command> {
+    let grant = AuthChange::UserGrantRole { user: "root".into(), role: "root".into() };
+    vec![add_user("root"), Command::Auth(grant), Command::Auth(AuthChange::Enable)]
+}
+
+#[track_caller]
+fn assert_stays_on(plan: &Plan) {
+    assert!(plan.difference().rest.unwrap().authentication_after);
     assert_warns(plan.warnings(), &["authentication stays on"]);
+}
+
+#[test]
+fn no_state_turns_authentication_off_unless_its_own_history_has() {
+    let [open, closed] = history(&[], &enable());
+    assert_stays_on(&back(open, Present::Stored(closed.checkpoint())));
+
+    // The state of another store is no continuation, however late it is.
+    let [_, stranger] = history(&[], &Vec::from_iter((1..9).map(grant)));
+    assert_stays_on(&back(stranger, Present::Stored(closed.checkpoint())));
+
+    // The journal has lost the entry that turned it on, and has gone on since.
+    let [_, journal] = history(&[], &Vec::from_iter((1..9).map(grant)));
+    assert_stays_on(&keep(Origin::Journal, &journal, closed));
 
     let disable = Command::Auth(AuthChange::Disable).by(state::Identity::Server);
-    let [closed, opened] = history(&enable, &[disable]);
-    let rest = back(opened, Present::Stored(closed.checkpoint())).difference().rest.unwrap();
+    let [closed, opened] = history(&enable(), &[disable]);
+    let rest = keep(Origin::Member, &closed, opened).difference().rest.unwrap();
     assert!(rest.authentication_before && !rest.authentication_after);
+}
+
+#[test]
+fn users_who_come_back_are_named() {
+    let first = [enable(), vec![add_user("anna"), add_user("ben")]].concat();
+    let as_root = |change| Command::Auth(change).by(state::Identity::Server);
+    let then = [
+        as_root(AuthChange::UserDelete { name: "anna".into() }),
+        as_root(AuthChange::UserGrantRole { user: "ben".into(), role: "root".into() }),
+    ];
+    let [earlier, present] = history(&first, &then);
+    let plan = back(earlier, Present::Stored(present.checkpoint()));
+    let [returning, changed] = plan.warnings() else { panic!("{:#?}", plan.warnings()) };
+    assert!(returning.contains("come back") && returning.ends_with(": anna"), "{returning}");
+    assert!(changed.ends_with("other roles: ben"), "{changed}");
+}
+
+#[test]
+fn clients_that_watch_are_named_unless_only_kubernetes_changes() {
+    let warning = |key: &str| {
+        let first = [put("/registry/namespaces/kube-system", "", 0)];
+        let [earlier, present] = history(&first, &[put(key, "", 0), put("compact_rev_key", "", 0)]);
+        let difference = back(earlier, Present::Served(present.checkpoint())).difference();
+        crate::watchers::warning(&["minio@10.0.0.7".to_owned()], &present.view(), &difference)
+    };
+    assert_eq!(warning("/registry/pods/shop/web"), None);
+    let words = ["minio@10.0.0.7", "with --prefix config/iam/"];
+    assert_warns(warning("config/iam/users/anna").as_slice(), &words);
+}
+
+#[test]
+fn a_partial_rollback_does_not_give_a_leased_key_back_to_its_former_holder() {
+    let first = [grant(1), grant(2), put("a/leader", "one", 1), put("a/config", "old", 0)];
+    let states = history(&first, &[put("a/leader", "two", 2), put("a/config", "bad", 0)]);
+    let planned = partial(&states, &Scope::Prefix("a/".to_owned()), None).unwrap();
+    assert_eq!(planned.difference.total, Changes { changed: 1, ..Changes::default() });
+    assert_warns(&planned.warnings, &["present holders", "a/leader"]);
 }
 
 #[test]

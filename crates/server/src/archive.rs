@@ -217,8 +217,8 @@ fn only_cluster(folder: &Path) -> Result<PathBuf, Error> {
             found.iter().map(|path| format!("\n  file://{}", path.display())).collect();
         let is_catalogue = |path: &PathBuf| path.to_string_lossy().ends_with(".catalogue.backup");
         let of_service = if found.iter().any(is_catalogue) {
-            "\nThese are the backups of a service. To recover it, restore its catalogue first, and \
-             then use `meridian account restore`"
+            "\nThese are the backups of a service. To recover it, run `meridian recover host` with \
+             the flags of a host"
         } else {
             ""
         };

@@ -11,6 +11,7 @@ pub mod http;
 pub mod keys;
 pub mod member;
 mod move_error;
+pub mod recover;
 pub mod resolver;
 pub mod restore;
 pub mod serve;

@@ -23,7 +23,7 @@ pub enum StartError {
     Flags(String),
     /// The data directory does not go with the journal and the archive.
     #[error("{explanation}")]
-    Directory { explanation: String, is_damage: bool },
+    Directory { explanation: String, is_damage: bool, is_loss: bool },
     /// The shared journal cannot be opened.
     #[error("--journal={address}: {cause}")]
     Journal { address: String, cause: String, is_damage: bool },
@@ -96,12 +96,7 @@ impl StartError {
         match self {
             Self::Directory { is_damage, .. } | Self::Journal { is_damage, .. } => *is_damage,
             Self::Redirected { cause, .. } => cause.is_damage(),
-            Self::Open(error) => matches!(
-                error,
-                OpenError::Journal(JournalError::Damaged(_))
-                    | OpenError::Checkpoint(_)
-                    | OpenError::DamagedEntry { .. }
-            ),
+            Self::Open(error) => error.is_damage(),
             _ => false,
         }
     }

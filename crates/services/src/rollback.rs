@@ -17,7 +17,7 @@ use futures::stream;
 use grpc::{Code, Limit, Messages, Status, frame};
 use recovery::partial::{Partial, Previewed, Scope};
 use recovery::targets::Member;
-use recovery::{Content, Present, Revisions, Source};
+use recovery::{Content, Present, Revisions, Source, watchers};
 use state::{Checkpoint, Revision, State, Timestamp, View};
 use storage::checkpoint::base::Bases;
 use storage::values::ValueFolder;
@@ -104,12 +104,14 @@ pub(super) async fn begin(
     wait_for_archive(&archiver, archived).await?;
 
     let (steps, responses) = mpsc::channel(QUEUE);
+    let watchers = server.metrics.usage.clients.watching();
     let job = Job {
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
         store: archiver.store().clone().sparing_memory(),
         archiver: Arc::downgrade(&archiver),
         archived,
+        watchers: watchers.iter().map(ToString::to_string).collect(),
         runtime: Handle::current(),
         steps,
     };
@@ -189,6 +191,8 @@ struct Job {
     archiver: Weak<Archiver>,
     /// The store's revision when the call arrived, which the archive has.
     archived: Revision,
+    /// The clients that had an open watch on this member then.
+    watchers: Vec<String>,
     runtime: Handle,
     steps: mpsc::Sender<Result<Step, Status>>,
 }
@@ -284,10 +288,14 @@ impl Job {
     ) -> Result<Step, Status> {
         let mut preview = preview(&restored, present.view().revision());
         let source = Source::of(Content::Whole(restored.state));
+        let view = present.view().clone();
         let plan = recovery::plan(source, Present::Served(present), Revisions::NewTimeline);
         let plan = plan.map_err(refused)?;
-        plan.difference().add_to(&mut preview);
+        let difference = plan.difference();
+        difference.add_to(&mut preview);
         preview.warnings.extend_from_slice(plan.warnings());
+        preview.warnings.extend(watchers::warning(&self.watchers, &view, &difference));
+        drop(view);
         if !task.carry_out {
             return Ok(Step::Preview(preview));
         }

@@ -6,8 +6,8 @@ use std::fmt;
 pub(crate) const NEWER: &str = "start the version of Meridian that wrote it, or a later one";
 
 /// The remedy for a file that is damaged beyond repair.
-pub const REPLACE: &str = "put the file back from a backup, or use `meridian restore` to \
-     make a new data directory from the archive or a snapshot";
+pub const REPLACE: &str = "put the file back from a backup, or run `meridian recover` with \
+     the server's flags. For a snapshot, use `meridian restore`";
 
 /// Something that is damaged or missing, and what to do about it. A caller that mends the damage,
 /// or knows a better remedy, shows only the cause.
@@ -113,5 +113,18 @@ mod tests {
         let error = OpenError::damaged_with_remedy("/a; b is damaged".to_owned(), "replace it");
         assert_eq!(error.to_string(), "/a; b is damaged; replace it");
         assert_eq!(error.into_cause(), "/a; b is damaged");
+    }
+}
+
+impl OpenError {
+    /// True if stored bytes are damaged, so that another attempt fails too.
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Journal(journal::JournalError::Damaged(_))
+                | Self::Checkpoint(_)
+                | Self::DamagedEntry { .. }
+        )
     }
 }

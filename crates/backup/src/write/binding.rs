@@ -31,6 +31,15 @@ pub struct Binding {
     pub(super) lost_revision: Arc<Mutex<Option<Revision>>>,
 }
 
+/// The timelines of an archive that have entries which a store lacks.
+#[derive(Debug, Default)]
+pub struct Missing {
+    /// The newest comes first.
+    pub timelines: Vec<TimelineId>,
+    /// This very store has written all of them, as far as the archive says.
+    pub are_own: bool,
+}
+
 impl Binding {
     /// Makes no request. `clearance` is that of the member's earlier start in this process, if it
     /// has had one.
@@ -117,6 +126,23 @@ impl Binding {
         }
         self.pass(catalog, &lineage);
         Ok(None)
+    }
+
+    /// The timelines of `catalog` for which a start on `journal` would be refused as behind.
+    ///
+    /// # Errors
+    /// If the journal cannot be read.
+    #[boxed]
+    pub async fn missing(
+        &self,
+        catalog: &Catalog,
+        journal: &dyn Journal,
+        recovered: &View,
+    ) -> Result<Missing, Error> {
+        let position = self.position(recovered.revision(), recovered.compact_revision());
+        let timelines = Lineage::find(catalog, journal, position).await?.missing;
+        let is_own = |id: &TimelineId| catalog.succession().may_be_of(*id, self.store.writer());
+        Ok(Missing { are_own: timelines.iter().all(is_own), timelines })
     }
 
     /// Compares a running store whose database may have lost entries with `catalog`. If that has

@@ -50,7 +50,7 @@ mod stats;
 mod turns;
 
 pub use archiver::Archiver;
-pub use binding::Binding;
+pub use binding::{Binding, Missing};
 pub use clearance::{Clearance, Refusal};
 pub use context::Options;
 pub use due::{until_expiry, until_test};

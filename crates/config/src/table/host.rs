@@ -28,6 +28,7 @@ const CHANGED: &[Flag] = &[
 pub(crate) const OWN: &[Flag] = &[
     used("service", Text, "meridian", "Tells apart services on one journal"),
     used("backends", Path, "", "File that names further backends"),
+    used("forget-archive", Bool, "false", "Go on without the former --archive"),
     used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
     used("unload-after", Duration, "5m", "Unload an account without connections"),
     used("access-timeout", Duration, "15s", "A host that is cut off serves this long"),

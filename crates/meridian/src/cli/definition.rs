@@ -14,8 +14,8 @@ use crate::commands::output::OutputFlags;
 use crate::commands::remote_flags::RemoteFlags;
 use crate::commands::{
     account, backup, check, completion, cosmos, dashboard, doctor, drill, first_start, hosts,
-    import, man, moves, probe, repair, restore, revert, rollback, salvage, status, test_backend,
-    version,
+    import, man, moves, probe, recover, repair, restore, revert, rollback, salvage, status,
+    test_backend, version,
 };
 
 /// Every subcommand, in the order of `meridian -h`. A new one needs a line here, and nothing else
@@ -28,6 +28,7 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<rollback::RollbackFlags>("rollback", Backups),
     Entry::new::<restore::RestoreFlags>("restore", Backups),
     Entry::new::<drill::DrillFlags>("drill", Backups),
+    Entry::new::<recover::RecoverFlags>("recover", Stopped).with_server_flags(),
     Entry::new::<check::CheckFlags>("check", Stopped),
     Entry::new::<salvage::SalvageFlags>("salvage", Stopped),
     Entry::new::<repair::RepairFlags>("repair", Stopped).with_server_flags(),

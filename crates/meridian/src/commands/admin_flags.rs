@@ -57,6 +57,11 @@ impl AdminFlags {
         }
     }
 
+    /// Takes `url` as `--admin`, unless that is given.
+    pub(in crate::commands) fn or_at(self, url: &Url) -> Self {
+        Self { admin: self.admin.or_else(|| Some(url.as_str().into())), ..self }
+    }
+
     /// True if one of them is on the command line. The variables do not count.
     pub(in crate::commands) fn is_given(&self) -> bool {
         *self != Self::default()

@@ -15,6 +15,7 @@ use recovery::{Content, Present, Revisions, Source};
 use serde::Serialize;
 use server::keys;
 
+use super::consent::{Consent, Unattended};
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::directory::{Directory, DirectoryFlags};
 use super::output::Console;
@@ -68,7 +69,7 @@ pub(crate) struct SalvageFlags {
 #[derive(Debug)]
 pub(crate) struct Arguments {
     directory: Directory,
-    confirmed: bool,
+    consent: Consent,
     assume: Option<bool>,
 }
 
@@ -83,7 +84,9 @@ impl Subcommand for SalvageFlags {
 
     fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
         let directory = self.directory.resolve(sources)?;
-        Ok(Arguments { directory, confirmed: self.yes && !self.dry_run, assume: self.assume })
+        let asked = Consent::of(self.yes, Unattended::Refuses);
+        let consent = if self.dry_run { Consent::PreviewOnly } else { asked };
+        Ok(Arguments { directory, consent, assume: self.assume })
     }
 }
 
@@ -179,7 +182,9 @@ async fn salvage(
     }
 
     describe(salvage.loss()).iter().try_for_each(|line| print(line))?;
-    if !arguments.confirmed {
+    let question = "Give these values up for good?";
+    let consent = arguments.consent;
+    if consent == Consent::PreviewOnly || consent.confirm(&mut io::stderr(), question).is_err() {
         return print("Nothing was given up. To do so, add --yes.")
             .map(|()| (Status::Damaged, json));
     }
@@ -196,7 +201,7 @@ The outcome of that command is unknown, and later ones may depend on it. Run thi
 --assume=true if comparisons with the lost value held, or with --assume=false if they did not. A put
 with ignore_value does not depend on the choice. Nothing was given up.";
 
-fn describe(loss: &Loss) -> Vec<String> {
+pub(super) fn describe(loss: &Loss) -> Vec<String> {
     let mut lines = Vec::new();
     for value in &loss.current {
         let key = value.key.escape_ascii();

@@ -164,8 +164,10 @@ async fn an_empty_data_directory_beside_a_used_archive_is_no_new_service() {
 fn a_host_that_has_had_an_archive_starts_without_one_only_on_purpose() {
     let mut setup = with_archive(Setup::new(&[])).start().stop("TERM");
     setup.flags.clear();
-    run(setup.command()).said(1, &["give its --archive again", "delete data/last-archive"]);
+    run(setup.command()).said(1, &["give its --archive again", "--forget-archive"]);
 
-    fs::remove_file(setup.data_dir().join("last-archive")).unwrap();
+    setup.flags.push("--forget-archive".to_owned());
+    let mut setup = setup.start().stop("TERM");
+    setup.flags.clear();
     setup.start();
 }

@@ -18,6 +18,7 @@ mod memory;
 mod mistakes;
 mod passwords;
 mod record;
+mod recover;
 mod regions;
 mod relocation;
 mod safeguards;

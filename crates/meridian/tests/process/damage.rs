@@ -1,4 +1,4 @@
-//! The procedures of `docs/operate/recover.md`, carried out on the program.
+//! The procedures of `docs/operate/incidents.md`, carried out on the program.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -15,10 +15,11 @@ use storage::values::ValueOptions;
 use tempfile::TempDir;
 use wire::etcdserverpb as pb;
 
+use super::rollback::assert_says;
 use super::running::{Process, free_address, meridian};
 use crate::support::{clears, finds};
 
-const PAGE: &str = include_str!("../../../../docs/operate/recover.md");
+const PAGE: &str = include_str!("../../../../docs/operate/incidents.md");
 const KEYS: &str = "apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
 resources:
@@ -425,4 +426,33 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
 fn journal_files(site: &Site) -> Vec<PathBuf> {
     let paths = fs::read_dir(site.path("data")).unwrap().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.extension().is_some_and(|end| end == "journal")).collect()
+}
+
+fn recover(site: &Site, flags: &str) -> (i32, String) {
+    super::rollback::program(&format!("recover --data-dir {} {flags}", site.path("data").display()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recover_gives_up_a_value_that_has_no_copy() {
+    let site = Site::new(&[]).await;
+    site.damage(0);
+    assert_says(&recover(&site, ""), 1, &["delete  \"/k/0\"", "add --yes"]);
+    assert_says(&recover(&site, "--yes"), 0, &["Recovered."]);
+    assert_says(&recover(&site, "--yes"), 0, &["is healthy"]);
+
+    let process = site.start(false);
+    assert_eq!((get(&process, "/k/0").await.count, get(&process, "/k/2").await.count), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recover_gives_up_no_value_that_the_archive_has() {
+    let site = Site::new(&[]).await;
+    let process = site.start(true);
+    process.says(&["archived a checkpoint"]);
+    stop(process);
+    site.damage(0);
+
+    let archive = format!("--archive=file://{}", site.path("archive").display());
+    assert_says(&recover(&site, &format!("{archive} --yes")), 0, &["Lost: nothing."]);
+    assert_eq!(get(&site.start(true), "/k/0").await.kvs[0].value, value(0));
 }

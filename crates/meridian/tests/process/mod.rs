@@ -28,6 +28,8 @@ mod misbehaving;
 mod moves;
 mod nesting;
 mod preflight;
+mod recover;
+mod recover_shared;
 pub(crate) mod rollback;
 pub(crate) mod running;
 mod site;

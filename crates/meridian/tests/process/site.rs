@@ -5,6 +5,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use super::rollback::program;
 use super::running::{Ended, Process, free_address, meridian, run};
 use crate::flags::bucket::Bucket;
 use crate::support::everything;
@@ -77,6 +78,12 @@ impl Start {
         repair.args(["repair", keep]).args(self.command.get_args());
         repair.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::piped());
         run(repair)
+    }
+
+    /// Runs `meridian recover` with these flags instead. Returns the exit code and all output.
+    pub(super) fn recover(self, flags: &str) -> (i32, String) {
+        let of_member = self.command.get_args().map(|it| it.to_str().unwrap());
+        program(&format!("recover {flags} {}", shlex::try_join(of_member).unwrap()))
     }
 
     pub(super) fn end(self) -> Ended {

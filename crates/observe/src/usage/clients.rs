@@ -182,6 +182,14 @@ impl Clients {
         }
     }
 
+    /// The clients that have an open watch.
+    #[must_use]
+    pub fn watching(&self) -> Vec<ClientId> {
+        let known = self.known.lock();
+        let watching = known.iter().filter(|(_, client)| client.load().watches > 0);
+        watching.map(|(id, _)| id.clone()).collect()
+    }
+
     /// Reads all counters. If the table is more than half full, drops the clients that hold nothing
     /// and sent nothing since the last call.
     pub(super) fn collect(&self) -> Vec<(ClientId, Load)> {

@@ -56,6 +56,16 @@ impl Anomaly {
         Self { has_path: true, ..Self::new(severity, file, error.to_string()) }
     }
 
+    /// The file and the problem.
+    #[must_use]
+    pub fn cause(&self) -> String {
+        // The path is empty for an entry whose place is not known.
+        if self.has_path || self.file.as_os_str().is_empty() {
+            return self.what.clone();
+        }
+        format!("{}: {}", self.file.display(), self.what)
+    }
+
     pub(super) fn means(mut self, means: impl Into<String>) -> Self {
         self.means = means.into();
         self
@@ -74,12 +84,7 @@ impl fmt::Display for Anomaly {
             Severity::Harmless => "DAMAGE, nothing lost",
             Severity::Damage => "DAMAGE",
         };
-        // The path is empty for an entry whose place is not known.
-        if self.has_path || self.file.as_os_str().is_empty() {
-            write!(f, "{severity}: {}", self.what)?;
-        } else {
-            write!(f, "{severity}: {}: {}", self.file.display(), self.what)?;
-        }
+        write!(f, "{severity}: {}", self.cause())?;
         if !self.means.is_empty() {
             write!(f, "\n    means: {}", self.means)?;
         }

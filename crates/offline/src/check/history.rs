@@ -22,7 +22,7 @@ const READ_BYTES: usize = 8 << 20;
 /// The computed digests that are kept for comparison with the leader's.
 const DIGESTS: usize = 8;
 
-/// Decodes and replays. `base` is the state to begin from.
+/// Decodes and replays. `base` is the state to begin from. Returns the last state that it reaches.
 pub(super) async fn verify(
     dir: &Path,
     survey: &Survey,
@@ -30,9 +30,8 @@ pub(super) async fn verify(
     encryption: &Encryption,
     report: &mut Report,
     progress: Progress<'_>,
-) -> Result<(), StoreError> {
-    let base = base.unwrap_or_default();
-    let begin = base.slot().next();
+) -> Result<Option<State>, StoreError> {
+    let begin = base.as_ref().map(State::slot).unwrap_or_default().next();
 
     // The entries that the checkpoint covers are only decoded, as far as they can be read.
     for Range { start: first, end: next } in survey.stretches() {
@@ -42,7 +41,8 @@ pub(super) async fn verify(
     }
 
     // The others are replayed.
-    let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(()) };
+    let Some(journal) = entries_from(dir, survey, begin, report) else { return Ok(base) };
+    let base = base.unwrap_or_default();
     let journal = encryption.journal(Arc::new(with_earlier_segments(survey, begin, journal).await));
     let from = base.slot();
     let tail = log::tail(survey).0;
@@ -62,6 +62,7 @@ pub(super) async fn verify(
     )
     .await;
 
+    let mut last = None;
     match replayed {
         Ok(recovered) => {
             let folder = super::checkpoints_in(dir);
@@ -73,6 +74,7 @@ pub(super) async fn verify(
                     report.reached = Some(replay.reached(from, &recovered.state));
                 }
             }
+            last = Some(recovered.state);
         }
         Err(OpenError::Journal(JournalError::Encrypted(why))) => return Err(StoreError(why)),
         Err(error @ OpenError::Superseded(_)) => return Err(error.into()),
@@ -94,7 +96,7 @@ pub(super) async fn verify(
             .means(means)
             .advice("keep the directory, report this, and restore from a backup")
     }));
-    Ok(())
+    Ok(last)
 }
 
 /// The entries from `begin` on. Reports a gap between checkpoint and journal.

@@ -7,7 +7,8 @@ use journal::file::{Survey, Surveyed};
 
 use super::{Anomaly, Report, Segment, Severity};
 
-const RESTORE: &str = "keep the directory, check the disk, and restore from a backup";
+const RESTORE: &str =
+    "keep the directory, check the disk, and run `meridian recover` with the server's flags";
 
 /// Reports the segments and their damage. A checkpoint includes all slots up to `covered`.
 pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Report) {
@@ -53,9 +54,9 @@ pub(super) fn verify(dir: &Path, survey: &Survey, covered: Slot, report: &mut Re
     if survey.files.is_empty() && covered > Slot(0) {
         let found = Anomaly::new(Severity::Damage, dir, "there is no journal file");
         report.findings.push(
-            found.means(format!("whatever was written after slot {covered} is lost")).advice(
-                "bring the files back; or `meridian restore` the checkpoint into a new directory",
-            ),
+            found
+                .means(format!("whatever was written after slot {covered} is lost"))
+                .advice("bring the files back; or run `meridian recover` with the server's flags"),
         );
     }
 }

@@ -19,15 +19,15 @@ use boxed::boxed;
 use encryption::Encryption;
 use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
 use journal::stored::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
-use journal::{Slot, Successor};
-use state::{Digest, Epoch, MemberId, Revision};
+use journal::{Journal, Slot, Successor};
+use state::{Digest, Epoch, MemberId, Revision, State};
 use storage::DiskPath;
 
 use crate::data_dir::{DataDir, Part, Record};
 use crate::restore::StoreError;
 
 /// Receives the name of the current phase, the amount done and the total.
-pub type Progress<'a> = &'a mut (dyn FnMut(&'static str, u64, u64) + Send);
+pub type Progress<'a> = &'a mut dyn FnMut(&'static str, u64, u64);
 
 /// An intact checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,6 +109,17 @@ impl Report {
     }
 }
 
+/// A data directory that has been checked. It stays locked for as long as this lives.
+pub struct Checked {
+    /// The result.
+    pub report: Report,
+    /// The state after the last entry that can be replayed. Some of its values may be damaged.
+    pub state: Option<State>,
+    /// The last run of entries that can be read, as they are stored.
+    pub journal: Option<Arc<dyn Journal>>,
+    _lock: Box<dyn Send + Sync>,
+}
+
 /// Checks `dir`, holding its lock meanwhile.
 ///
 /// # Errors
@@ -119,6 +130,19 @@ pub async fn check(
     encryption: &Encryption,
     progress: Progress<'_>,
 ) -> Result<Report, StoreError> {
+    Ok(read(dir, encryption, progress).await?.report)
+}
+
+/// As [`check`], and keeps what can still be read.
+///
+/// # Errors
+/// As [`check`].
+#[boxed(local)]
+pub async fn read(
+    dir: &Path,
+    encryption: &Encryption,
+    progress: Progress<'_>,
+) -> Result<Checked, StoreError> {
     let record = DataDir::at(dir).of_file_store()?;
     let _lock = lock_directory(dir)?;
     let mut report = Report::default();
@@ -131,12 +155,15 @@ pub async fn check(
     let survey = survey.map_err(|error| StoreError(error.to_string()))?;
     let covered = base.as_ref().map_or(Slot(0), |state| state.slot());
     log::verify(dir, &survey, covered, &mut report);
-    history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
+    let state = history::verify(dir, &survey, base, encryption, &mut report, progress).await?;
 
     checkpoints::excuse_replayed(&mut report);
     anomaly::unexpected_files(dir, &mut report)?;
     report.findings.extend(check_ids(dir, &record));
-    Ok(report)
+
+    let journal = survey.stretches().last().and_then(|last| survey.readable(last.start));
+    let journal = journal.map(|journal| Arc::new(journal) as Arc<dyn Journal>);
+    Ok(Checked { report, state, journal, _lock })
 }
 
 fn check_ids(dir: &Path, record: &Record) -> Option<Anomaly> {

@@ -226,6 +226,14 @@ impl DataDir {
         self.write(stored::LAST_ARCHIVE, &format!("{url}\n"))
     }
 
+    /// Removes [`Record::archive`].
+    ///
+    /// # Errors
+    /// If its file stays.
+    pub fn forget_archive(&self) -> Result<(), StoreError> {
+        remove(&self.path.join(stored::LAST_ARCHIVE))
+    }
+
     fn write(&self, name: &str, text: &str) -> Result<(), StoreError> {
         let file = self.path.join(name);
         // A restart must not need a free block, and an account must also start on a full disk.

@@ -20,7 +20,7 @@ impl DataDir {
         StoreError(match refusal {
             Refusal::Restoring => format!(
                 "{dir} is incomplete: a restore into it is running or was interrupted. Run \
-                 `meridian restore` again; it starts over"
+                 `meridian restore` or `meridian recover` again; it starts over"
             ),
             Refusal::Damaged(part) => self.explain_damage(*part),
             Refusal::Etcd(etcd) => self.explain_etcd(*etcd),
@@ -52,8 +52,9 @@ impl DataDir {
             ),
             Refusal::ArchiveForgotten(url) => format!(
                 "this host has had the archive {url:?}, and this start has none: give its \
-                 --archive again. To give the archive up, delete {dir}/{}; the backups in it then \
-                 stay until you delete them, also those of accounts that are erased",
+                 --archive again. To give the archive up, start once with --forget-archive, which \
+                 deletes {dir}/{}; the backups in it then stay until you delete them, also those \
+                 of accounts that are erased",
                 stored::LAST_ARCHIVE
             ),
             Refusal::OtherCluster { found, wanted } => format!(

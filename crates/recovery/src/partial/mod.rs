@@ -93,7 +93,14 @@ impl Partial {
         let located = scope.locate([old, &new])?;
         let since = Since::new(previewed, old, &located);
 
-        let is_lock = |pair: &Pair<'_>| pair.old.iter().chain(&pair.new).any(sessions::is_lock);
+        // A client may also make a lock of any key with a lease, as Patroni does.
+        let roots = kubernetes::roots(old);
+        let is_object =
+            |key: &[u8]| roots.iter().any(|root| kubernetes::path_below(root, key).is_some());
+        let is_lock = |pair: &Pair<'_>| {
+            pair.old.iter().chain(&pair.new).any(sessions::is_lock)
+                || (has_new_holder(pair) && !is_object(pair.key))
+        };
         let (locks, changes): (Vec<_>, Vec<_>) =
             differing(old, &new, |key| located.contains(key)).partition(is_lock);
         let (mut changes, later): (Vec<_>, Vec<_>) =
@@ -102,12 +109,13 @@ impl Partial {
         let mut warnings = Vec::from_iter(left_alone(later.iter().map(|pair| pair.key)));
         if !locks.is_empty() {
             warnings.push(format!(
-                "locks and elections stay with their present holders, which leaves {} out",
-                counted(locks.len(), "key")
+                "locks and elections stay with their present holders, which leaves {} out: {}",
+                counted(locks.len(), "key"),
+                kubernetes::names(locks.iter().map(|pair| pair.key), usize::MAX)
             ));
         }
 
-        let mut roots = kubernetes::roots(old);
+        let mut roots = roots;
         roots
             .retain(|root| changes.iter().any(|it| kubernetes::path_below(root, it.key).is_some()));
         let takeover = Takeover::of_objects(old, &roots, &mut warnings);
@@ -164,10 +172,11 @@ impl Partial {
     /// If it has not.
     pub fn check_quota(&self, engine: &Engine) -> Result<(), RollbackError> {
         let status = engine.status();
-        if status.quota.is_some_and(|limit| status.in_use_bytes + self.bytes() > limit) {
+        let needed = added_bytes(&self.writes);
+        if needed > 0 && status.quota.is_some_and(|limit| status.in_use_bytes + needed > limit) {
             return Err(RollbackError::Refused(format!(
                 "the keys need {}, which the quota does not leave: raise it, or compact",
-                basics::human_size(self.bytes())
+                basics::human_size(needed)
             )));
         }
         Ok(())
@@ -244,7 +253,8 @@ impl Partial {
             rest = later;
 
             // This also waits while a memory limit holds writes back.
-            if !engine.check_quota(bytes).await.map_err(|error| error.to_string())? {
+            let needed = added_bytes(batch);
+            if needed > 0 && !engine.check_quota(needed).await.map_err(|error| error.to_string())? {
                 return Err("the store is full".to_owned());
             }
             self.grant_leases(engine, batch).await?;
@@ -313,6 +323,17 @@ impl Write {
             bytes: (pair.key.len() + pair.new.map_or(0, |kv| kv.value.len())) as u64,
         }
     }
+}
+
+/// True for a key that has a lease in both states, and not the same one.
+fn has_new_holder(pair: &Pair<'_>) -> bool {
+    let [old, new] = [pair.old, pair.new].map(|kv| kv.map_or(LeaseId::NONE, |kv| kv.lease));
+    old != new && old != LeaseId::NONE && new != LeaseId::NONE
+}
+
+/// The room that `writes` need. A full store takes deletions.
+fn added_bytes(writes: &[Write]) -> u64 {
+    writes.iter().filter(|write| write.created.is_some()).map(|write| write.bytes).sum()
 }
 
 fn left_alone<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Option<String> {

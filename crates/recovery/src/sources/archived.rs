@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Error, Restored, Retention, Selection, Store, Target, timestamp};
+use backup::{Error, Restored, Retention, Selection, Store, timestamp};
 use basics::counted;
 use config::Identity;
 use engine::{Clock, SystemClock};
@@ -62,7 +62,7 @@ pub fn load(
     let retention = origin.map(|origin| origin.retention);
     let identity = origin.map(|it| Identity { member_id: it.member_id, cluster_id: it.cluster_id });
 
-    let is_earlier = selection.target != Target::Latest;
+    let is_earlier = selection != Selection::default();
     let mut source = Source::of_archive(restored, owner);
     if is_earlier {
         let newest = lines.phase("reading the newest state", |step| {

@@ -1,9 +1,10 @@
-//! Reads the states that a restore can begin with: from an archive, or from a local file or
-//! directory, which may be compressed.
+//! Reads the states that a restore can begin with: from an archive, from a stopped member, or
+//! from a local file or directory, which may be compressed.
 
 pub mod archived;
 mod checksum;
 mod local;
+pub mod member;
 mod packed;
 
 pub use self::local::{LocalSource, check_snapshot, load_snapshot};

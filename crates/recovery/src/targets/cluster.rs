@@ -16,7 +16,13 @@ impl Target for Cluster {
     type Receipt = Begun;
     type Error = StoreError;
 
-    async fn prepare(&mut self, _: &mut Plan) -> Result<Option<Revision>, StoreError> {
+    async fn prepare(&mut self, plan: &mut Plan) -> Result<Option<Revision>, StoreError> {
+        // An entry can bring other users only with a whole state.
+        if let Some(auth) = plan.access.take() {
+            let mut state = self.0.read_again().await?;
+            state.set_auth(auth);
+            plan.source.content = Content::Whole(state);
+        }
         Ok(Some(self.0.state().revision()))
     }
 

@@ -10,7 +10,7 @@ use storage::checkpoint::base::Bases;
 
 use crate::install::{Delivery, Target};
 use crate::plan::{Content, Plan};
-use crate::sessions;
+use crate::sessions::{self, Change};
 use crate::takeover::Takeover;
 
 /// A running member. Its store keeps its users and alarms.
@@ -56,7 +56,7 @@ impl Target for Member {
         // Clients may have taken locks since the plan was made.
         let present = self.engine.inspect(State::checkpoint).await;
         let present = present.map_err(|error| RollbackError::Refused(error.to_string()))?;
-        sessions::end(earlier, Some(&present), since);
+        sessions::end(earlier, Some(&present), since, Change::TakenBack);
         Ok(Some(present.view().revision()))
     }
 

@@ -27,10 +27,15 @@ impl HostDirectory {
         let has_archive = config.archive.is_some();
         let facts = data_dir.survey()?;
 
-        // After a move, the catalogue's folder tells which journal is the right one.
+        // After a move, the catalogue's folder tells which journal is the right one. If that was
+        // lost before a restart, only a file journal that is still here speaks against a shared one.
+        let catalogue = DataDir::at(&catalogue_folder(&config.data_dir));
+        let has_files =
+            entries(&config.data_dir.join(ACCOUNTS)).any(|it| DataDir::at(&it).has_segments());
+        let may_have_moved = config.journal.is_shared() && !catalogue.has_role() && !has_files;
         let mut service = service(config, name);
         if let Some(Role::Host(found)) = &facts.record.role
-            && DataDir::at(&catalogue_folder(&config.data_dir)).moves()?.is_some()
+            && (may_have_moved || catalogue.moves()?.is_some())
         {
             service.journal.clone_from(&found.journal);
         }

@@ -12,8 +12,8 @@ use super::backends::open_without_member;
 use super::site::Site;
 use super::tenant::StoreName;
 use crate::member::MemberError;
+use crate::start::StartError;
 use crate::start::journal::Opened;
-use crate::start::{Connected, StartError};
 
 impl Site {
     /// Opens a store's backups at `url`, without a request. `config` is its
@@ -77,14 +77,8 @@ impl Site {
         backend: &JournalAddress,
     ) -> Result<(), StartError> {
         let config = self.config_in(store, backend);
-        let log = &config.initial_cluster_token;
-        let failed = |why: &dyn Display| cannot_erase("the journal", why);
-        match self.backends().connections.of_store(&config).await? {
-            Connected::None => Ok(()),
-            Connected::Postgres(pool) => pool.erase(log).await.map_err(|why| failed(&why)),
-            Connected::Cosmos(client) => client.erase(log).await.map_err(|why| failed(&why)),
-            Connected::Bucket(prefix) => prefix.erase_journal().await.map_err(|why| failed(&why)),
-        }
+        let backend = self.backends().connections.of_store(&config).await?;
+        backend.erase(&config.initial_cluster_token).await
     }
 
     /// Removes a store's prefix from the archive's bucket. False if the archive is no bucket.

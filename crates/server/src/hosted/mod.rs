@@ -21,6 +21,7 @@ pub use self::backends::{Backends, Database, Locator, NEXT_BACKEND, Relocating};
 pub use self::directory::{is_foreign, remove as remove_store_folder};
 pub use self::journals::cannot_erase;
 pub use self::keys::Keys;
+pub(crate) use self::site::examine_catalogue;
 pub use self::site::{DiskError, Site};
 pub use self::tenant::{Founding, StoreName, Tenant};
 pub use crate::serve::Door;

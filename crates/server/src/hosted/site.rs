@@ -551,6 +551,12 @@ impl Site {
     }
 }
 
+/// The settings of the catalogue's member, for a command. Changes nothing.
+pub(crate) fn examine_catalogue(template: &Config, service: &str) -> Result<Config, StartError> {
+    HostDirectory::examine(template, service)?;
+    Ok(catalogue_at_flag(template, service))
+}
+
 /// Where the catalogue is by `--journal`, before the data directory is open.
 fn catalogue_at_flag(template: &Config, service: &str) -> Config {
     let mut config = template.clone();

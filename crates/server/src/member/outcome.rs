@@ -36,10 +36,9 @@ pub enum MemberError {
     #[error(
         "{0}. This member serves no requests until it and the database agree. If the \
          database server or backup that has these entries can be recovered, stop all \
-         members, recover it and start them. Otherwise run `meridian repair` with this \
-         member's flags: it shows what would be lost, and continues the cluster from \
-         either the database or this member's state. If the cluster has been repaired \
-         since, start this member again"
+         members, recover it and start them. If the cluster has been recovered since, \
+         start this member again. `meridian repair` with this member's flags compares its \
+         state with the database's"
     )]
     Diverged(String),
     /// The store is older than its archive, or a copy of one that runs; on a host, also older than
@@ -68,6 +67,17 @@ impl MemberError {
     /// A refusal because a part of the member has failed.
     pub fn refused(cause: impl Into<Cause>) -> Self {
         Self::Refused(StartError::part(cause))
+    }
+
+    /// True if the store may be lost, damaged or behind, so that `meridian recover` can help.
+    #[must_use]
+    pub fn calls_for_recovery(&self) -> bool {
+        match self {
+            Self::Diverged(_) | Self::Outdated(_) => true,
+            Self::Refused(StartError::Directory { is_loss: true, .. }) => true,
+            Self::Refused(why) => why.is_damage(),
+            Self::NoRoom | Self::Rejected | Self::Displaced | Self::Failed(_) => false,
+        }
     }
 
     /// The exit code of a process that ran only this member.

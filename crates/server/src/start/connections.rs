@@ -79,6 +79,21 @@ impl Connections {
     }
 }
 
+impl Connected {
+    /// Removes the journal of the store with the token `log`, with the objects beside it.
+    pub(crate) async fn erase(&self, log: &str) -> Result<(), StartError> {
+        let failed = |cause: String| StartError::Erase { what: "the journal".to_owned(), cause };
+        match self {
+            Self::None => Ok(()),
+            Self::Postgres(pool) => pool.erase(log).await.map_err(|why| failed(why.to_string())),
+            Self::Cosmos(client) => client.erase(log).await.map_err(|why| failed(why.to_string())),
+            Self::Bucket(prefix) => {
+                prefix.erase_journal().await.map_err(|why| failed(why.to_string()))
+            }
+        }
+    }
+}
+
 async fn connect(
     place: &JournalPlace,
     config: &Config,

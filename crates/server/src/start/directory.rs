@@ -74,10 +74,17 @@ impl<'a> Directory<'a> {
             (JournalLost, None) => remedy::lost_journal(config, &cause),
             (ArchiveUsed, None) => remedy::used_archive(config, &cause),
             (NothingToJoin, None) if config.journal.is_shared() => remedy::nothing_to_join(config),
+            (Refusal::Etcd(Etcd::Database), None) if config.journal.is_shared() => {
+                remedy::etcd_beside_journal(config, &cause)
+            }
             _ => cause,
         };
         let is_damage = matches!(refusal, Refusal::Damaged(_));
-        StartError::Directory { explanation: message, is_damage }.into()
+        let is_loss = matches!(
+            refusal,
+            JournalLost | JournalEmptied | NothingToJoin | ArchiveUsed | Refusal::OtherStore { .. }
+        );
+        StartError::Directory { explanation: message, is_damage, is_loss }.into()
     }
 
     /// True if a restore would put an older state in the place of the one that is here.

@@ -3,7 +3,7 @@
 //! A host restores an account itself. Its catalogue needs the commands of a single server, which
 //! are spelled out with its folder, its token and its place in the archive.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use backup::{Refusal, TimelineId};
 use basics::shell_word;
@@ -126,6 +126,22 @@ pub(super) fn used_archive(config: &Config, cause: &str) -> String {
     )
 }
 
+/// Completes the error for an etcd's directory and a shared journal, as after `etcdutl snapshot
+/// restore`. A member without its `--journal` would be a second store.
+pub(super) fn etcd_beside_journal(config: &Config, cause: &str) -> String {
+    let folder = &config.data_dir;
+    let (untouched, _) = cause.split_once(". ").unwrap_or((cause, ""));
+    format!(
+        "{untouched}. To put its keys into --journal, run `meridian restore {}{}{} --new-timeline \
+         --data-dir {}`, with --replace if that has a cluster already. Then move the directory \
+         away, and start again. While etcd still runs, use `meridian import`",
+        word(folder),
+        journal_flags(config),
+        key_flag(config),
+        word(&folder.with_added_extension(SCRATCH))
+    )
+}
+
 /// The error for `--initial-cluster-state existing` on an empty journal.
 pub(super) fn nothing_to_join(config: &Config) -> String {
     format!(
@@ -240,14 +256,40 @@ fn restore(config: &Config, target: Target) -> String {
 
 /// The command that gives a folder a name that is free. `mv` would put it inside one that exists.
 fn move_aside(folder: &Path) -> String {
-    let mut aside = folder.with_added_extension("old");
-    for number in 2.. {
-        if !aside.exists() {
-            break;
-        }
-        aside = folder.with_added_extension(format!("old{number}"));
-    }
+    let aside = names_aside(folder).find(|name| !name.exists()).unwrap_or_default();
     format!("mv {} {}", word(folder), word(&aside))
+}
+
+/// The names that a folder can get when it is moved aside, without end.
+pub(crate) fn names_aside(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let folder = folder.to_owned();
+    let endings = std::iter::once("old".to_owned()).chain((2_u64..).map(|n| format!("old{n}")));
+    endings.map(move |ending| folder.with_added_extension(ending))
+}
+
+/// The sentence that names `meridian recover`, with the settings that it needs of a server, or of
+/// a host with this `service`.
+#[must_use]
+pub fn way_back(config: &Config, service: Option<&str>) -> String {
+    let mut flags = format!("--data-dir {}", word(&config.data_dir));
+    if config.journal.is_shared() {
+        flags += &format!(" --journal {}", journal_url(config));
+    }
+    if let Some(archive) = &config.archive {
+        flags +=
+            &format!(" --archive {}", shell_word(&format!("{}{}", archive.url, archive.query)));
+    }
+    flags += &key_flag(config);
+    let command = match service {
+        Some(service) => format!("host {flags} --service {}", shell_word(service)),
+        None => {
+            format!("{flags} --initial-cluster-token {}", shell_word(&config.initial_cluster_token))
+        }
+    };
+    format!(
+        "To find the way back that loses least, run `meridian recover {command}`, which asks before \
+         it changes anything"
+    )
 }
 
 /// The URL of this store's backups alone, as one word.
@@ -265,9 +307,12 @@ pub(crate) fn backups(config: &Config) -> String {
 
 /// The flags that select the store's shared journal, after a space.
 fn journal_flags(config: &Config) -> String {
-    let journal = shell_word(&format!("{}{}", config.journal, config.journal_query));
     let token = shell_word(&config.initial_cluster_token);
-    format!(" --journal {journal} --initial-cluster-token {token}")
+    format!(" --journal {} --initial-cluster-token {token}", journal_url(config))
+}
+
+fn journal_url(config: &Config) -> String {
+    shell_word(&format!("{}{}", config.journal, config.journal_query))
 }
 
 /// The flag for the store's keys, after a space; empty if it has none.
@@ -276,6 +321,6 @@ fn key_flag(config: &Config) -> String {
     file.map(|file| format!(" --encryption-config {}", word(file))).unwrap_or_default()
 }
 
-fn word(path: &Path) -> String {
+pub(crate) fn word(path: &Path) -> String {
     shell_word(&path.to_string_lossy())
 }

@@ -11,6 +11,7 @@ use engine::incarnation::Database;
 use engine::{JournalContents, StoreId, SystemClock};
 use journal::stored::{self, IN_BACKEND, OnRepair, Recorded};
 use journal::{Journal, JournalError, MemoryJournal, MemoryObjects, Objects};
+use object_journal::Prefix;
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Intent, Record, decide};
 use offline::timeline::{Begun, SharedStore};
@@ -18,7 +19,7 @@ use recovery::repair::{Comparison, Keep, PlannedRepair, Repair};
 use recovery::{Installed, Plan};
 
 use super::journal::Context;
-use super::{StartError, backend, moves};
+use super::{Connections, StartError, backend, moves};
 use crate::keys;
 
 /// A stopped member and its journal, opened for `meridian repair`. `R` is the repair, before or
@@ -26,22 +27,48 @@ use crate::keys;
 pub struct StoppedMember<R = Repair> {
     repair: R,
     around: Around,
+    unfinished_move: Option<String>,
+    /// Why the journal cannot be opened. The comparison is then that with an empty one.
+    damage: Option<StartError>,
+    /// Keeps the member from starting.
+    _lock: File,
 }
 
 /// What a repair has to put right besides the state.
-struct Around {
+pub(crate) struct Around {
     /// The objects beside the journal.
     objects: Arc<dyn Objects>,
     store_id: Option<StoreId>,
     /// The cluster id of a store that has moved, which need not follow from its token.
     cluster_id: Option<u64>,
     archive_owner: Option<Owner>,
-    unfinished_move: Option<String>,
-    /// Keeps the member from starting.
-    _lock: File,
 }
 
 impl Around {
+    pub(crate) async fn of(data_dir: &DataDir, record: &Record, objects: Arc<dyn Objects>) -> Self {
+        Self {
+            objects,
+            store_id: record.store.as_ref().map(|store| store.id),
+            cluster_id: record.moves.as_ref().map(|moves| moves.cluster_id),
+            archive_owner: archive_owner(data_dir, record).await,
+        }
+    }
+
+    /// With its entries, the database may have lost the ids by which members and the archive know
+    /// the store. They go back before the timeline begins, because a finished repair cannot be
+    /// repeated.
+    pub(crate) async fn give_ids_back(&self) -> Result<(), StartError> {
+        let not_begun = |error: backup::Error| {
+            StartError::part(format!("no timeline has begun: {error}; run the command again"))
+        };
+        for row in stored::TABLE {
+            if let OnRepair::GivenBack(what) = row.on_repair {
+                self.give_back(what).await.map_err(not_begun)?;
+            }
+        }
+        Ok(())
+    }
+
     async fn give_back(&self, what: Recorded) -> Result<(), backup::Error> {
         let objects = &*self.objects;
         match what {
@@ -61,12 +88,20 @@ impl Around {
     }
 
     /// Removes the objects that are no longer true once the timeline has begun.
-    async fn remove_outdated(&self) -> Result<(), JournalError> {
-        let names = self.objects.names().await?;
-        for name in stored::select(IN_BACKEND, &names, |it| it.on_repair == OnRepair::Removed) {
-            self.objects.delete(&name).await?;
-        }
-        Ok(())
+    pub(crate) async fn remove_outdated(&self) -> Result<(), StartError> {
+        let remove = async {
+            let names = self.objects.names().await?;
+            for name in stored::select(IN_BACKEND, &names, |it| it.on_repair == OnRepair::Removed) {
+                self.objects.delete(&name).await?;
+            }
+            Ok(())
+        };
+        remove.await.map_err(|error: JournalError| {
+            StartError::part(format!(
+                "the timeline has begun, but members cannot start yet: {error}; run `meridian \
+                 repair --keep=database` with the same flags"
+            ))
+        })
     }
 }
 
@@ -81,7 +116,14 @@ impl StoppedMember {
     /// the target a store of its own, so the old journal must never be used again.
     #[must_use]
     pub fn unfinished_move(&self) -> Option<&str> {
-        self.around.unfinished_move.as_deref()
+        self.unfinished_move.as_deref()
+    }
+
+    /// Why the journal cannot be opened, if it is damaged. It has to be [erased](erase_journal)
+    /// before the member's state can be put there.
+    #[must_use]
+    pub const fn damage(&self) -> Option<&StartError> {
+        self.damage.as_ref()
     }
 
     /// Plans a timeline with one of the two.
@@ -89,7 +131,17 @@ impl StoppedMember {
     /// # Errors
     /// As [`Repair::plan`].
     pub fn plan(self, keep: Keep) -> Result<StoppedMember<PlannedRepair>, StartError> {
-        Ok(StoppedMember { repair: self.repair.plan(keep)?, around: self.around })
+        let Self { repair, around, unfinished_move, damage, _lock } = self;
+        match damage {
+            Some(damage) if keep == Keep::Database => Err(damage),
+            _ => Ok(StoppedMember {
+                repair: repair.plan(keep)?,
+                around,
+                unfinished_move,
+                damage,
+                _lock,
+            }),
+        }
     }
 }
 
@@ -106,27 +158,12 @@ impl StoppedMember<PlannedRepair> {
     /// As [`PlannedRepair::install`].
     #[boxed(local)]
     pub async fn install(self) -> Result<Installed<Begun>, StartError> {
-        let around = self.around;
-
-        // With its entries, the database may have lost the ids by which members and the archive
-        // know the store. They go back before the timeline begins, because a finished repair cannot
-        // be repeated.
-        let not_begun = |error: backup::Error| {
-            StartError::part(format!("no timeline has begun: {error}; run the command again"))
-        };
-        for row in stored::TABLE {
-            if let OnRepair::GivenBack(what) = row.on_repair {
-                around.give_back(what).await.map_err(not_begun)?;
-            }
+        if let Some(damage) = self.damage {
+            return Err(damage);
         }
+        self.around.give_ids_back().await?;
         let repaired = self.repair.install().await?;
-
-        around.remove_outdated().await.map_err(|error| {
-            StartError::part(format!(
-                "the timeline has begun, but members cannot start yet: {error}; run the command \
-                 again with --keep=database"
-            ))
-        })?;
+        self.around.remove_outdated().await?;
         Ok(repaired)
     }
 }
@@ -153,30 +190,47 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     let lock = data_dir.lock()?;
     let keys = keys::load(config.flags.encryption_config.as_deref()).map_err(StartError::part)?;
 
-    let store = if is_dry_run && super::journal_exists(config).await? == Some(false) {
+    let empty = || {
         shared(Arc::new(MemoryJournal::default()), Arc::new(MemoryObjects::default()), None, &keys)
+    };
+    let mut damage = None;
+    let store = if is_dry_run && super::journal_exists(config).await? == Some(false) {
+        empty()
     } else {
-        open_unsealed(config, &keys).await?
+        match open_unsealed(config, &keys).await {
+            Err(error) if error.is_damage() => {
+                damage = Some(error);
+                empty()
+            }
+            store => store?,
+        }
     };
     let contents = JournalContents::of(&*store.journal, &*store.objects).await;
     facts.journal = Some(contents.map_err(StartError::part)?);
     decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
 
-    let objects = Arc::clone(&store.objects);
-    let store_id = facts.record.store.as_ref().map(|store| store.id);
-    let cluster_id = facts.record.moves.as_ref().map(|moves| moves.cluster_id);
-    let archive_owner = archive_owner(&data_dir, &facts.record).await;
-    let unfinished_move = moves::unfinished_move(&*objects).await?;
+    let around = Around::of(&data_dir, &facts.record, Arc::clone(&store.objects)).await;
+    let unfinished_move = moves::unfinished_move(&*store.objects).await?;
     let repair = Repair::open(store, &data_dir.checkpoints()).await;
     let repair = repair.map_err(StartError::part)?;
-    let around =
-        Around { objects, store_id, cluster_id, archive_owner, unfinished_move, _lock: lock };
-    Ok(StoppedMember { repair, around })
+    Ok(StoppedMember { repair, around, unfinished_move, damage, _lock: lock })
+}
+
+/// Deletes the shared journal of a store, with the objects beside it. Can be repeated.
+///
+/// # Errors
+/// If the backend refuses. A part of the journal may be gone then.
+#[boxed]
+pub async fn erase_journal(config: &Config) -> Result<(), StartError> {
+    let config = &moves::after_moves(config)?;
+    let connections = Connections::new(Arc::new(Prefix::open));
+    let backend = connections.to(&config.journal, config).await?;
+    backend.erase(&config.initial_cluster_token).await
 }
 
 /// The id by which the archive knows the store. A member that has not recorded it since its store
 /// left the file still has it from then.
-async fn archive_owner(data_dir: &DataDir, record: &Record) -> Option<Owner> {
+pub(crate) async fn archive_owner(data_dir: &DataDir, record: &Record) -> Option<Owner> {
     match record.store.as_ref().and_then(|store| store.archive_owner.as_deref()) {
         Some(word) => Some(Owner::from_word(word)),
         None => Owner::known_to(&data_dir.archive_objects()?).await.ok()?,

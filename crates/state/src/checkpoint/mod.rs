@@ -76,6 +76,7 @@ pub(crate) const IMPORT_FORMAT: u64 = 6;
 pub(crate) const BLOCK: usize = 1 << 20;
 
 /// A pinned state, which does not change when the next entries are applied.
+#[derive(Clone)]
 pub struct Checkpoint {
     pub(crate) slot: Slot,
     pub(crate) epoch: Epoch,

@@ -10,16 +10,17 @@ use std::fs;
 use std::sync::Arc;
 
 use backup::owner::Owner;
-use backup::{Catalog, Heritage, Restored, Selection, Target};
+use backup::{Catalog, Heritage, Selection, TimelineId};
 use boxed::boxed;
 use engine::{Clock, SystemClock};
 use journal::stored;
 use offline::data_dir::DataDir;
 use offline::restore::{Directory, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
-use recovery::repair::member_state;
+use recovery::remains::{Extent, Origin, Remains};
+use recovery::sources::member::saved_state;
 use recovery::targets::Cluster;
-use recovery::{Content, Difference, Plan, Present, Revisions, Source, WRONG_CLOCK};
+use recovery::{Content, Difference, Plan, Present, Revisions, WRONG_CLOCK};
 use server::hosted::{is_foreign, remove_store_folder};
 use state::{Checkpoint, Revision, State, Timestamp};
 
@@ -33,17 +34,6 @@ pub enum UseOfJournal {
     Compare,
     /// The operator has given it up.
     Discard,
-}
-
-/// The place whose state a store goes on with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// What the journal still has.
-    Journal,
-    /// The state that this host's member has saved.
-    Member,
-    /// The archive.
-    Archive,
 }
 
 /// What an operator asks of a restore.
@@ -87,29 +77,17 @@ enum Found {
     Shared(Box<OpenStore>),
 }
 
-/// How far a state reaches. A change of users or leases takes no revision, so of two states with
-/// the same one, that with the later entry has more.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Extent {
-    revision: Revision,
-    clock: Timestamp,
-}
-
-impl Extent {
-    fn of(state: &State) -> Self {
-        Self { revision: state.revision(), clock: state.clock() }
-    }
-}
-
 impl Found {
-    fn extent(&self) -> Option<Extent> {
+    fn state(&self) -> Option<Checkpoint> {
         match self {
             Self::Nothing => None,
-            Self::File(state) => {
-                Some(Extent { revision: state.view().revision(), clock: state.clock() })
-            }
-            Self::Shared(store) => Some(Extent::of(store.state())),
+            Self::File(state) => Some(Checkpoint::clone(state)),
+            Self::Shared(store) => Some(store.state().checkpoint()),
         }
+    }
+
+    fn extent(&self) -> Option<Extent> {
+        self.state().as_ref().map(Extent::of)
     }
 }
 
@@ -151,7 +129,7 @@ impl StoppedStore {
         };
         let saved = self.saved_state();
 
-        let known = journal.extent().max(saved.as_ref().map(Extent::of));
+        let known = journal.extent().max(saved.as_ref().map(|it| Extent::of(&it.checkpoint())));
         let ends = listed
             .timelines()
             .map(|it| Extent { revision: it.end().revision, clock: it.end().time });
@@ -171,41 +149,39 @@ impl StoppedStore {
             None => None,
         };
 
-        // Of equal ones the last in this list wins.
-        let places = [
-            (archived.as_ref().map(|it| Extent::of(&it.state)), Origin::Archive),
-            (saved.as_ref().map(Extent::of), Origin::Member),
-            (journal.extent(), Origin::Journal),
-        ];
-        let newest = if is_chosen { places.first() } else { places.iter().max_by_key(|it| it.0) };
-        let Some(&(Some(Extent { revision: kept, .. }), origin)) = newest else {
-            return Err(self.nothing_left());
+        let in_archive = archived.as_ref().map(|it| it.highest_revision);
+        let mut remains = Remains {
+            journal: journal.state(),
+            member: saved,
+            highest: listed.highest_revision().max(in_archive).unwrap_or_default(),
+            heritage,
+            ..Remains::default()
         };
-        if origin == Origin::Archive
-            && !is_chosen
-            && let Some(archived) = &archived
-        {
-            self.check_not_of_drill(archived, &journal).await?;
+        let mut warnings = Vec::new();
+        let mut archived_at = None;
+        if let Some(archived) = archived {
+            warnings = archived.warnings(SystemClock::new().wall());
+            archived_at = Some((archived.timeline, archived.time));
+            remains.archive = Some(archived.state);
         }
-        let in_archive =
-            listed.highest_revision().max(archived.as_ref().map(|it| it.highest_revision));
-        let highest = places.iter().filter_map(|it| Some(it.0?.revision)).chain(in_archive).max();
 
-        let timeline = archived.as_ref().map(|archived| archived.timeline);
-        let (content, mut warnings) = match (origin, archived, saved) {
-            (Origin::Archive, Some(archived), _) => {
-                let warnings = archived.warnings(SystemClock::new().wall());
-                (Content::Whole(archived.state), warnings)
-            }
-            (Origin::Member, _, Some(saved)) => (Content::Whole(saved), Vec::new()),
-            _ => (Content::OfTarget, Vec::new()),
+        let origin = if is_chosen { Some(Origin::Archive) } else { remains.newest() };
+        let origin = origin.ok_or_else(|| self.nothing_left())?;
+        let mut source = remains.choose(origin).ok_or_else(|| self.nothing_left())?;
+        let kept = match &source.content {
+            Content::Whole(state) => state.revision(),
+            _ => journal.extent().map(|it| it.revision).unwrap_or_default(),
         };
 
-        let mut source =
-            Source { highest: highest.unwrap_or(kept), heritage, ..Source::of(content) };
-        if let Some(timeline) = timeline.filter(|_| selection.target != Target::Latest) {
-            let newest = backup::newest_intact(&self.archive()?, timeline, progress).await;
-            warnings.extend(source.set_newest(newest));
+        match (origin, archived_at) {
+            (Origin::Archive, Some((timeline, _))) if is_chosen => {
+                let newest = backup::newest_intact(&self.archive()?, timeline, progress).await;
+                warnings.extend(source.set_newest(newest));
+            }
+            (Origin::Archive, Some((timeline, time))) => {
+                self.check_not_of_drill(timeline, time, &journal).await?;
+            }
+            _ => warnings.clear(),
         }
         let mut plan = |source, present| {
             let plan = recovery::plan(source, present, Revisions::NewTimeline)?;
@@ -228,15 +204,15 @@ impl StoppedStore {
     /// so only the time connects the two.
     async fn check_not_of_drill(
         &self,
-        archived: &Restored,
+        timeline: TimelineId,
+        time: Timestamp,
         journal: &Found,
     ) -> Result<(), HistoryError> {
         let Some(service) = self.site.catalogue_archive() else { return Ok(()) };
-        if !service.catalog().await?.was_astray_at(archived.time) {
+        if !service.catalog().await?.was_astray_at(time) {
             return Ok(());
         }
 
-        let timeline = archived.timeline;
         let otherwise = if journal.extent().is_some() {
             let abandon = self.site.command_to_abandon(self.name, timeline);
             format!("To keep what the journal has, run {abandon}")
@@ -312,7 +288,7 @@ impl StoppedStore {
         if !self.is_shared() || !is_own {
             return None;
         }
-        member_state(&folder, &self.keys).unwrap_or_else(|error| {
+        saved_state(&folder, &self.keys).unwrap_or_else(|error| {
             tracing::warn!(store = %self.name, %error, "cannot read the member's saved state");
             None
         })

@@ -106,7 +106,8 @@ impl ItemLog {
             let beginning = self.layout.beginning();
             if !held.is_empty() && self.look_again(Purpose::Tail, beginning).await?.is_none() {
                 let log = &self.options.log;
-                let why = format!("log {log:?} has items and no mark; restore a backup");
+                let why =
+                    format!("log {log:?} has items and no mark, as if it was emptied while in use");
                 return Err(JournalError::Damaged(why).into());
             }
         }

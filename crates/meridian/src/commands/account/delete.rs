@@ -1,6 +1,5 @@
 //! `meridian account delete` and `undelete`.
 
-use std::io::{self, IsTerminal};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -10,6 +9,7 @@ use admin::{AdminClient, ApiError, ClientError, Code, Request};
 use serde::Serialize;
 
 use crate::commands::admin_task::{Task, warn};
+use crate::commands::consent::{Consent, Unattended};
 use crate::commands::output::Console;
 
 const DELETE_EXAMPLES: &str = "\
@@ -67,7 +67,7 @@ impl Task for Delete {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let name = &self.name;
         let mut path = format!("/v1/accounts/{name}?erase={}", self.erase);
-        if self.erase && !self.yes && io::stdin().is_terminal() {
+        if self.erase && Consent::of(self.yes, Unattended::Proceeds) == Consent::ToBeAsked {
             // The name may pass to another account while the question waits.
             let account: AccountView = admin.call(Request::get(format!("/v1/accounts/{name}")))?;
             path += &format!("&id={}", account.id);
@@ -95,20 +95,14 @@ impl Task for Delete {
 /// Fails unless the operator types the account's name.
 fn confirm(account: &AccountView, console: &mut Console<'_>) -> Result<(), String> {
     let name = &account.name;
-    console.say(&format!(
+    let question = format!(
         "This erases the account {name} ({}, created {}) and its backup, and cannot be undone.\n\
          To go on, type its name:",
         account.state.as_str(),
         account.created
-    ));
-
-    let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
-    read.map_err(|error| format!("nothing was erased: cannot read the answer: {error}"))?;
-    if answer.trim() != name {
-        return Err(format!("nothing was erased, because the answer was not {name}"));
-    }
-    Ok(())
+    );
+    let confirmed = Consent::ToBeAsked.confirm_by(console.narration(), &question, name);
+    confirmed.map_err(|why| format!("nothing was erased, because {why}"))
 }
 
 /// Tells of each obstacle when it appears.

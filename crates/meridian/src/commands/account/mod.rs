@@ -9,7 +9,7 @@ mod export;
 mod job;
 mod list;
 mod record;
-mod restore;
+pub(super) mod restore;
 mod revoke;
 mod rollback;
 mod set;

@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::job;
 use crate::commands::admin_task::Task;
 use crate::commands::changes;
+use crate::commands::consent::{Consent, ConsentFlags, Declined, Unattended};
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 use crate::commands::selection::SelectionFlags;
@@ -32,7 +33,9 @@ const SILENCE_PAUSE: Duration = Duration::from_millis(500);
 /// The account goes on with the newest state that is left: in its journal, on its host, or in the
 /// hosts' --archive. Its revision jumps forward and everything before is compacted, so that clients
 /// list again. An account that serves is left alone; to take that back in time, use rollback. A
-/// restore that was interrupted is finished by the same command.
+/// restore that was interrupted is finished by the same command. On a terminal it asks first.
+///
+/// "meridian recover --admin URL" restores only the accounts that have lost something.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RestoreFlags {
@@ -55,9 +58,8 @@ pub(super) struct RestoreFlags {
     #[command(flatten)]
     selection: SelectionFlags,
 
-    /// Only show what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: ConsentFlags,
 }
 
 #[derive(Debug)]
@@ -66,7 +68,7 @@ pub(super) struct RestoreTask {
     name: Option<Name>,
     backend: Option<String>,
     body: RestoreRequest,
-    is_dry_run: bool,
+    consent: Consent,
 }
 
 /// The JSON of `--all`.
@@ -80,88 +82,146 @@ impl RestoreFlags {
     pub(super) fn resolve(self) -> Result<RestoreTask, UsageError> {
         let at = self.selection.resolve()?.into();
         let body = RestoreRequest { at, discard_journal: self.discard_journal };
-        Ok(RestoreTask { name: self.name, backend: self.backend, body, is_dry_run: self.dry_run })
+        let consent = self.consent.resolve(Unattended::Proceeds);
+        Ok(RestoreTask { name: self.name, backend: self.backend, body, consent })
     }
 }
 
 impl Task for RestoreTask {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
         let list = await_silent_hosts(admin, console)?;
-        let Some(name) = &self.name else { return self.restore_all(&list, admin, console) };
-        let answer = self.restore(name.as_str(), admin, console)?;
-        console.result("", &answer);
+        let names = match &self.name {
+            Some(name) => vec![name.as_str()],
+            None => {
+                let accounts = accounts_in(&list, self.backend.as_deref(), console)?;
+                accounts.iter().map(|account| account.name.as_str()).collect()
+            }
+        };
+
+        if self.consent == Consent::ToBeAsked {
+            let previews = restore_each(&names, &self.body, Run::Preview, admin, console);
+            if previews.answers.iter().any(|it| matches!(it.outcome, Outcome::Planned { .. })) {
+                let question =
+                    "Restore so? Each of these loses its history, and its clients list again.";
+                self.consent.confirm(console.narration(), question).map_err(Declined::unchanged)?;
+            }
+        }
+
+        let run = if self.consent == Consent::PreviewOnly { Run::Preview } else { Run::Real };
+        if let Some(name) = &self.name {
+            let answer = restore(name.as_str(), &self.body, run, admin, console)?;
+            report(&answer, console);
+            console.result(unchanged(&[&answer]), &answer);
+            return Ok(());
+        }
+        let accounts = restore_each(&names, &self.body, run, admin, console).into_answers()?;
+        let text = unchanged(&Vec::from_iter(&accounts));
+        console.result(text, &AllRestored { accounts });
         Ok(())
     }
 }
 
-impl RestoreTask {
-    /// One account that cannot be restored does not keep the others from it.
-    fn restore_all(
-        &self,
-        list: &AccountList,
-        admin: &AdminClient,
-        console: &mut Console<'_>,
-    ) -> Result<(), String> {
-        let is_chosen = |it: &&AccountView| self.backend.is_none() || self.backend == it.backend;
-        let chosen = Vec::from_iter(list.accounts.iter().filter(is_chosen));
-        if let Some(backend) = self.backend.as_ref().filter(|_| chosen.is_empty()) {
-            return Err(format!(
-                "no account is in a backend {backend}: see `meridian host backends`"
-            ));
-        }
+/// The last line of a dry run.
+fn unchanged(answers: &[&Restore]) -> &'static str {
+    let is_planned = answers.iter().any(|it| matches!(it.outcome, Outcome::Planned { .. }));
+    if is_planned { "nothing was changed" } else { "" }
+}
 
-        let mut answers = Vec::new();
-        let mut failed = Vec::new();
-        for account in chosen.into_iter().filter(|it| it.state != AccountState::Erasing) {
-            let name = account.name.as_str();
-            if account.state == AccountState::Deleted {
-                console.say(&format!("{name} is deleted: if you undelete it, restore it then"));
-                continue;
-            }
-            match self.restore(name, admin, console) {
-                Ok(answer) => answers.push(answer),
-                Err(why) => {
-                    console.say(&format!("{name} was not restored: {why}"));
-                    failed.push(name);
-                }
-            }
-        }
+/// Whether a request changes the account.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::commands) enum Run {
+    Preview,
+    Real,
+}
 
-        if !failed.is_empty() {
-            let count = counted(failed.len(), "account");
-            return Err(format!("{count} could not be restored: {}", failed.join(", ")));
+/// What has become of several accounts.
+#[derive(Default)]
+pub(in crate::commands) struct Results {
+    pub(in crate::commands) answers: Vec<Restore>,
+    /// The names of those whose request has failed.
+    pub(in crate::commands) failed: Vec<String>,
+}
+
+impl Results {
+    /// Fails if any request has.
+    pub(in crate::commands) fn into_answers(self) -> Result<Vec<Restore>, String> {
+        if self.failed.is_empty() {
+            return Ok(self.answers);
         }
-        console.result("", &AllRestored { accounts: answers });
-        Ok(())
+        let count = counted(self.failed.len(), "account");
+        Err(format!("{count} could not be restored: {}", self.failed.join(", ")))
+    }
+}
+
+/// The accounts that can be restored, of one backend or of all.
+pub(in crate::commands) fn accounts_in<'a>(
+    list: &'a AccountList,
+    backend: Option<&str>,
+    console: &mut Console<'_>,
+) -> Result<Vec<&'a AccountView>, String> {
+    let is_chosen = |it: &&AccountView| backend.is_none() || backend == it.backend.as_deref();
+    let mut chosen = Vec::from_iter(list.accounts.iter().filter(is_chosen));
+    if let (Some(backend), true) = (backend, chosen.is_empty()) {
+        return Err(format!("no account is in a backend {backend}: see `meridian host backends`"));
     }
 
-    fn restore(
-        &self,
-        name: &str,
-        admin: &AdminClient,
-        console: &mut Console<'_>,
-    ) -> Result<Restore, String> {
-        let query = if self.is_dry_run { "?dry_run=true" } else { "" };
-        let request = Request::post(format!("/v1/accounts/{name}/restore{query}")).json(&self.body);
-        let leaves = job::Leaves::Filling.unless(self.is_dry_run);
-        let answer: Restore = job::run(admin, name, request, leaves, console.err)?;
-        console.say(&describe(name, answer.outcome));
-        if let Some(changes) = &answer.changes {
-            console.say(&changes::table(changes));
-        }
-        answer.warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
-        if matches!(answer.outcome, Outcome::Planned { .. }) {
-            console.say("nothing was changed");
-        }
-        Ok(answer)
+    for deleted in chosen.iter().filter(|it| it.state == AccountState::Deleted) {
+        console.say(&format!("{} is deleted: if you undelete it, restore it then", deleted.name));
     }
+    chosen.retain(|it| !matches!(it.state, AccountState::Deleted | AccountState::Erasing));
+    Ok(chosen)
+}
+
+/// One account that cannot be restored does not keep the others from it.
+pub(in crate::commands) fn restore_each(
+    names: &[&str],
+    body: &RestoreRequest,
+    run: Run,
+    admin: &AdminClient,
+    console: &mut Console<'_>,
+) -> Results {
+    let mut results = Results::default();
+    for name in names {
+        match restore(name, body, run, admin, console) {
+            Ok(answer) => {
+                report(&answer, console);
+                results.answers.push(answer);
+            }
+            Err(why) => {
+                console.say(&format!("{name} was not restored: {why}"));
+                results.failed.push((*name).to_owned());
+            }
+        }
+    }
+    results
+}
+
+pub(in crate::commands) fn restore(
+    name: &str,
+    body: &RestoreRequest,
+    run: Run,
+    admin: &AdminClient,
+    console: &mut Console<'_>,
+) -> Result<Restore, String> {
+    let query = if run == Run::Preview { "?dry_run=true" } else { "" };
+    let request = Request::post(format!("/v1/accounts/{name}/restore{query}")).json(body);
+    let leaves = job::Leaves::Filling.unless(run == Run::Preview);
+    Ok(job::run(admin, name, request, leaves, console.err)?)
+}
+
+pub(in crate::commands) fn report(answer: &Restore, console: &mut Console<'_>) {
+    console.say(&describe(&answer.name, answer.outcome));
+    if let Some(changes) = &answer.changes {
+        console.say(&changes::table(changes));
+    }
+    answer.warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
 }
 
 /// Lists the accounts once every host answers or is marked down, or after [`SILENCE_LIMIT`].
 ///
 /// A restore needs all hosts that are listed as running. A catalogue that was itself restored lists
 /// those of the lost service so, until the new ones have probed them for a few seconds.
-fn await_silent_hosts(
+pub(in crate::commands) fn await_silent_hosts(
     admin: &AdminClient,
     console: &mut Console<'_>,
 ) -> Result<AccountList, ClientError> {

@@ -9,6 +9,7 @@ use admin::{AdminClient, Request};
 use clap::ValueHint;
 
 use crate::commands::admin_task::{Task, warn};
+use crate::commands::consent::{Consent, Declined, Unattended};
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
 
@@ -43,6 +44,10 @@ pub(super) struct Revoke {
     /// Every one so far
     #[arg(long)]
     all: bool,
+
+    /// Do not ask on a terminal
+    #[arg(long)]
+    yes: bool,
 }
 
 impl Revoke {
@@ -70,6 +75,10 @@ impl Task for Revoke {
                 .transpose()
                 .map_err(|why| why.problem)?,
         };
+        let question = format!("Revoke for {name}? That cannot be undone.");
+        let consent = Consent::of(self.yes, Unattended::Proceeds);
+        consent.confirm(console.narration(), &question).map_err(Declined::unchanged)?;
+
         let request = Request::post(format!("/v1/accounts/{name}/revoke"));
         let view: AccountView = admin.call(request.json(&revocation))?;
         warn(console, &view.warnings);

@@ -7,9 +7,10 @@ use admin::{AdminClient, Request};
 
 use super::job;
 use crate::commands::admin_task::Task;
+use crate::commands::consent::Consent;
 use crate::commands::contract::UsageError;
 use crate::commands::output::Console;
-use crate::commands::rollback::choice::{self, Choice, ChoiceFlags, Consent};
+use crate::commands::rollback::choice::{self, Choice, ChoiceFlags};
 use crate::commands::rollback::report::Report;
 
 const EXAMPLES: &str = "\
@@ -78,7 +79,7 @@ impl Task for RollbackTask {
                     return Ok(());
                 }
                 Consent::ToBeAsked => {
-                    choice::ask(|| console.say(&report.question()))
+                    choice::ask(console.narration(), &report.question())
                         .map_err(|why| why.to_string())?;
                 }
                 Consent::Given => {}

@@ -1,12 +1,13 @@
 //! The command line of `meridian repair`: its own flags, mixed with those of the server.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStrExt;
 
-use config::{Config, FlagError, Flags};
+use config::Config;
 use recovery::repair::Keep;
 
+use crate::commands::consent::{Consent, ConsentFlags, Unattended};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
+use crate::commands::server_flags;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -17,7 +18,7 @@ Examples:
 ///
 /// This is for members that stopped because the database has lost entries: after a failover to a
 /// standby that lacked them, or with a restored backup. The member whose flags you give must be
-/// stopped. The others may run.
+/// stopped. The others may run. "meridian recover" also looks at the archive, and proposes a side.
 ///
 /// Without --keep it only creates the tables of an empty database, and prints what the database
 /// has, what this member had applied, and what each choice would lose. Run it on the member with
@@ -35,9 +36,8 @@ pub(crate) struct RepairFlags {
     #[arg(long, value_name = "SIDE")]
     keep: Option<Side>,
 
-    /// With --keep: only show what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: ConsentFlags,
 
     /// The flags that the member is started with
     ///
@@ -61,7 +61,7 @@ enum Side {
 pub(crate) struct Arguments {
     /// The side whose state is kept; `None` only compares.
     pub(super) keep: Option<Keep>,
-    pub(super) is_dry_run: bool,
+    pub(super) consent: Consent,
     /// The member's configuration.
     pub(super) config: Config,
 }
@@ -69,43 +69,16 @@ pub(crate) struct Arguments {
 impl Subcommand for RepairFlags {
     type Job = Arguments;
 
-    /// Moves the server's flags behind `--`, because they have Go's syntax and their own parser.
     fn respell(words: Vec<OsString>) -> Vec<OsString> {
-        let mut own = Vec::new();
-        let mut of_server = Vec::new();
-        let mut words = words.into_iter();
-        while let Some(word) = words.next() {
-            let name = word.as_bytes().split(|byte| *byte == b'=').next().unwrap_or_default();
-            let is_own = matches!(name, b"--keep" | b"-w" | b"--write-out");
-            let has_value = name.len() < word.len();
-
-            if is_own {
-                own.push(word);
-                own.extend(if has_value { None } else { words.next() });
-            } else if word == "-h" || word == "--help" || word == "-wjson" || name == b"--dry-run" {
-                own.push(word);
-            } else {
-                let value = if Flags::takes_next_word(&word) { words.next() } else { None };
-                of_server.push(word);
-                of_server.extend(value);
-            }
-        }
-        [own, vec!["--".into()], of_server].concat()
+        server_flags::move_last(words, &["--keep"])
     }
 
     fn resolve(self, sources: &Sources<'_>) -> Result<Arguments, UsageError> {
-        let mut flags = Flags::default();
-        flags.read_arguments(&self.server_flags).map_err(|error| match error {
-            FlagError::Help => UsageError::Help,
-            FlagError::Positional(why) | FlagError::Syntax(why) => why.into(),
-        })?;
-        let (config, _) =
-            config::load(flags, sources.env, sources.read).map_err(UsageError::Settings)?;
-
+        let config = server_flags::load(&self.server_flags, sources)?;
         let keep = self.keep.map(|side| match side {
             Side::Database => Keep::Database,
             Side::Member => Keep::Member,
         });
-        Ok(Arguments { keep, is_dry_run: self.dry_run, config })
+        Ok(Arguments { keep, consent: self.consent.resolve(Unattended::Proceeds), config })
     }
 }

@@ -14,6 +14,7 @@ use self::arguments::Arguments;
 pub(crate) use self::arguments::RepairFlags;
 use self::json::{Document, Planned, Repaired};
 use super::changes;
+use super::consent::Consent;
 use super::contract::Job;
 use super::memory;
 use super::output::Console;
@@ -36,7 +37,16 @@ impl Job for Arguments {
 /// Prints the comparison, and repairs if `--keep` was given. Returns the JSON document.
 async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document, StartError> {
     drop(writeln!(console.err, "reading the database and the data directory"));
-    let repair = start::repair(&arguments.config, arguments.is_dry_run).await?;
+    let Arguments { config, consent, .. } = arguments;
+    let is_dry_run = *consent == Consent::PreviewOnly;
+    let repair = start::repair(config, is_dry_run).await?;
+    let is_damaged = repair.damage().is_some();
+    if let Some(damage) = repair.damage() {
+        console.say(&format!(
+            "warning: the journal counts as empty, and --keep=member deletes what is left of it: \
+             {damage}"
+        ));
+    }
     console.say(&report::describe(repair.comparison()));
     if let Some(previous) = repair.unfinished_move() {
         console.say(&format!(
@@ -49,16 +59,25 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Docu
     let mut json = Document::of(repair.comparison());
     let Some(keep) = arguments.keep else { return Ok(json) };
 
-    let repair = repair.plan(keep)?;
+    let mut repair = repair.plan(keep)?;
     let mut warnings = repair.planned().warnings().to_vec();
     warnings.iter().for_each(|warning| console.say(&format!("warning: {warning}")));
-    if arguments.is_dry_run {
+    if is_dry_run {
         let difference = repair.planned().difference();
         let table = changes::table(&difference);
         console
             .say(&format!("The database's state would change so:\n{table}\nnothing was changed"));
         json.planned = Some(Planned { changes: difference, warnings });
         return Ok(json);
+    }
+
+    let question = "Go on from that side? The other one's writes and all history are given up.";
+    let confirmed = consent.confirm(console.narration(), question);
+    confirmed.map_err(|why| StartError::Flags(why.unchanged()))?;
+    if is_damaged {
+        drop(repair);
+        start::erase_journal(config).await?;
+        repair = start::repair(config, false).await?.plan(keep)?;
     }
 
     // Running members may have written since the comparison.

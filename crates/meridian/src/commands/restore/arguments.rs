@@ -9,6 +9,7 @@ use config::{ArchiveUrl, Config, Flags, restored_identity};
 use recovery::Revisions;
 
 use super::options::{ArchiveSource, Options, Source};
+use crate::commands::consent::{ConsentFlags, Unattended};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::memory::MemoryFlags;
 use crate::commands::progress::ProgressFlags;
@@ -16,7 +17,7 @@ use crate::commands::selection::SelectionFlags;
 
 const EXAMPLES: &str = "\
 Examples:
-  meridian restore snapshot.db --data-dir /var/lib/meridian
+  meridian restore snapshot.db --data-dir /var/lib/meridian/data
   meridian restore s3://bucket/prod --at 2026-03-01T14:30:00Z --data-dir new
   meridian restore /var/lib/etcd --journal postgres://me@db/meridian";
 
@@ -65,7 +66,7 @@ pub(crate) struct RestoreFlags {
     /// Replace the cluster in that journal
     ///
     /// Replaces the keys and users of the cluster that has the token. Its members may run.
-    /// Authentication that is on stays on.
+    /// Authentication that is on stays on. On a terminal, the command asks first.
     #[arg(long)]
     replace: bool,
 
@@ -76,9 +77,8 @@ pub(crate) struct RestoreFlags {
     #[command(flatten)]
     selection: SelectionFlags,
 
-    /// Only show what the store would get
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: ConsentFlags,
 
     /// Go on above all revisions that clients know
     ///
@@ -171,7 +171,7 @@ impl Subcommand for RestoreFlags {
             dashboard: self.progress.resolve()?,
             skip_hash_check: self.skip_hash_check,
             revisions,
-            is_dry_run: self.dry_run,
+            consent: self.consent.resolve(Unattended::Proceeds),
             replace: self.replace,
             identity: (!given.is_empty()).then_some(identity),
             default_identity,

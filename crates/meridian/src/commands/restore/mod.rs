@@ -94,7 +94,7 @@ fn restore_local(
     };
 
     let needs_state_in_memory =
-        options.is_dry_run || options.revisions != Revisions::Kept || options.journal.is_some();
+        options.is_dry_run() || options.revisions != Revisions::Kept || options.journal.is_some();
     if !needs_state_in_memory
         && let Some((transcribed, destination)) = source.transcribe(&options.data_dir, lines)?
     {
@@ -112,5 +112,5 @@ fn restore_local(
 
 /// The directory that the restore writes to; `None` for a dry run.
 fn claim(options: &Options, encryption: &Encryption) -> Result<Option<Destination>, StoreError> {
-    (!options.is_dry_run).then(|| Destination::claim(&options.data_dir, encryption)).transpose()
+    (!options.is_dry_run()).then(|| Destination::claim(&options.data_dir, encryption)).transpose()
 }

@@ -7,6 +7,8 @@ use config::{ArchiveUrl, Config, Identity, Listen};
 use recovery::Revisions;
 use storage::values::Scratch;
 
+use crate::commands::consent::Consent;
+
 /// The store that a restore reads.
 #[derive(Debug)]
 pub(super) enum Source {
@@ -49,12 +51,18 @@ pub(crate) struct Options {
     pub(super) skip_hash_check: bool,
     /// What becomes of the revision.
     pub(super) revisions: Revisions,
-    /// Only show what would be done.
-    pub(super) is_dry_run: bool,
+    /// Whether it only shows what it would do, and whether `replace` has to ask.
+    pub(super) consent: Consent,
     /// Where values go that do not fit into memory.
     pub(super) scratch: Scratch,
     /// The new member's identity, if one of its flags was given.
     pub(super) identity: Option<Identity>,
     /// The identity if neither the flags nor the source give one.
     pub(super) default_identity: Identity,
+}
+
+impl Options {
+    pub(super) fn is_dry_run(&self) -> bool {
+        self.consent == Consent::PreviewOnly
+    }
 }

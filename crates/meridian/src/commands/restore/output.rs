@@ -16,6 +16,7 @@ use super::contents::{Contents, SourceArchive};
 use super::options::Options;
 use super::outcome::Outcome;
 use crate::commands::changes;
+use crate::commands::consent::Consent;
 
 /// A plain server on a catalogue would give the service's private keys to any client.
 const READY_FOR_HOSTS: &str = "ready: this is the catalogue of a service. Start its hosts with \
@@ -45,7 +46,7 @@ impl<'a> Output<'a> {
                     keys: encryption,
                     data_dir: &options.data_dir,
                     replace: options.replace,
-                    is_dry_run: options.is_dry_run,
+                    is_dry_run: options.is_dry_run(),
                 };
                 runtime.block_on(wanted.open(lines))?
             }
@@ -176,6 +177,14 @@ impl<'a> Output<'a> {
         cluster: Cluster,
         lines: &mut Lines<'_>,
     ) -> Result<Outcome, StoreError> {
+        if self.options.consent == Consent::ToBeAsked {
+            lines.say(&format!("The cluster would get:\n{}", changes::table(&plan.difference())));
+            let question =
+                "Replace the cluster's keys and users? Only an archive keeps the old ones.";
+            let confirmed = self.options.consent.confirm(lines.out(), question);
+            confirmed.map_err(|why| StoreError(why.unchanged()))?;
+        }
+
         lines.say("storing the state beside the journal");
         let (installed, content) = self.install(plan, cluster, "storing the state", lines)?;
 

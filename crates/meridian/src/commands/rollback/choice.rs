@@ -1,7 +1,7 @@
 //! What the operator chooses for a rollback, of a store or of an account: the state, and whether to
 //! go there.
 
-use std::io::{self, IsTerminal};
+use std::io::Write;
 
 use admin::history::model::{Rollback, RollbackRequest};
 use backup::{Selection, Target};
@@ -9,6 +9,7 @@ use recovery::partial::Scope;
 use state::Revision;
 
 use super::error::RollbackError;
+use crate::commands::consent::{Consent, ConsentFlags, Declined, Unattended};
 use crate::commands::contract::UsageError;
 use crate::commands::selection;
 
@@ -46,13 +47,8 @@ pub(in crate::commands) struct ChoiceFlags {
     #[arg(long, value_name = "N", value_parser = selection::revision, hide_short_help = true)]
     unchanged_since: Option<Revision>,
 
-    /// Do not ask; required without a terminal
-    #[arg(long)]
-    yes: bool,
-
-    /// Only show what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    consent: ConsentFlags,
 }
 
 /// What those flags say.
@@ -63,14 +59,6 @@ pub(in crate::commands) struct Choice {
     pub(in crate::commands) scope: Option<Scope>,
     unchanged_since: Option<Revision>,
     pub(in crate::commands) consent: Consent,
-}
-
-/// Whether the operator wants the store changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum Consent {
-    Given,
-    ToBeAsked,
-    PreviewOnly,
 }
 
 impl ChoiceFlags {
@@ -96,11 +84,7 @@ impl ChoiceFlags {
             return Err("--unchanged-since needs --prefix or --namespace".into());
         }
 
-        let consent = match (self.dry_run, self.yes) {
-            (true, _) => Consent::PreviewOnly,
-            (false, true) => Consent::Given,
-            (false, false) => Consent::ToBeAsked,
-        };
+        let consent = self.consent.resolve(Unattended::Refuses);
         Ok(Choice { selection, scope, unchanged_since: self.unchanged_since, consent })
     }
 }
@@ -120,20 +104,12 @@ impl Choice {
     }
 }
 
-/// Has `say` put the question, and fails unless the operator types yes.
-pub(in crate::commands) fn ask(say: impl FnOnce()) -> Result<(), RollbackError> {
-    if !io::stdin().is_terminal() {
-        return Err(RollbackError::not_done("add --yes to do it, or --dry-run to only look"));
-    }
-    say();
-
-    let mut answer = String::new();
-    let read = io::stdin().read_line(&mut answer);
-    read.map_err(|error| RollbackError::not_done(format!("cannot read the answer: {error}")))?;
-    if answer.trim() != "yes" {
-        return Err(RollbackError::NotDone("nothing was rolled back".to_owned()));
-    }
-    Ok(())
+/// Puts the question, and fails unless the operator types yes.
+pub(in crate::commands) fn ask(out: &mut dyn Write, question: &str) -> Result<(), RollbackError> {
+    Consent::ToBeAsked.confirm(out, question).map_err(|why| match why {
+        Declined::Answer(_) => RollbackError::NotDone("nothing was rolled back".to_owned()),
+        why => RollbackError::not_done(why.to_string()),
+    })
 }
 
 /// Parses the value of a flag. An empty one, as an unset variable of a script leaves it, is none.

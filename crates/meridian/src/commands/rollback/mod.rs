@@ -22,10 +22,11 @@ use wire::timeline::rollback_response::Step;
 
 use self::arguments::Arguments;
 pub(crate) use self::arguments::RollbackFlags;
-use self::choice::{Choice, Consent};
+use self::choice::Choice;
 use self::error::RollbackError;
 use self::json::{Document, Endpoint, Failed, Members};
 use self::report::Report;
+use super::consent::Consent;
 use super::contract::Job;
 use super::output::{Console, Format};
 use super::progress;
@@ -102,7 +103,9 @@ impl Session<'_> {
                 self.say(&self.report.unchanged(&shown));
                 return Ok(Document { rollback: shown, members: None });
             }
-            choice::ask(|| self.say(&self.report.question()))?;
+            let out: &mut dyn Write =
+                if self.format == Format::Text { &mut *self.out } else { self.lines.out() };
+            choice::ask(out, &self.report.question())?;
             preview = Some(shown);
         }
 

@@ -52,10 +52,10 @@ impl Report<'_> {
     pub(in crate::commands) fn question(&self) -> String {
         match self.scope {
             None => format!(
-                "Roll {} back? Clients are interrupted while it is loaded again. Type yes:",
+                "Roll {} back? Clients are interrupted while it is loaded again.",
                 self.subject
             ),
-            Some(_) => "Roll these keys back? Type yes:".to_owned(),
+            Some(_) => "Roll these keys back?".to_owned(),
         }
     }
 

@@ -1,0 +1,149 @@
+//! `meridian recover` for a single server.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::rollback::{Site, assert_says, program};
+use super::running::{free_address, meridian, run};
+use super::terminal::open_terminal;
+use crate::support::eventually;
+
+fn archive_flag(dir: &Path) -> String {
+    format!("--archive=file://{}/archive", dir.display())
+}
+
+fn recover(dir: &Path, flags: &str) -> (i32, String) {
+    program(&format!("recover --data-dir {}/data {} {flags}", dir.display(), archive_flag(dir)))
+}
+
+fn copy(dir: &Path, from: &str, to: &str) {
+    drop(fs::remove_dir_all(dir.join(to)));
+    assert!(Command::new("cp").args(["-a", from, to]).current_dir(dir).status().unwrap().success());
+}
+
+fn segment(dir: &Path) -> PathBuf {
+    let mut files = fs::read_dir(dir.join("data")).unwrap().map(|it| it.unwrap().path());
+    files.find(|path| path.extension().is_some_and(|it| it == "journal")).unwrap()
+}
+
+/// Changes a byte of the first entry that has `text`.
+fn damage(dir: &Path, text: &str) {
+    let mut bytes = fs::read(segment(dir)).unwrap();
+    let at = bytes.windows(text.len()).position(|it| it == text.as_bytes()).unwrap();
+    bytes[at] ^= 1;
+    fs::write(segment(dir), bytes).unwrap();
+}
+
+/// A store with `a=1` and `b=2`, whose directory was copied to `old` between the two.
+async fn with_old_copy() -> Site {
+    let site = Site::start(&[]);
+    site.put("a", "1").await;
+    let site = site.restart("TERM", |dir| copy(dir, "data", "old"));
+    site.put("b", "2").await;
+    let list = format!("backup list file://{}/archive", site.dir.path().display());
+    eventually("the archive has it", || program(&list).1.contains("to 3")).await;
+    site
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_healthy_store_is_left_alone_whether_it_runs_or_not() {
+    let site = with_old_copy().await;
+    assert_says(&recover(site.dir.path(), "--yes"), 0, &["A process runs"]);
+
+    let site = site.restart("KILL", |dir| {
+        let before = fs::read(segment(dir)).unwrap();
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &["is healthy"]);
+        assert!(fs::read(segment(dir)).unwrap() == before);
+    });
+    assert_eq!(site.contents().await, (vec!["a=1".to_owned(), "b=2".to_owned()], 3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_in_a_refusal_brings_a_lost_directory_back_once_it_is_confirmed() {
+    let site = with_old_copy().await.restart("TERM", |dir| {
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        let mut start = meridian(&dir.join("data"), free_address());
+        start.arg(archive_flag(dir));
+        let refusal = run(start).last;
+        let line = refusal.split('`').find(|it| it.starts_with("meridian recover --")).unwrap();
+
+        assert_says(&program(line), 1, &["go on with revision 3 from the archive", "add --yes"]);
+        assert_says(&program(&format!("{line} --yes --dry-run")), 0, &["nothing was changed"]);
+        assert!(!dir.join("data").exists());
+
+        assert_says(&program(&format!("{line} --yes")), 0, &["Recovered."]);
+        assert_says(&program(&format!("{line} --yes")), 0, &["is healthy"]);
+    });
+    let (keys, revision) = site.contents().await;
+    assert_eq!(keys, ["a=1", "b=2"]);
+    assert!(revision > 1_000_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_copy_is_replaced_and_kept_aside() {
+    let site = with_old_copy().await.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        assert_says(&recover(dir, "--yes"), 0, &["Lost: nothing.", "keep the old files in"]);
+        assert!(dir.join("data.old/identity").exists());
+    });
+    assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_has_taken_writes_of_its_own_needs_a_choice() {
+    let site = with_old_copy().await;
+    let address = free_address();
+    let alone = meridian(&site.dir.path().join("old"), address);
+    let alone = super::running::Process::run(alone, address);
+    alone.client().await.put("c", "3").await;
+    alone.signal("TERM");
+    alone.ended();
+
+    let site = site.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        let words = ["loses revision 3 of the archive", "Add --keep=journal or --keep=archive"];
+        assert_says(&recover(dir, "--yes"), 1, &words);
+
+        let (mut screen, terminal) = open_terminal();
+        writeln!(screen, "journal\nyes").unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        command.args(["recover", "--data-dir=data", &archive_flag(dir)]).current_dir(dir);
+        let output = command.stdin(terminal).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    });
+    assert_eq!(site.contents().await.0, ["a=1", "c=3"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_second_store_is_made_beside_one_that_runs() {
+    let site = with_old_copy().await;
+    let dir = site.dir.path();
+    let mistyped = format!("recover --data-dir {}/dat {} --yes", dir.display(), archive_flag(dir));
+    assert_says(&program(&mistyped), 1, &["a running store writes this archive"]);
+    assert!(!dir.join("dat").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_journal_goes_on_with_the_archive_or_with_what_can_still_be_read() {
+    let site = Site::start(&[]);
+    site.put("a", "1").await;
+    let site = site.restart("TERM", |dir| copy(dir, "archive", "early"));
+    for (key, value) in [("b", "2"), ("c", "ultramarine"), ("d", "4")] {
+        site.put(key, value).await;
+    }
+
+    let site = site.restart("TERM", |dir| {
+        damage(dir, "ultramarine");
+        assert_says(&recover(dir, "--dry-run"), 0, &["is damaged", "revision 5 from the archive"]);
+
+        fs::remove_dir_all(dir.join("archive")).unwrap();
+        assert_says(&recover(dir, "--yes"), 1, &["it may have the latest writes", "--keep=member"]);
+
+        // This archive has stopped before the damaged entry.
+        copy(dir, "early", "archive");
+        assert_says(&recover(dir, "--yes"), 0, &["revision 3 from the data directory"]);
+    });
+    assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
+}

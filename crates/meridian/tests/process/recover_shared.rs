@@ -1,0 +1,79 @@
+//! `meridian recover` for members that share a journal in a bucket.
+
+use super::rollback::{assert_says, program};
+use super::running::Process;
+use super::site::{Site, keys};
+use crate::support::{eventually, finds};
+
+fn stop(member: Process) {
+    member.signal("TERM");
+    member.ended();
+}
+
+/// Founds a store with one key, and stops its only member while the bucket does not answer.
+async fn stop_during_outage(site: &Site) {
+    let member = site.found(&[]).await;
+    site.bucket.set_silent(true);
+    finds(member.address, "critical database").await;
+    stop(member);
+    site.bucket.set_silent(false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_stopped_during_an_outage_can_fill_the_journal_again() {
+    let site = Site::new().await;
+    stop_during_outage(&site).await;
+    site.bucket.tamper("log/", |_, _| false);
+    site.member("a").end().said(3, &["`meridian recover --data-dir"]);
+    assert_says(&site.member("a").recover("--yes"), 0, &["revision 2 from the data directory"]);
+    assert_says(&site.member("a").recover("--yes"), 0, &["is healthy"]);
+    assert_eq!(keys(&site.member("a").serve()).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_left_of_a_damaged_journal_is_deleted_only_by_a_choice() {
+    for by_repair in [false, true] {
+        let site = Site::new().await;
+        stop_during_outage(&site).await;
+        site.bucket.tamper("log/", |name, _| !name.contains("mark"));
+        site.member("a").end().said(1, &["has items and no mark", "`meridian recover"]);
+        assert_says(
+            &site.member("a").recover("--yes"),
+            1,
+            &["deletes what is left", "--keep=member"],
+        );
+
+        if by_repair {
+            site.member("a").repair("--keep=member").said(0, &[]);
+        } else {
+            assert_says(&site.member("a").recover("--yes --keep=member"), 0, &["Recovered."]);
+        }
+        assert_eq!(keys(&site.member("a").serve()).await, 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
+    let site = Site::new().await;
+    std::fs::create_dir(site.dir("archive")).unwrap();
+    let url = format!("file://{}", site.dir("archive").display());
+    let archive = [&format!("--archive={url}")[..]];
+    let member = site.found(&archive).await;
+    eventually("the archive has it", || program(&format!("backup list {url}")).1.contains("to 2"))
+        .await;
+    stop(member);
+    site.bucket.tamper("log/", |_, _| false);
+
+    // The first to be recovered has lost its directory too.
+    assert_says(
+        &site.member("b").with(&archive).recover("--yes"),
+        0,
+        &["revision 2 from the archive"],
+    );
+    let first = site.member("b").with(&archive).serve();
+
+    site.member("a").with(&archive).end().said(1, &["holds store", "`meridian recover"]);
+    assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &["Lost: nothing.", "Move "]);
+    assert_eq!(keys(&site.member("a").with(&archive).serve()).await, 1);
+    assert_eq!(keys(&first).await, 1);
+}
