@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"sync"
 	"time"
 
@@ -183,19 +182,6 @@ func (l *lock) expectEnded(holder *hold) {
 		_, overlaps := l.beliefs()
 		must.Do(expect(holder.ended() || overlaps != nil, "it goes on"))
 	})
-}
-
-// expectEndedLate is expectEnded for a restore, which does not wait for the holder. The other contender may have the lock until then
-// too, which is only logged.
-func (l *lock) expectEndedLate(holder *hold) {
-	l.await("the former holder's session to end", func(context.Context) { must.Do(expect(holder.ended(), "it goes on")) })
-
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, overlap := range l.overlaps {
-		log.Printf("before the former holder's next renewal, %v", overlap)
-	}
-	l.overlaps = nil
 }
 
 // whileFree runs a step while the contenders have their sessions, but no keys.

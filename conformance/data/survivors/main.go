@@ -5,7 +5,8 @@
 //   - A script in nginx holds revisions as Lua numbers, of which cjson writes 14 digits.
 //   - Two contenders for etcd's concurrency.Mutex believe that they hold it until their session ends.
 //
-// ways.go has the steps. After each, the store's header and all clients are checked.
+// ways.go has the steps. After each, the store's header and all clients are checked. Vault and MinIO then go through a rollback, because
+// they keep what they have read in memory.
 package survivors
 
 import (
@@ -63,7 +64,7 @@ func Main(ctx context.Context) (err error) {
 	common := options.Parse(nil)
 
 	// A client of etcd waits for a connection as long as its context lasts.
-	ctx, cancel := context.WithTimeout(ctx, process.Patient(5*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, process.Patient(8*time.Minute))
 	defer cancel()
 	s := &stage{ctx: ctx, dir: must.Get(os.MkdirTemp(process.TempDir(), "survivors-"))}
 	defer s.end()
@@ -78,7 +79,29 @@ func Main(ctx context.Context) (err error) {
 		}
 		log.Printf("%s: all clients work after %.0f s, at %s", way.name, time.Since(began).Seconds(), &r.headers)
 	}
+
+	if err := must.Try(r.rollBackUnderVault); err != nil {
+		return fmt.Errorf("rollback under Vault: %w", err)
+	}
+	if err := must.Try(r.rollBackUnderMinIO); err != nil {
+		return fmt.Errorf("rollback under MinIO: %w", err)
+	}
 	return nil
+}
+
+// beginAnew gives the run another store, which none of the clients so far uses.
+func (r *run) beginAnew(name string) {
+	r.archive = "file://" + r.folder(name+"-archive")
+	r.server = r.newServer(name+"-store", r.meridian)
+	r.server.Add("--archive=" + r.archive)
+	must.Do(r.server.Restart())
+	r.address = r.server.Endpoint
+	r.store = r.connect(r.address)
+}
+
+// installed is the path of a program that install-caches.sh has installed.
+func installed(program string) string {
+	return filepath.Join(options.Root(), "bin/survivors/caches/bin", program)
 }
 
 // check goes on after a failure, so that the error names every client that has suffered.

@@ -140,7 +140,7 @@ func (r *run) restore() {
 	r.command("restore", r.archive, "--revision", moment, "--data-dir", r.server.Data())
 	must.Do(r.server.Restart())
 	r.awaitMomentKey("")
-	r.lock.expectEndedLate(holder)
+	r.lock.expectEnded(holder)
 }
 
 // moveToPostgres gives the store a database of its own: Patroni's would stop taking writes whenever the store does.
@@ -162,5 +162,5 @@ func (r *run) replace() {
 	r.command("restore", r.archive, "--revision", moment, "--replace", "--journal", r.journal, "--initial-cluster-token", "conformance",
 		"--archive", r.archive, "--data-dir", filepath.Join(r.dir, "scratch"))
 	r.awaitMomentKey("")
-	r.lock.expectEndedLate(holder)
+	r.lock.expectEnded(holder)
 }

@@ -62,6 +62,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--kind", type=Kind, choices=list(Kind), help="draw only such worlds")
     add("--script", metavar="FILE", type=Path, nargs="+", default=[], help="play these scripts")
     add("--scripts", action="store_true", help="play all scripts of the folder scripts")
+    add("--by-hand", action="store_true", help="use restore and repair in place of recover")
     add("--jobs", metavar="N", type=int, default=4, help="sequences at once (default: 4)")
     add("--no-shrink", action="store_true", help="print a failing seed's steps as they were drawn")
     add("--patience", metavar="SECONDS", type=int, default=90, help="the limit of each wait")
@@ -72,7 +73,7 @@ def _parse_arguments() -> argparse.Namespace:
 
 def _gather_tools(arguments: argparse.Namespace, owner: ExitStack) -> Tools:
     folder = Path(owner.enter_context(TemporaryDirectory(prefix="operator-programs-")))
-    program = Program.install(arguments.meridian, folder / "new")
+    program = Program.install(arguments.meridian, folder / "new", by_hand=arguments.by_hand)
     old_program = Program.install(arguments.old, folder / "old") if arguments.old else None
 
     etcd = shutil.which("etcd")

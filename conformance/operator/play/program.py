@@ -17,9 +17,11 @@ class Program:
 
     path: Path
     checkpoints_early: bool
+    recovers: bool
+    """It has the command `recover`, and the operator uses that."""
 
     @staticmethod
-    def install(binary: Path, folder: Path) -> "Program":
+    def install(binary: Path, folder: Path, *, by_hand: bool = False) -> "Program":
         if not binary.is_file():
             raise SetupError(f"{binary} does not exist")
 
@@ -28,7 +30,9 @@ class Program:
         path.symlink_to(binary.resolve())
 
         flags = subprocess.check_output([path, "--help-all"], text=True, env=environment())
-        return Program(path, checkpoints_early=CHECKPOINT_FLAG in flags)
+        commands = subprocess.check_output([path, "-h"], text=True, env=environment())
+        recovers = "  recover " in commands and not by_hand
+        return Program(path, checkpoints_early=CHECKPOINT_FLAG in flags, recovers=recovers)
 
     def thresholds(self) -> list[str]:
         return [CHECKPOINT_FLAG, f"{CHECKPOINT_BYTES >> 10}KiB"] if self.checkpoints_early else []

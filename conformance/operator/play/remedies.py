@@ -13,6 +13,8 @@ from .site import CATALOGUE, STORE, Node, Preference, Site
 RESTORE = re.compile(r"`((?:mv [^`]+ && )?meridian restore \S+ [^`]*--[^`]+)`")
 RESTORE_ACCOUNT = re.compile(r"`(meridian account restore [^`]+)`")
 ABANDON = re.compile(r"`(meridian backup abandon \S+ [^`]*--timeline [^`]+)`")
+# The states among which an operator who wants the newest writes chooses, the best first.
+PLACES = ["archive", "member", "journal"]
 # A host's record that it has had an archive, which it may ask the operator to delete.
 LAST_ARCHIVE = "last-archive"
 
@@ -41,7 +43,7 @@ def follow(site: Site, refusal: Refusal) -> None:
     ways = newest + present if site.disaster is Preference.NEWEST else present + newest
 
     site.generation += 1
-    if not any(way(site, refusal) for way in [_start_afresh, *ways]):
+    if not any(way(site, refusal) for way in [_recover, _start_afresh, *ways]):
         detail = f"{subject} is refused with no remedy that can be followed: {refusal.message}"
         raise ViolationError(Invariant.REMEDY, detail)
 
@@ -61,6 +63,84 @@ def tend_archive(site: Site, refusal: Refusal) -> bool:
         (refusal.node.directory / LAST_ARCHIVE).unlink(missing_ok=True)
         return True
     return False
+
+
+def _recover(site: Site, refusal: Refusal) -> bool:
+    """Has `meridian recover` find the way. For one account, only a choice is left to others."""
+    if not site.program.recovers:
+        return False
+    if not refusal.node:
+        return site.disaster is Preference.NEWEST and _recover_accounts(site)
+    if "`meridian recover " not in refusal.message:
+        detail = f"the refusal does not name `meridian recover`: {refusal.message}"
+        raise ViolationError(Invariant.REMEDY, detail)
+
+    words = ["recover", *site.arguments(refusal.node, site.flags), "--yes", "-w", "json"]
+    is_held = all(ledger.held for ledger in site.ledgers.values())
+    choice = ["--keep=journal"] if site.disaster is Preference.PRESENT and is_held else []
+    process = _run_recover(site, refusal.store, [*words, *choice])
+    answer = commands.document_of(process)
+
+    # The operator wants the newest writes, unless the store has been brought back already.
+    if "you have to choose" in answer.get("error", ""):
+        places = [candidate["place"] for candidate in answer["candidates"]]
+        is_replaced = is_held and "start with an empty --data-dir" in refusal.message
+        place = "journal" if is_replaced else min(places, key=PLACES.index)
+        choice = [f"--keep={place}"]
+        process = _run_recover(site, refusal.store, [*words, *choice])
+        answer = commands.document_of(process)
+
+    _require(process)
+    _agree_to_recovery(site, refusal, answer["keep"], is_chosen=bool(choice))
+    return True
+
+
+def _run_recover(site: Site, store: str, words: Sequence[str]) -> Process:
+    def run(more: Sequence[str]) -> Process:
+        # A running member may begin a timeline of its own while the command works.
+        process = commands.run(site, [*words, *more])
+        if process.code != 0 and "run the command again" in process.output():
+            return commands.run(site, [*words, *more])
+        return process
+
+    if site.archive and site.is_backed_up and not any("--keep=journal" in it for it in words):
+        plain = run([])
+        if "several timelines" not in plain.output() and "was abandoned" not in plain.output():
+            return plain
+        words = [word for word in words if not word.startswith("--keep")]
+        return backups.naming_timeline(site, site.archive, store, run)
+    return run([])
+
+
+def _agree_to_recovery(site: Site, refusal: Refusal, place: str | None, *, is_chosen: bool) -> None:
+    """A state that the command has proposed must have all that any other place had."""
+    assert refusal.node
+    site.was_restored |= place == "archive"
+    ledger = site.ledgers.get(refusal.store)
+    if not ledger:
+        if place == "journal" and is_chosen and site.was_restored:
+            for of_account in site.ledgers.values():
+                of_account.allow(of_account.held)
+        return
+
+    known = {"journal": min(ledger.held, default=0)}
+    if refusal.node.has_saved_state:
+        known["member"] = refusal.node.remembers
+    if site.archive and site.is_backed_up:
+        known["archive"] = site.archive.marks[refusal.store].version
+
+    if place == "journal" and is_chosen:
+        ledger.agree_to(ledger.held)
+    elif place:
+        ledger.agree_to(ledger.since(known.get(place, 0) if is_chosen else max(known.values())))
+
+
+def _recover_accounts(site: Site) -> bool:
+    answer = commands.document(site, ["recover", "--admin", commands.admin(site), "--yes"])
+    for account in answer.get("accounts", []):
+        if site.archive and (ledger := site.ledgers.get(account["name"])):
+            ledger.agree_to(ledger.since(site.archive.marks[account["name"]].version))
+    return "error" not in answer and bool(answer["accounts"])
 
 
 def _start_afresh(site: Site, refusal: Refusal) -> bool:

@@ -89,7 +89,8 @@ def lose_database(stage: Stage, _: list[str]) -> None:
     _replace_database(stage, stage.bench.new_database())
     _strike(stage, _nothing(site), Preference.NEWEST)
 
-    # Running members take missing tables for an outage. The manual has this command create them.
+    # Running members take missing tables for an outage. This command creates them, as `recover`
+    # does before it waits for a member.
     if site.running:
         assert site.database
         scratch = ["--data-dir", str(stage.bench.new_path("scratch"))]
