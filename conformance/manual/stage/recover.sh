@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# The hidden steps of docs/operate/recover.md that are longer than a line or two, in the order of
-# the page. A `stage_` function causes the trouble that a section begins with, and a `check_`
+# The hidden steps of the pages on recovery, rollbacks and other incidents that are longer than a
+# line or two. A `stage_` function causes the trouble that a section begins with, and a `check_`
 # function tests what the page says without showing it.
 
 # shellcheck source-path=SCRIPTDIR source=stage.sh
@@ -77,20 +77,16 @@ check_old_primary_has_the_writes() { # and fails over again
 }
 
 stage_empty_database() {
-    stop m1 m2 && mkdir backup && common+=(--archive "file://$PWD/backup") &&
-        start m1 && start m2 && etcdctl role add reader &&
+    next_case && database_create pg && cluster m1 m2 && put_all paid /orders/anna /orders/ben &&
         etcdctl --endpoints 127.0.0.1:22379 get /orders/anna &&
-        database_crash standby && rm -r pg && database_create pg
+        database_crash pg && rm -r pg && database_create pg
 }
 
-check_member_fills_the_database() {
-    local flags=(--name m1 --data-dir m1 --journal "$JOURNAL" --initial-cluster-token prod
-        --archive "file://$PWD/backup")
-    ends_with m1 3 && ends_with m2 3 &&
-        says "member: authentication off, users: 0, roles: 1" meridian repair "${flags[@]}" &&
-        meridian repair --keep=member "${flags[@]}" &&
-        start m1 && start m2 &&
-        says shipped etcdctl --endpoints 127.0.0.1:22379 get /orders/anna
+stage_lost_service() {
+    next_case && with_archive && database_create pg && common+=(--journal "$JOURNAL") &&
+        start_host h1 && add_account shop && as shop put /orders/anna paid &&
+        meridian account rollback shop --revision 2 --dry-run &&
+        stop h1 && database_crash pg && rm -r pg h1 && database_create pg
 }
 
 # The store is behind its archive.
@@ -158,13 +154,6 @@ stage_damaged_value() { # with the archive unavailable, so that the value cannot
         mv backup backup.away && damage ultramarine m1/checkpoints/*.values &&
         eventually fails etcdctl get /config/colour &&
         eventually says "Healing has failed" meridian doctor
-}
-
-stage_damaged_journal() {
-    next_case && with_archive && start m1 && eventually archived &&
-        etcdctl put /config/colour ultramarine && put_all paid /orders/anna /orders/ben &&
-        eventually archived && stop m1 &&
-        damage ultramarine m1/*.journal && launch m1 && ends_with m1 1
 }
 
 stage_corrupt_alarm() { # for m2
