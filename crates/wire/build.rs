@@ -33,6 +33,35 @@ fn main() -> Result<(), Box<dyn Error>> {
     let own = ["otlp", "profile", "peer", "doctor", "timeline", "dashboard", "import", "moves"]
         .map(|name| format!("{name}.proto"));
     let descriptors = protox::compile(own, ["proto"])?;
-    prost_build::Config::new().bytes(["."]).compile_fds(descriptors)?;
+    let mut config = prost_build::Config::new();
+    give_findings_json(&mut config);
+    config.bytes(["."]).compile_fds(descriptors)?;
     Ok(())
+}
+
+/// The commands, the dashboard and the admin API all write a finding as JSON, under the names of
+/// its fields. Scripts and other releases read those, so none may be renamed or dropped.
+fn give_findings_json(config: &mut prost_build::Config) {
+    let path = |name: &str| format!(".meridian.doctor.v1.{name}");
+    let serde = "#[derive(serde::Serialize, serde::Deserialize)]";
+    config.type_attribute(path("Finding"), format!("{serde} #[derive(schemars::JsonSchema)]"));
+
+    for (field, name) in [("Finding.severity", "Severity"), ("Finding.subject_kind", "SubjectKind")]
+    {
+        config.type_attribute(path(name), format!(r#"{serde} #[serde(rename_all = "lowercase")]"#));
+        let by_name = format!(
+            r#"#[serde(serialize_with = "crate::enum_names::serialize::<{name}, _>")]
+               #[serde(deserialize_with = "crate::enum_names::deserialize::<{name}, _>")]
+               #[schemars(with = "String")]"#
+        );
+        config.field_attribute(path(field), by_name);
+    }
+    let severities = r#"#[schemars(extend("enum" = ["notice", "warning", "critical"]))]"#;
+    config.field_attribute(path("Finding.severity"), severities);
+
+    // Earlier releases lack these fields, and later ones may have further kinds of subjects.
+    for field in ["Finding.subject_kind", "Finding.subject_name", "Finding.caused_by_tenant"] {
+        config.field_attribute(path(field), "#[serde(default)]");
+    }
+    config.field_attribute(path("SubjectKind.SUBJECT_KIND_OTHER"), "#[serde(other)]");
 }

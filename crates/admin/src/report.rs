@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use basics::without_error_numbers;
-use diagnosis::{Report, Verdict};
+use diagnosis::{Report, Verdict, complete_subject};
 use serde::{Deserialize, Serialize};
-use wire::doctor::Severity;
+use wire::doctor::{Finding, Severity};
 
 use crate::jobs::JobView;
 use crate::model::{AccountState, RegionView};
@@ -15,7 +15,6 @@ use crate::model::{AccountState, RegionView};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Diagnosis {
     /// That of the worst finding.
-    #[serde(with = "VerdictName")]
     pub verdict: Verdict,
     /// The host that was asked, and has asked the others.
     pub examined_by: String,
@@ -39,46 +38,20 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// The findings in the form that those of members have. The host that was asked has sorted and
-    /// merged them already.
+    /// The report that the commands print, as they do for a server. The host that was asked has
+    /// sorted and merged the findings already.
     pub fn report(&self) -> Report {
         let answered = self.hosts.iter().filter(|host| host.loaded.is_some());
         let names: BTreeSet<_> =
             answered.map(|host| &host.name).chain([&self.examined_by]).collect();
-        let mut findings: Vec<_> = self.findings.iter().map(|it| it.common.clone()).collect();
+        let mut findings = self.findings.clone();
         for finding in &mut findings {
+            complete_subject(finding);
             finding.problem = without_error_numbers(&finding.problem);
         }
 
         let examined = names.iter().map(|name| format!("host {name}")).collect();
         Report { examined, findings, verdict: Some(self.verdict) }
-    }
-}
-
-/// A problem, which several hosts or accounts may share.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Finding {
-    /// What a member's finding has too. The subject names the first few hosts and accounts.
-    #[serde(flatten, with = "diagnosis::finding_as_json")]
-    #[cfg_attr(test, schemars(with = "diagnosis::FindingJson<'static>"))]
-    pub common: wire::doctor::Finding,
-    /// All hosts that have it.
-    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
-    pub hosts: Vec<String>,
-    /// All accounts that have it.
-    #[cfg_attr(test, schemars(with = "crate::schemas::Texts"))]
-    pub accounts: Vec<String>,
-    /// The account's own data or clients cause it. It is then a notice, except in the diagnosis
-    /// of that account.
-    #[serde(default)]
-    pub caused_by_tenant: bool,
-}
-
-impl From<wire::doctor::Finding> for Finding {
-    /// A finding of no host or account in particular.
-    fn from(common: wire::doctor::Finding) -> Self {
-        Self { common, hosts: Vec::new(), accounts: Vec::new(), caused_by_tenant: false }
     }
 }
 
@@ -150,7 +123,6 @@ pub struct AccountRow {
     /// Its state in one word.
     pub state: AccountState,
     /// That of its own findings, and of the critical ones of its hosts and the database.
-    #[serde(with = "VerdictName")]
     pub verdict: Verdict,
     /// The checks of its own findings, each with its highest severity. Only for the metrics.
     #[serde(skip)]
@@ -193,13 +165,4 @@ pub struct Use {
     pub delay_seconds: f64,
     /// The age of the oldest write that the archive lacks; `None` unless this member archives.
     pub archive_lag_seconds: Option<f64>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Verdict", rename_all = "lowercase")]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Verdict"))]
-enum VerdictName {
-    Healthy,
-    Warning,
-    Critical,
 }

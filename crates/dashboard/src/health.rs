@@ -4,11 +4,11 @@
 //! A field that has no comment here is that of the same name in `wire/proto/doctor.proto`. Ids are
 //! hexadecimal strings, because they do not fit into JavaScript's numbers.
 
-use diagnosis::{Asker, DetailJson, FindingJson, JobJson, Verdict};
+use diagnosis::{Asker, DetailJson, JobJson, Verdict};
 use grpc::Status;
 use serde::Serialize;
 use serde_json::Value;
-use wire::doctor::{Detail, Diagnosis, Member, Standing, Summary};
+use wire::doctor::{Detail, Diagnosis, Finding, Member, Standing, Summary};
 
 use super::call::to_json;
 use super::caller::Caller;
@@ -17,7 +17,7 @@ use super::caller::Caller;
 struct Health<'a> {
     /// `healthy`, `warning` or `critical`.
     verdict: &'static str,
-    findings: Vec<FindingJson<'a>>,
+    findings: &'a [Finding],
     members: Vec<MemberJson<'a>>,
     /// The cluster has regions, observers or distances to show.
     spread: bool,
@@ -116,7 +116,7 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
 
     Ok(to_json(&Health {
         verdict: Verdict::of(&found.findings).name(),
-        findings: found.findings.iter().map(FindingJson::from).collect(),
+        findings: &found.findings,
         members: found.members.iter().map(|it| member(it, &found)).collect(),
         spread: diagnosis::is_spread(&found.members),
         summary: found.summary.as_ref().map(|it| summary(it, &found)),

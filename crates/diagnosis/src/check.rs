@@ -1,7 +1,9 @@
-//! All that a member can find wrong with itself. The tables of `docs/reference/findings.md`
-//! are generated from this list by `UPDATE=1 cargo test -p admin findings_md`.
+//! All that can be found wrong with a member or a service. The tables of
+//! `docs/reference/findings.md` are generated from this list by
+//! `UPDATE=1 cargo test -p admin findings_md`.
 
 use engine::EngineError;
+use wire::doctor::Finding;
 
 /// A check as `docs/reference/findings.md` lists it.
 #[derive(Clone, Copy, Debug)]
@@ -316,13 +318,143 @@ checks! {
     MetadataAddress "metadata-address"
         "The Azure SDK contacts the metadata address without need."
         "Set `COSMOS_DISABLE_IMDS=1`."
+
+    ["Hosts"]
+    HostSilent "host-silent"
+        "A host that counts as running does not answer."
+        "Start or restart it, and check the network to its peer URL."
+    HostDown "host-down"
+        "A host has stopped or cannot serve, and the others have its accounts."
+        "Fix its connection to the database or its disk, if the finding names one. Otherwise start \
+         it, or run `meridian host forget` if it is gone for good."
+    HostSuspected "host-suspected"
+        "A host answers, but another cannot reach it."
+        "Check its processor load, and the network between the hosts."
+    HostDrained "host-drained"
+        "A host is drained, so it gets no accounts while another can."
+        "Wait while the finding names accounts that it still runs. Then stop it, or run `meridian \
+         host undrain`."
+    HostMemory "host-memory"
+        "The accounts of a host have claimed most of its memory."
+        "Add a host, or raise `--memory-limit`."
+    FailoverMemory "failover-memory"
+        "The other hosts would have no room for all accounts of a host that is lost."
+        "Add a host, or raise `--memory-limit`."
+    UnreservedMemory "unreserved-memory"
+        "A host has no room to reserve the `memory` that an account declares."
+        "Lower it, add a host, or raise `--memory-limit`."
+    HostVersions "host-versions"
+        "The hosts run different versions."
+        "Finish the upgrade."
+    HostKeys "host-keys"
+        "Only some of the hosts have an encryption key."
+        "Start every host with the same `--encryption-config`."
+    HostArchives "host-archives"
+        "The hosts do not write to the same archive."
+        "Start every host with the same `--archive`."
+    BackendOutage "backend-outage"
+        "One of several backends does not answer a host, or has gone back to an earlier state, so \
+         its accounts wait."
+        "Start the database, or fix what the error names. The accounts go on by themselves. If \
+         the later state is gone for good, restart the host and restore the accounts."
+    MoveHeldUp "move-held-up"
+        "A host cannot take an account or the catalogue to another backend."
+        "Fix what the finding names. The host tries again by itself."
+
+    ["The catalogue"]
+    OldCatalogue "old-catalogue"
+        "The diagnosis rests on a catalogue that may be out of date."
+        "Fix the other findings, and ask again."
+    UnreadableRecord "unreadable-record"
+        "A record of the catalogue cannot be read."
+        "Upgrade the host if a newer release has written the record."
+    OldKey "old-key"
+        "The service has a key that it does not write with."
+        "Keep it while the finding says that it is needed. Once it may be destroyed, remove it \
+         from `--encryption-config` on every host."
+
+    ["Accounts"]
+    NoHost "no-host"
+        "No host is up in the regions of an account."
+        "Bring a host there back, start a new one with such a `--region`, or change `regions`."
+    EmptyRegion "empty-region"
+        "One of the regions of an account has no host for it."
+        "Start or undrain a host with that `--region`, or remove the region from `regions`."
+    NoLeadingHost "no-leading-host"
+        "All hosts of an account are observers, so it cannot write."
+        "Start a host without `--observer` in one of its regions, or add the region of such a host."
+    FarFromJournal "far-from-journal"
+        "An account runs only far from the journal."
+        "Add the region of the database to its `regions`, if it may run there."
+    FewCopies "few-copies"
+        "An account has fewer copies than it declares."
+        "Start or undrain a host, or lower `copies`."
+    AccountFailed "account-failed"
+        "An account has stopped, could not be loaded, or has no store."
+        "If its journal is lost or damaged, run [`meridian account restore \
+         NAME`](../service/accounts.md#restore-an-account). Otherwise fix what the reason names; \
+         the host tries again when a client connects."
+    AccountWaiting "account-waiting"
+        "An account fits on no host, or is suspected of having ended hosts."
+        "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. It \
+         is loaded without a command."
+    ClientMemory "client-memory"
+        "The connections and streams of an account fill their budget."
+        "Find the client that leaks them, or raise [`memory`](hosts.md#memory)."
+    ErasureStuck "erasure-stuck"
+        "The erasure of an account fails, or is slow."
+        "Fix what the reason names, such as an archive that is unavailable. The host goes on by \
+         itself."
+    Interrupted "interrupted"
+        "A restore, a branch or a rollback of some keys was interrupted."
+        "Run the command that the finding gives."
+    UpkeepFailed "upkeep-failed"
+        "An account could not be backed up, tested or encrypted."
+        "Fix what the reason names. The host tries again within an hour."
+    JobOverdue "job-overdue"
+        "A host is [late](hosts.md#jobs) with a survey, an expiry or a step towards an erasure."
+        "Check that it reaches its archive and its backends."
+    AccountThrottled "account-throttled"
+        "The requests of an account have been delayed for five minutes, or it writes too much."
+        "Raise its [`throughput` or `quota`](../service/hosts.md#fairness), add a host, or slow \
+         its clients."
+    TrustedCertificate "trusted-certificate"
+        "A certificate or a CA in the document of an account expires soon."
+        "Add its successor to `clients`, move the clients to that, and remove the old one."
+    RefusedCertificate "refused-certificate"
+        "A client of an account is refused, because its certificate has expired or was revoked."
+        "Give the client a new certificate, if it should have access."
+    RefusedConnections "refused-connections"
+        "A client of an account is refused, because the account has too many connections."
+        "Find the client that leaks connections, or raise its `memory` or the host's limit on open \
+         files."
+
+    ["Checks of the caller"]
+    Login "login"
+        "The member could not check the password, and its metrics do not say why."
+        "A login needs the journal, so start its database."
+    Clock "clock"
+        "A member's clock differs from this machine's by more than a second."
+        "Turn on time synchronisation on both."
+    ClusterId "cluster-id"
+        "The endpoints belong to different clusters."
+        "Give all members the same `--journal` and `--initial-cluster-token`."
+    Settings "settings"
+        "A member cannot start with the flags after `--local`."
+        "The finding has the error that the member would log, with its remedy."
 }
 
 impl Check {
-    /// The check with this name.
+    /// The check of a finding; `None` for one that only a later release has.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|check| check.name() == name)
+    pub fn of(finding: &Finding) -> Option<Self> {
+        Self::ALL.iter().copied().find(|check| check.has_found(finding))
+    }
+
+    /// True if `finding` is one of this check.
+    #[must_use]
+    pub fn has_found(self, finding: &Finding) -> bool {
+        self.name() == finding.check
     }
 
     /// The checks that can name the cause of an error. The match has no default, so that the engine

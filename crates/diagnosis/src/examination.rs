@@ -18,7 +18,6 @@ use crate::findings::Findings;
 use crate::gather::certificate;
 use crate::report::Report;
 use crate::rules::{check_certificate, endpoints};
-use crate::subject::Subject;
 
 /// What the endpoints have answered, and what follows from it.
 pub struct Examination {
@@ -69,10 +68,7 @@ impl Examination {
 /// client's, but only this command can name its file.
 fn forget_client_certificate(path: &Path, attempts: &mut [Attempt]) {
     let Some(own) = subject_of(path) else { return };
-    let is_own = |finding: &Finding| {
-        finding.check == Check::ClientCertificate.name()
-            && matches!(Subject::of(finding), Subject::Client { name, .. } if name == own)
-    };
+    let is_own = |it: &Finding| Check::ClientCertificate.has_found(it) && it.subject_name == own;
     for diagnosis in attempts.iter_mut().filter_map(|attempt| attempt.result.as_mut().ok()) {
         diagnosis.findings.retain(|finding| !is_own(finding));
     }

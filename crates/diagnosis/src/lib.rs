@@ -3,7 +3,7 @@
 //! All four read the member's one [`Examiner`] and rate its findings with [`Verdict::of`], so they
 //! cannot disagree. Begin with `examiner.rs`. It collects facts (`facts.rs`) and changes nothing.
 //! `rules/` turns the facts into findings without I/O, so its tests make up the facts. `check.rs`
-//! lists all that can be found.
+//! lists all that can be found, in a service too, whose rules are in the crate `admin`.
 //!
 //! The two commands run an [`Examination`], which asks the members and adds what only shows from
 //! outside.
@@ -45,18 +45,18 @@ pub use endpoints::{Attempt, Pages, Product, Scope};
 pub use examination::Examination;
 pub use examiner::{Examiner, Surroundings};
 pub use facts::Database;
-pub use findings::Findings;
+pub use findings::{Findings, Owner};
 pub use gather::{
     Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate, journal_certificates,
     listener_certificates,
 };
-pub use json::{DetailJson, FindingJson, JobJson, finding_as_json};
+pub use json::{DetailJson, JobJson};
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, JobProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
-pub use report::{NOT_EXAMINED, Report};
+pub use report::Report;
 pub use rules::{Expiry, check_certificate, check_client_certificate, latency, period};
-pub use subject::Subject;
+pub use subject::{Subject, complete_subject, member_of};
 pub use verdict::{Verdict, severity_name};
 pub use visitors::{Visitors, presented};
 pub use went_back::last_way_back;

@@ -1,6 +1,6 @@
 //! Removes from a diagnosis what its reader may not see: paths, addresses, clients and keys.
 
-use wire::doctor::{Diagnosis, Finding};
+use wire::doctor::{Diagnosis, Finding, SubjectKind};
 
 use crate::check::Check;
 use crate::subject::Subject;
@@ -29,7 +29,7 @@ const OF_THE_ACCOUNT: [Check; 15] = [
 #[must_use]
 pub fn for_tenant(mut found: Diagnosis) -> Diagnosis {
     for finding in &mut found.findings {
-        if !OF_THE_ACCOUNT.iter().any(|check| check.name() == finding.check) {
+        if !OF_THE_ACCOUNT.iter().any(|check| check.has_found(finding)) {
             let remedy = "The operator of the service sees the details and the remedy.".to_owned();
             *finding = Finding { remedy, ..general(finding.clone()) };
         }
@@ -81,15 +81,14 @@ fn without_storage(mut found: Diagnosis) -> Diagnosis {
     found
 }
 
-fn general(finding: Finding) -> Finding {
-    let is_public =
-        matches!(Subject::of(&finding), Subject::Cluster | Subject::Database | Subject::Member(_));
-    let Finding { severity, check, subject, .. } = finding;
+fn general(mut finding: Finding) -> Finding {
+    let public = [SubjectKind::Cluster, SubjectKind::Database, SubjectKind::Member];
+    if !public.contains(&finding.subject_kind()) {
+        Subject::Whole.assign_to(&mut finding);
+    }
     Finding {
-        severity,
-        subject: if is_public { subject } else { String::new() },
-        problem: Check::named(&check).map_or("", Check::state).to_owned(),
+        problem: Check::of(&finding).map_or("", Check::state).to_owned(),
         remedy: "A user with the root role sees the details and the remedy.".to_owned(),
-        check,
+        ..finding
     }
 }

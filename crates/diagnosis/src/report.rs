@@ -1,19 +1,17 @@
-//! The findings of one examination, and their verdict.
+//! The findings of one examination of a server or a service, and their verdict.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use basics::without_error_numbers;
-use wire::doctor::Finding;
+use wire::doctor::{Finding, Severity};
 
+use crate::check::Check;
 use crate::verdict::Verdict;
-
-/// The check of a finding that says what was left out, and not what is wrong.
-pub const NOT_EXAMINED: &str = "not-examined";
 
 /// The result of one run.
 pub struct Report {
-    /// Such as "member m1". Empty if no member gave a diagnosis.
+    /// Such as "member m1" or "host h1". Empty if no member gave a diagnosis.
     pub examined: Vec<String>,
     /// The most urgent comes first, and a problem that was found several times appears once.
     pub findings: Vec<Finding>,
@@ -43,9 +41,14 @@ impl Report {
     /// Takes the findings as complete although no member was examined, because the metrics of all
     /// endpoints have named theirs.
     pub(crate) fn trusting_metrics(self) -> Self {
-        let findings = self.findings.iter().filter(|finding| finding.check != NOT_EXAMINED);
-        let findings: Vec<Finding> = findings.cloned().collect();
-        Self { verdict: Some(Verdict::of(&findings)), ..self }
+        Self { verdict: Some(Verdict::of(self.causes())), ..self }
+    }
+
+    /// The findings that decide the verdict. Where no member was examined, the reason for that is
+    /// not among them.
+    pub fn causes(&self) -> Vec<&Finding> {
+        let is_gap = |it: &Finding| self.examined.is_empty() && Check::NotExamined.has_found(it);
+        self.findings.iter().filter(|it| it.severity() != Severity::Notice && !is_gap(it)).collect()
     }
 
     /// The word for the verdict, also for one that is not known.

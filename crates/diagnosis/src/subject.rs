@@ -1,13 +1,11 @@
-//! What a finding is about, as a value, and the text in which it travels.
+//! What a finding is about.
 //!
-//! A [`Finding`] has only that text, which members, hosts and commands of other releases read too.
-//! So its forms must stay as they are, and only this file takes them apart.
+//! A [`Finding`] carries its subject twice: as a kind and a name for programs, and as a text for
+//! people. Earlier releases have only the text and take it apart, so its forms must stay.
 
-use std::fmt;
+use wire::doctor::{Finding, SubjectKind};
 
-use wire::doctor::Finding;
-
-/// What a finding of a member or of a command is about.
+/// What a rule says its findings are about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// The store, or all of its members.
@@ -30,46 +28,65 @@ pub enum Subject {
         /// Where it has connected from.
         address: String,
     },
+    /// The list of a service's hosts and accounts.
+    Catalogue,
+    /// Nothing in particular, such as the whole host or account that has the finding.
+    Whole,
     /// Anything that no reader has to tell apart, such as a prefix or an endpoint, in its words.
     Other(String),
 }
 
 impl Subject {
-    /// The subject of a finding that has arrived. Its text is always that of the finding.
-    #[must_use]
-    pub fn of(finding: &Finding) -> Self {
-        let text = finding.subject.as_str();
-        if text == "cluster" {
-            Self::Cluster
-        } else if text == "database" {
-            Self::Database
-        } else if let Some(name) = text.strip_prefix("member ") {
-            Self::Member(name.to_owned())
-        } else if text.starts_with("--")
-            && let Some((flag, member)) = text.split_once(" of member ")
-        {
-            Self::File { flag: flag.to_owned(), member: member.to_owned() }
-        } else if let Some(client) = text.strip_prefix("client ")
-            && let Some((name, address)) = client.rsplit_once(" at ")
-        {
-            Self::Client { name: name.to_owned(), address: address.to_owned() }
-        } else {
-            Self::Other(text.to_owned())
-        }
+    /// Makes this the subject of `finding`.
+    pub fn assign_to(&self, finding: &mut Finding) {
+        use SubjectKind as Kind;
+
+        let (kind, name, text) = match self {
+            Self::Cluster => (Kind::Cluster, "", "cluster".to_owned()),
+            Self::Database => (Kind::Database, "", "database".to_owned()),
+            Self::Member(name) => (Kind::Member, &**name, format!("member {name}")),
+            Self::File { flag, member } => {
+                (Kind::File, &**flag, format!("{flag} of member {member}"))
+            }
+            Self::Client { name, address } => {
+                (Kind::Client, &**name, format!("client {name} at {address}"))
+            }
+            Self::Catalogue => (Kind::Other, "", "catalogue".to_owned()),
+            Self::Whole => (Kind::Other, "", String::new()),
+            Self::Other(text) => (Kind::Other, "", text.clone()),
+        };
+        finding.set_subject_kind(kind);
+        name.clone_into(&mut finding.subject_name);
+        finding.subject = text;
     }
 }
 
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster => f.write_str("cluster"),
-            Self::Database => f.write_str("database"),
-            Self::Member(name) => write!(f, "member {name}"),
-            Self::File { flag, member } => write!(f, "{flag} of member {member}"),
-            Self::Client { name, address } => write!(f, "client {name} at {address}"),
-            Self::Other(text) => f.write_str(text),
-        }
+/// The name of the member that a finding is about, if it is about one.
+#[must_use]
+pub fn member_of(finding: &Finding) -> Option<&str> {
+    (finding.subject_kind() == SubjectKind::Member).then_some(&finding.subject_name)
+}
+
+/// Gives a finding of an earlier release the kind and the name of its subject. Call it where
+/// findings arrive from another process.
+pub fn complete_subject(finding: &mut Finding) {
+    if finding.subject_kind() != SubjectKind::Unstated {
+        return;
     }
+
+    let text = finding.subject.as_str();
+    let file = text.split_once(" of member ").filter(|_| text.starts_with("--"));
+    let client = text.strip_prefix("client ").and_then(|rest| rest.rsplit_once(" at "));
+    let (kind, name) = match (text, text.strip_prefix("member "), file, client) {
+        ("cluster", ..) => (SubjectKind::Cluster, ""),
+        ("database", ..) => (SubjectKind::Database, ""),
+        (_, Some(name), ..) => (SubjectKind::Member, name),
+        (_, _, Some((flag, _)), _) => (SubjectKind::File, flag),
+        (.., Some((name, _))) => (SubjectKind::Client, name),
+        _ => (SubjectKind::Other, ""),
+    };
+    finding.subject_name = name.to_owned();
+    finding.set_subject_kind(kind);
 }
 
 #[cfg(test)]
@@ -91,9 +108,19 @@ mod tests {
             other("prefix 'keys of member m1'"),
             other(""),
         ] {
-            assert_eq!(subject.to_string(), text);
-            let finding = Finding { subject: text.into(), ..Finding::default() };
-            assert_eq!(Subject::of(&finding), subject);
+            let mut own = Finding::default();
+            subject.assign_to(&mut own);
+            let mut received = Finding { subject: text.into(), ..Finding::default() };
+            complete_subject(&mut received);
+            assert_eq!(own, received);
         }
+    }
+
+    #[test]
+    fn a_subject_that_has_its_kind_is_not_read_from_its_text() {
+        let mut finding = Finding::default();
+        Subject::Other("member of a chess club".into()).assign_to(&mut finding);
+        complete_subject(&mut finding);
+        assert_eq!(member_of(&finding), None);
     }
 }

@@ -1,9 +1,14 @@
 //! The one word that sums up a list of findings.
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use wire::doctor::{Finding, Severity};
 
-/// The condition of a member or a cluster. Its number is the value of `meridian_verdict`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The condition of a store or a service. Its number is the value of `meridian_verdict`.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
 pub enum Verdict {
     /// There are notices at most.
     Healthy = 0,
@@ -16,8 +21,8 @@ pub enum Verdict {
 impl Verdict {
     /// The verdict of the worst finding.
     #[must_use]
-    pub fn of(findings: &[Finding]) -> Self {
-        match findings.iter().map(Finding::severity).max() {
+    pub fn of<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Self {
+        match findings.into_iter().map(Finding::severity).max() {
             None | Some(Severity::Notice) => Self::Healthy,
             Some(Severity::Warning) => Self::Warning,
             Some(Severity::Critical) => Self::Critical,

@@ -6,6 +6,7 @@
 //! clients match on. The journal and checkpoints never store these types, so the API can change
 //! without a change of the stored format.
 
+mod enum_names;
 pub mod grpc;
 mod nested;
 mod secret;

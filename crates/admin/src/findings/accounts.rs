@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use account::{Account, Contents, Document, Host, IssuedCertificate, Phase, placement};
-use diagnosis::{Check as OfMember, Expiry, Subject, period};
+use diagnosis::{Check, Expiry, Findings, Owner, Subject, member_of, period};
 use host::{RefusalReason, Refused};
 use security::Validity;
 use wire::doctor::Severity::{Critical, Notice, Warning};
+use wire::doctor::{Finding, SubjectKind};
 
 use super::capacity;
-use super::check::Check;
-use super::merge::{About, Found, Owner};
-use super::observation::{Loaded, Reported};
+use super::observation::Loaded;
 use super::tenants::is_caused_by_tenant;
 
 /// A burst is over sooner, and delays are how a host is meant to deal with it.
@@ -22,12 +21,11 @@ pub(super) fn is_unreadable(contents: &Contents, name: &str) -> bool {
     contents.unreadable.contains_key(&format!("{}{name}", Contents::ACCOUNTS))
 }
 
-pub(super) fn check_records(contents: &Contents, out: &mut Found) {
+pub(super) fn check_records(contents: &Contents, out: &mut Findings) {
     for (key, why) in &contents.unreadable {
-        let part = format!("record {key}");
-        let mut out = match key.strip_prefix(Contents::ACCOUNTS) {
-            Some(name) => out.about(Owner::Account(name), ""),
-            None => out.about(Owner::Service, &part),
+        let out = match key.strip_prefix(Contents::ACCOUNTS) {
+            Some(name) => out.of(Owner::Account(name)),
+            None => out.of(Owner::Service).about(&Subject::Other(format!("record {key}"))),
         };
         out.add(
             Critical,
@@ -40,15 +38,15 @@ pub(super) fn check_records(contents: &Contents, out: &mut Found) {
 }
 
 /// `now` is in Unix seconds.
-pub(super) fn check(contents: &Contents, account: &Account, now: i64, out: &mut Found) {
+pub(super) fn check(contents: &Contents, account: &Account, now: i64, out: &mut Findings) {
     if account.phase == Phase::Active {
         let name = account.name().as_str();
-        check_placement(contents, account, &mut out.about(Owner::Account(name), ""));
-        check_certificates(account, now, &mut out.about(Owner::Tenant(name), ""));
+        check_placement(contents, account, out.of(Owner::Account(name)));
+        check_certificates(account, now, out.of(Owner::Tenant(name)));
     }
 }
 
-fn check_placement(contents: &Contents, account: &Account, out: &mut About<'_>) {
+fn check_placement(contents: &Contents, account: &Account, out: &mut Findings) {
     let document = &account.document;
     let hosts = placement::hosts(contents, account);
     match hosts.first() {
@@ -71,7 +69,7 @@ fn check_placement(contents: &Contents, account: &Account, out: &mut About<'_>) 
     }
 }
 
-fn check_first_host(contents: &Contents, first: &Host, out: &mut About<'_>) {
+fn check_first_host(contents: &Contents, first: &Host, out: &mut Findings) {
     if first.is_observer {
         out.add(
             Critical,
@@ -94,7 +92,7 @@ fn check_first_host(contents: &Contents, first: &Host, out: &mut About<'_>) {
     }
 }
 
-fn check_copies(document: &Document, hosts: &[&Arc<Host>], out: &mut About<'_>) {
+fn check_copies(document: &Document, hosts: &[&Arc<Host>], out: &mut Findings) {
     const FEW_COPIES: &str =
         "Start or undrain a host that may run it, or lower `copies` in the account's document.";
 
@@ -124,7 +122,7 @@ fn check_copies(document: &Document, hosts: &[&Arc<Host>], out: &mut About<'_>) 
     }
 }
 
-fn check_certificates(account: &Account, now: i64, out: &mut About<'_>) {
+fn check_certificates(account: &Account, now: i64, out: &mut Findings) {
     let clients = &account.document.clients;
     let certificates: Vec<Trusted> =
         clients.certificates.iter().filter_map(|pem| parse(pem).into_iter().next()).collect();
@@ -139,7 +137,7 @@ fn check_certificates(account: &Account, now: i64, out: &mut About<'_>) {
 }
 
 /// Never critical, because the certificate may be out of use.
-fn check_issued(account: &Account, now: i64, out: &mut About<'_>) {
+fn check_issued(account: &Account, now: i64, out: &mut Findings) {
     let name = account.name();
     for issued in &account.issued {
         let IssuedCertificate { user, serial, not_before, not_after, .. } = issued;
@@ -154,7 +152,7 @@ fn check_issued(account: &Account, now: i64, out: &mut About<'_>) {
             "Give its client a new one from `meridian account credentials {name}`, for the same \
              user. If nobody needs it, run `meridian account revoke {name} --serial {serial}`."
         );
-        out.add(Warning, OfMember::ClientCertificate, problem, remedy);
+        out.add(Warning, Check::ClientCertificate, problem, remedy);
     }
 }
 
@@ -175,7 +173,7 @@ fn parse(pem: &str) -> Vec<Trusted> {
     trusted.collect()
 }
 
-fn check_trusted(all: &[Trusted], field: &str, now: i64, out: &mut About<'_>) {
+fn check_trusted(all: &[Trusted], field: &str, now: i64, out: &mut Findings) {
     // In a rotation the old one stays listed for a while. A client that still connects with it has
     // the member's finding `client-certificate`.
     let has_successor = all.iter().any(|trusted| Expiry::of(trusted.validity, now).is_none());
@@ -194,8 +192,8 @@ fn check_trusted(all: &[Trusted], field: &str, now: i64, out: &mut About<'_>) {
 }
 
 /// For an erasure that `why` holds up on `host`.
-pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut Found) {
-    out.about(Owner::Account(account.name().as_str()), "").add(
+pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut Findings) {
+    out.of(Owner::Account(account.name().as_str())).add(
         Warning,
         Check::ErasureStuck,
         format!("Its erasure is held up on host {host}: {why}"),
@@ -205,7 +203,7 @@ pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut 
 }
 
 /// For the account's clients that `host` has refused.
-pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, out: &mut Found) {
+pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, out: &mut Findings) {
     let name = account.name().as_str();
     let (severity, check, cause, remedy) = match refused.reason {
         RefusalReason::Expired => (
@@ -244,14 +242,14 @@ pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, o
         period(refused.age_seconds)
     );
     let remedy = format!("{remedy} The host's log has the client's address.");
-    out.about(Owner::Tenant(name), "").add(severity, check, problem, remedy);
+    out.of(Owner::Tenant(name)).add(severity, check, problem, remedy);
 }
 
 /// For the account's member on `host`.
-pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: &mut Found) {
+pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: &mut Findings) {
     let name = account.name().as_str();
     if let Some(why) = &member.failure {
-        out.about(Owner::Account(name), "").add(
+        out.of(Owner::Account(name)).add(
             Critical,
             Check::AccountFailed,
             format!("It has failed on host {host}: {why}"),
@@ -272,26 +270,25 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
         };
         let problem = format!("Its requests have been delayed for {lasted} on host {host}.");
         // Up to its floor an account does not wait, so it asks for more than it was promised.
-        out.about(Owner::Tenant(name), "").add(Warning, Check::AccountThrottled, problem, remedy);
+        out.of(Owner::Tenant(name)).add(Warning, Check::AccountThrottled, problem, remedy);
     }
 
-    for Reported { subject, finding } in &member.findings {
+    for finding in &member.findings {
         // A member that lacks its leader says so itself. One whose host has failed is no trouble of
         // the account, which is served by the others.
-        let is_of_other = matches!(subject, Subject::Member(other) if other != host);
-        if is_of_other && OfMember::named(&finding.check) == Some(OfMember::Leader) {
+        let is_of_other = member_of(finding).is_some_and(|other| other != host);
+        if is_of_other && Check::Leader.has_found(finding) {
             continue;
         }
 
-        let is_whole = matches!(subject, Subject::Cluster | Subject::Member(_));
-        let part = if is_whole { "" } else { &finding.subject };
-        let is_tenants = is_caused_by_tenant(finding, member);
+        let remedy = capacity::remedy(finding, member).to_owned();
+        let mut finding = Finding { remedy, ..finding.clone() };
+        if matches!(finding.subject_kind(), SubjectKind::Cluster | SubjectKind::Member) {
+            Subject::Whole.assign_to(&mut finding);
+        }
+
+        let is_tenants = is_caused_by_tenant(&finding, member);
         let owner = if is_tenants { Owner::Tenant(name) } else { Owner::Account(name) };
-        out.about(owner, part).add(
-            finding.severity(),
-            &finding.check,
-            &finding.problem,
-            capacity::remedy(finding, member),
-        );
+        out.of(owner).include(finding);
     }
 }

@@ -2,20 +2,18 @@
 
 use account::{Account, Contents, Phase, capacity};
 use basics::human_size;
-use diagnosis::Check as OfMember;
+use diagnosis::{Check, Findings, Owner};
 use wire::doctor::Finding;
 use wire::doctor::Severity::{Critical, Notice, Warning};
 
-use super::check::Check;
 use super::hosts::{Answers, some_of};
-use super::merge::{Found, Owner};
 use super::observation::Loaded;
 
 const MORE_ROOM: &str = "Add a host, or raise --memory-limit.";
 
-pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Found) {
+pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Findings) {
     for host in contents.hosts.values().filter(|host| host.is_running()) {
-        let mut out = out.about(Owner::Host(&host.name), "");
+        let out = out.of(Owner::Host(&host.name));
         if let Some(load) = contents.load_of(host).filter(|load| capacity::is_crowded(load)) {
             let problem = format!(
                 "Its accounts have claimed {} of the {} that it has for them. Only clients and \
@@ -47,7 +45,7 @@ pub(super) fn check_hosts(contents: &Contents, answers: &Answers, out: &mut Foun
     }
 }
 
-pub(super) fn check_reservation(account: &Account, answers: &Answers, out: &mut Found) {
+pub(super) fn check_reservation(account: &Account, answers: &Answers, out: &mut Findings) {
     let Some(bytes) = account.document.memory_bytes else { return };
     for (host, answer) in answers {
         if answer.as_ref().is_ok_and(|observation| observation.unreserved.contains(&account.id)) {
@@ -57,19 +55,19 @@ pub(super) fn check_reservation(account: &Account, answers: &Answers, out: &mut 
                 human_size(bytes)
             );
             let remedy = "Lower `memory` in its document, add a host, or raise --memory-limit.";
-            let mut out = out.about(Owner::Account(account.name().as_str()), "");
+            let out = out.of(Owner::Account(account.name().as_str()));
             out.add(Notice, Check::UnreservedMemory, problem, remedy);
         }
     }
 }
 
 /// For an account that no host has reported a member of.
-pub(super) fn check_unloaded(contents: &Contents, account: &Account, out: &mut Found) {
+pub(super) fn check_unloaded(contents: &Contents, account: &Account, out: &mut Findings) {
     if account.phase == Phase::Active && capacity::fits_nowhere(contents, account) {
         let needed = human_size(contents.footprint(account.id).data_memory);
         let problem =
             format!("It needs {needed} of memory, which no host has free, so a client would wait.");
-        let mut out = out.about(Owner::Account(account.name().as_str()), "");
+        let out = out.of(Owner::Account(account.name().as_str()));
         out.add(Warning, Check::AccountWaiting, problem, MORE_ROOM);
     }
 }
@@ -80,11 +78,11 @@ pub(super) fn check_member(
     host: &str,
     member: &Loaded,
     is_served: bool,
-    out: &mut Found,
+    out: &mut Findings,
 ) {
     let name = account.name().as_str();
     if let Some(why) = &member.obstacle {
-        out.about(Owner::Account(name), "").add(
+        out.of(Owner::Account(name)).add(
             if is_served { Warning } else { Critical },
             Check::AccountWaiting,
             format!("Host {host} does not load it: {why}."),
@@ -104,11 +102,11 @@ pub(super) fn check_member(
         );
         let remedy = "Find the client that leaks them in the account's dashboard, or raise \
                       `memory` in its document, of which the clients may have half.";
-        out.about(Owner::Tenant(name), "").add(Critical, Check::ClientMemory, problem, remedy);
+        out.of(Owner::Tenant(name)).add(Critical, Check::ClientMemory, problem, remedy);
     }
 
     if member.writes_too_much {
-        out.about(Owner::Tenant(name), "").add(
+        out.of(Owner::Tenant(name)).add(
             Warning,
             Check::AccountThrottled,
             "It writes more than its quota in ten minutes, all of which its backup keeps, so its \
@@ -129,7 +127,7 @@ pub(super) fn is_at_its_limit(member: &Loaded) -> bool {
 
 /// The remedy for a finding of `member`. A member cannot tell whose limit its keys have reached.
 pub(super) fn remedy<'a>(finding: &'a Finding, member: &Loaded) -> &'a str {
-    if OfMember::named(&finding.check) != Some(OfMember::Memory) || !member.has_too_many_keys {
+    if !Check::Memory.has_found(finding) || !member.has_too_many_keys {
         &finding.remedy
     } else if is_at_its_limit(member) {
         "Delete keys, leases or roles and compact, or raise `memory` in the account's document."

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use account::{Account, AccountId, Contents, Host, Phase, placement};
-use diagnosis::Verdict;
-use wire::doctor::Severity::{self, Critical, Notice, Warning};
+use diagnosis::{Check, Findings, Owner, Subject, Verdict};
+use wire::doctor::Severity::{Critical, Notice};
+use wire::doctor::{Finding, SubjectKind};
 
-use super::check::Check;
-use super::hosts::{self, Answers, DATABASE};
-use super::merge::{Found, Owner, merge};
+use super::hosts::{self, Answers};
+use super::merge::merge;
 use super::observation::{Loaded, Observation};
 use super::{accounts, capacity, upkeep};
 use crate::model::AccountState;
 use crate::regions::{self, Answered, Member};
-use crate::report::{AccountRow, Diagnosis, Finding, HostRow, Use};
+use crate::report::{AccountRow, Diagnosis, HostRow, Use};
 use crate::views::{self, Hosts};
 
 /// All that is known of a service.
@@ -63,7 +63,7 @@ impl Facts {
 
 /// The diagnosis of the whole service, or of the accounts `only` and of what they depend on.
 pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
-    let mut found = Found::default();
+    let mut found = Findings::default();
     hosts::check(&facts.contents, &facts.answers, &mut found);
     capacity::check_hosts(&facts.contents, &facts.answers, &mut found);
     accounts::check_records(&facts.contents, &mut found);
@@ -102,14 +102,14 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
         findings.retain(|finding| names.iter().any(|name| concerns(finding, name, &hosts)));
     } else {
         for finding in findings.iter_mut().filter(|finding| finding.caused_by_tenant) {
-            finding.common.set_severity(Notice);
+            finding.set_severity(Notice);
         }
     }
 
     let own = facts.observation(&facts.host);
     let catalogue = own.and_then(|own| own.catalogue.as_ref());
     Diagnosis {
-        verdict: verdict(findings.iter().map(|finding| finding.common.severity()).max()),
+        verdict: Verdict::of(&findings),
         examined_by: facts.host.clone(),
         is_ready: own.is_some_and(|own| own.is_ready),
         findings: merge(findings),
@@ -121,7 +121,7 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
     }
 }
 
-fn check_own_catalogue(facts: &Facts, out: &mut Found) {
+fn check_own_catalogue(facts: &Facts, out: &mut Findings) {
     let member = facts.observation(&facts.host).and_then(|own| own.catalogue.as_ref());
     if member.is_some_and(|member| !member.is_current) {
         let problem = format!(
@@ -130,7 +130,12 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
             facts.host, facts.contents.revision
         );
         let remedy = "Fix the other findings, and ask again.";
-        out.about(Owner::Service, "catalogue").add(Notice, Check::OldCatalogue, problem, remedy);
+        out.of(Owner::Service).about(&Subject::Catalogue).add(
+            Notice,
+            Check::OldCatalogue,
+            problem,
+            remedy,
+        );
     }
 
     let details = member.iter().flat_map(|member| &member.encryption);
@@ -140,12 +145,17 @@ fn check_own_catalogue(facts: &Facts, out: &mut Found) {
             format!("The service has keys that it does not write with: {}.", keys.join("; "));
         let remedy = "Keep a key while it is needed. After that, remove it from \
                       --encryption-config on every host.";
-        out.about(Owner::Service, "catalogue").add(Notice, Check::OldKey, problem, remedy);
+        out.of(Owner::Service).about(&Subject::Catalogue).add(
+            Notice,
+            Check::OldKey,
+            problem,
+            remedy,
+        );
     }
 }
 
 /// What the hosts know of accounts without having loaded them.
-fn check_observed_accounts(facts: &Facts, out: &mut Found) {
+fn check_observed_accounts(facts: &Facts, out: &mut Findings) {
     for (host, answer) in &facts.answers {
         let Ok(observation) = answer else { continue };
         upkeep::check(&facts.contents, host, observation, out);
@@ -159,30 +169,22 @@ fn check_observed_accounts(facts: &Facts, out: &mut Found) {
                 accounts::check_refusals(account, host, refused, out);
             }
         }
-        for (id, reported) in &observation.visitors {
+        for (id, finding) in &observation.visitors {
             if let Some(account) = facts.contents.account_by_id(*id).filter(|it| it.takes_clients())
             {
-                out.include(Owner::Tenant(account.name().as_str()), &reported.finding);
+                out.of(Owner::Tenant(account.name().as_str())).include(finding.clone());
             }
         }
-    }
-}
-
-const fn verdict(worst: Option<Severity>) -> Verdict {
-    match worst {
-        None | Some(Notice) => Verdict::Healthy,
-        Some(Warning) => Verdict::Warning,
-        Some(Critical) => Verdict::Critical,
     }
 }
 
 /// True if a finding, before it is merged, belongs to the diagnosis of an account on `hosts`.
 fn concerns(finding: &Finding, account: &str, hosts: &[String]) -> bool {
     let is_on_its_host = finding.hosts.iter().any(|host| hosts.contains(host));
-    let is_the_database = finding.common.subject == DATABASE;
+    let is_the_database = finding.subject_kind() == SubjectKind::Database;
     finding.accounts.iter().any(|name| name == account)
-        || finding.common.check == Check::OldCatalogue.as_ref()
-        || (finding.common.severity() == Critical && (is_on_its_host || is_the_database))
+        || Check::OldCatalogue.has_found(finding)
+        || (finding.severity() == Critical && (is_on_its_host || is_the_database))
 }
 
 /// Gives each account the verdict of the findings that concern it.
@@ -200,13 +202,13 @@ fn rate(rows: &mut [AccountRow], findings: &[Finding]) {
     for row in rows {
         let own = own.get(row.name.as_str()).map_or(&[][..], Vec::as_slice);
         for finding in own {
-            let highest = row.checks.entry(finding.common.check.clone()).or_insert(Notice);
-            *highest = finding.common.severity().max(*highest);
+            let highest = row.checks.entry(finding.check.clone()).or_insert(Notice);
+            *highest = finding.severity().max(*highest);
         }
 
         let candidates = own.iter().chain(&others);
         let concerning = candidates.filter(|finding| concerns(finding, &row.name, &row.hosts));
-        row.verdict = verdict(concerning.map(|finding| finding.common.severity()).max());
+        row.verdict = Verdict::of(concerning.copied());
     }
 }
 

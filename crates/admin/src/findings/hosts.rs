@@ -3,30 +3,26 @@
 use std::collections::BTreeMap;
 
 use account::{Contents, Host, HostFault, Presence};
-use diagnosis::{Check as MemberCheck, Subject};
+use diagnosis::{Check, Findings, Owner, Subject};
 use wire::doctor::Severity::{Critical, Notice, Warning};
+use wire::doctor::{Finding, SubjectKind};
 
-use super::check::Check;
-use super::merge::{About, Found, Owner};
-use super::observation::{CatalogueMember, Loaded, Observation, Reported};
+use super::observation::{CatalogueMember, Loaded, Observation};
 use crate::report::Backend;
 
 /// By host: its observation, or why it has given none. A host that was not asked has no entry.
 pub(super) type Answers = BTreeMap<String, Result<Observation, String>>;
 
-const CATALOGUE: &str = "catalogue";
 const NAMES_SHOWN: usize = 10;
-/// The subject of what an inspection of the database finds.
-pub(super) const DATABASE: &str = "database";
 
-pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Found) {
+pub(super) fn check(contents: &Contents, answers: &Answers, out: &mut Findings) {
     for (name, answer) in answers {
         if let Ok(observation) = answer {
             check_catalogue(name, observation.catalogue.as_ref(), out);
             check_ways(name, &observation.bypassed, out);
             check_backends(name, observation, out);
-            for Reported { finding, .. } in &observation.certificates {
-                out.include(Owner::Host(name), finding);
+            for finding in &observation.certificates {
+                out.of(Owner::Host(name)).include(finding.clone());
             }
         }
     }
@@ -51,9 +47,9 @@ pub(super) fn state(host: &Host, answer: Option<&Result<Observation, String>>) -
     }
 }
 
-fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut Found) {
+fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut Findings) {
     let is_full = || answers.values().flatten().any(|it| it.journal_is_full);
-    let mut out = out.about(Owner::Host(&host.name), "");
+    let out = out.of(Owner::Host(&host.name));
     match (host.presence, answers.get(&host.name)) {
         (Presence::Down, _) if host.ailment == Some(HostFault::Database) => out.add(
             Warning,
@@ -101,16 +97,16 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
             "Check its processor load, and that every host can connect to its peer URL.",
         ),
         (Presence::Up, Some(Ok(observation))) if host.is_drained => {
-            check_drain(contents, &observation.accounts, &mut out);
+            check_drain(contents, &observation.accounts, out);
         }
-        (Presence::Up, None) if host.is_drained => check_drain(contents, &[], &mut out),
+        (Presence::Up, None) if host.is_drained => check_drain(contents, &[], out),
         (Presence::Up, _) => {}
     }
 }
 
-fn check_ways(host: &str, bypassed: &[String], out: &mut Found) {
+fn check_ways(host: &str, bypassed: &[String], out: &mut Findings) {
     if !bypassed.is_empty() {
-        out.about(Owner::Host(host), "").add(
+        out.of(Owner::Host(host)).add(
             Warning,
             Check::HostSuspected,
             format!("It reaches {} only through another host.", some_of(bypassed)),
@@ -119,7 +115,7 @@ fn check_ways(host: &str, bypassed: &[String], out: &mut Found) {
     }
 }
 
-fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
+fn check_backends(host: &str, observation: &Observation, out: &mut Findings) {
     for (backend, why) in &observation.outages {
         let (problem, remedy) = if observation.outdated_backends.contains(backend) {
             (
@@ -143,12 +139,12 @@ fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
                     .to_owned(),
             )
         };
-        out.about(Owner::Host(host), "").add(Critical, Check::BackendOutage, problem, remedy);
+        out.of(Owner::Host(host)).add(Critical, Check::BackendOutage, problem, remedy);
     }
 
     if let Some((first, why)) = observation.moves.first_key_value() {
         let stores = some_of(&Vec::from_iter(observation.moves.keys().cloned()));
-        out.about(Owner::Host(host), "").add(
+        out.of(Owner::Host(host)).add(
             Warning,
             Check::MoveHeldUp,
             format!("It cannot finish the move of {stores}. For {first}, the cause is: {why}."),
@@ -158,7 +154,7 @@ fn check_backends(host: &str, observation: &Observation, out: &mut Found) {
 }
 
 /// A drain is a mark in the catalogue, so it goes on whatever becomes of the command.
-fn check_drain(contents: &Contents, members: &[Loaded], out: &mut About<'_>) {
+fn check_drain(contents: &Contents, members: &[Loaded], out: &mut Findings) {
     let running = members.iter().filter(|member| member.failure.is_none());
     let left = running.filter_map(|it| Some(contents.account_by_id(it.id)?.name().to_string()));
     let left = Vec::from_iter(left);
@@ -190,8 +186,8 @@ pub(super) fn some_of(names: &[String]) -> String {
     }
 }
 
-fn check_differences(contents: &Contents, answers: &Answers, out: &mut Found) {
-    let mut out = out.about(Owner::Service, "hosts");
+fn check_differences(contents: &Contents, answers: &Answers, out: &mut Findings) {
+    let out = out.of(Owner::Service).about(&Subject::Other("hosts".to_owned()));
     let running = contents.hosts.values().filter(|host| host.is_running());
     if let Some(list) = differences(running.map(|host| (&host.name, host.version.clone()))) {
         let problem = format!("The hosts run different versions: {list}.");
@@ -229,94 +225,95 @@ fn differences<'a>(values: impl Iterator<Item = (&'a String, String)>) -> Option
     (hosts.len() > 1).then(|| groups.collect::<Vec<_>>().join("; "))
 }
 
-fn check_catalogue(host: &str, member: Option<&CatalogueMember>, out: &mut Found) {
+fn check_catalogue(host: &str, member: Option<&CatalogueMember>, out: &mut Findings) {
     let Some(member) = member else {
-        return out.about(Owner::Host(host), "").add(
+        return out.of(Owner::Host(host)).add(
             Critical,
-            MemberCheck::Starting,
+            Check::Starting,
             "It has not opened the catalogue yet, so it serves no account.",
             "It goes on by itself. If that takes too long, its log says what it waits for.",
         );
     };
 
-    for reported in &member.findings {
-        let finding = &reported.finding;
-        let check = MemberCheck::named(&finding.check);
-        let Some((owner, part)) = place(host, reported, check) else { continue };
-        let remedy = check.and_then(remedy).unwrap_or(&finding.remedy);
-        out.about(owner, part).add(finding.severity(), &finding.check, &finding.problem, remedy);
+    for finding in &member.findings {
+        let mut finding = finding.clone();
+        if let Some(remedy) = Check::of(&finding).and_then(remedy) {
+            remedy.clone_into(&mut finding.remedy);
+        }
+        if let Some(owner) = place(host, &mut finding) {
+            out.of(owner).include(finding);
+        }
     }
 }
 
-/// Translates the subject of a member's finding. `None` for one that another rule covers.
-fn place<'a>(
-    host: &'a str,
-    reported: &'a Reported,
-    check: Option<MemberCheck>,
-) -> Option<(Owner<'a>, &'a str)> {
-    use MemberCheck as Of;
-
-    match (check, &reported.subject) {
+/// Translates the subject of a member's finding, and returns its owner. `None` for one that another
+/// rule covers.
+fn place<'a>(host: &'a str, finding: &mut Finding) -> Option<Owner<'a>> {
+    let check = Check::of(finding);
+    let name = &finding.subject_name;
+    let (owner, part) = match (check, finding.subject_kind()) {
         // The hosts add and retire the catalogue's members, and have their own word for each state.
-        (Some(Of::Unreachable | Of::Unstarted | Of::Learner | Of::Versions), _) => None,
-        (Some(Of::ArchiveForked), _) => Some((Owner::Service, "archive")),
-        (_, Subject::Cluster) => Some((Owner::Service, CATALOGUE)),
-        (_, Subject::Database) => Some((Owner::Service, DATABASE)),
-        (_, Subject::Member(name)) if name == host => Some((Owner::Host(host), own_part(check))),
+        (Some(Check::Unreachable | Check::Unstarted | Check::Learner | Check::Versions), _) => {
+            return None;
+        }
+        (Some(Check::ArchiveForked), _) => (Owner::Service, Subject::Other("archive".to_owned())),
+        (_, SubjectKind::Cluster) => (Owner::Service, Subject::Catalogue),
+        (_, SubjectKind::Database) => (Owner::Service, Subject::Database),
+        (_, SubjectKind::Member) if name == host => (Owner::Host(host), own_part(check)),
         // Each host speaks for itself.
-        (_, Subject::Member(_)) => None,
-        (_, Subject::File { flag, member }) if member == host => Some((Owner::Host(host), flag)),
-        _ => Some((Owner::Host(host), &reported.finding.subject)),
-    }
+        (_, SubjectKind::Member) => return None,
+        (_, SubjectKind::File) => (Owner::Host(host), Subject::Other(name.clone())),
+        _ => return Some(Owner::Host(host)),
+    };
+    part.assign_to(finding);
+    Some(owner)
 }
 
-/// The part of a host that its member means with a finding about itself. Empty for the whole host.
-const fn own_part(check: Option<MemberCheck>) -> &'static str {
-    use MemberCheck as Of;
-
+/// The part of a host that its member means with a finding about itself.
+const fn own_part(check: Option<Check>) -> Subject {
     match check {
         Some(
-            Of::Leader
-            | Of::Read
-            | Of::Lag
-            | Of::Stalled
-            | Of::Checkpoint
-            | Of::SharedCheckpoint
-            | Of::Damage
-            | Of::ArchiveLag
-            | Of::ArchiveProof
-            | Of::Rotation,
-        ) => CATALOGUE,
-        _ => "",
+            Check::Leader
+            | Check::Read
+            | Check::Lag
+            | Check::Stalled
+            | Check::Checkpoint
+            | Check::SharedCheckpoint
+            | Check::Damage
+            | Check::ArchiveLag
+            | Check::ArchiveProof
+            | Check::Rotation,
+        ) => Subject::Catalogue,
+        _ => Subject::Whole,
     }
 }
 
 /// `None` where the remedy for a single server is right for a host too.
-const fn remedy(check: MemberCheck) -> Option<&'static str> {
+const fn remedy(check: Check) -> Option<&'static str> {
     Some(match check {
-        MemberCheck::Backup => {
+        Check::Backup => {
             "Start every host with --archive=URL, which backs up the catalogue and every account."
         }
-        MemberCheck::ArchiveForked => {
+        Check::ArchiveForked => {
             "`meridian backup list URL`, with the URL of the catalogue's backups, shows both \
              sides. Stop the service that does not count, and run `meridian backup abandon URL \
              --timeline N` for its timeline. An account that needs the same says so."
         }
-        MemberCheck::Database => {
+        Check::Database => {
             "Start the database, or fix what the error names. Leave the hosts running: they go on \
              by themselves."
         }
-        MemberCheck::Leader => {
+        Check::Leader => {
             "An election takes a few seconds. If this lasts, check the database, and that every \
              host can connect to the peer URLs of the others."
         }
-        MemberCheck::PeerUrl => {
+        Check::PeerUrl => {
             "Restart the host with an --initial-advertise-peer-urls that the others can reach."
         }
-        MemberCheck::Connections => {
+        Check::Connections => {
             "Raise max_connections, or set the role's `CONNECTION LIMIT` to 12 + 16 per host."
         }
-        MemberCheck::ConnectionLimit => {
+        Check::ConnectionLimit => {
             "Use a role that is not a superuser, with a `CONNECTION LIMIT` of 12 + 16 per host."
         }
         _ => return None,

@@ -1,84 +1,22 @@
-//! Collects findings, and states once what several hosts or accounts have in common.
+//! States once what several hosts or accounts have in common.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use wire::doctor::{self, Severity};
-
-use crate::report::Finding;
+use diagnosis::{Check, Subject};
+use wire::doctor::Finding;
 
 /// Up to this many different findings of one check about accounts are shown one by one.
 const MAX_SINGLE: usize = 3;
 /// A subject names this many hosts or accounts, and counts the rest.
 const MAX_NAMED: usize = 3;
 
-/// Whom a finding is about.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Owner<'a> {
-    Service,
-    Host(&'a str),
-    Account(&'a str),
-    /// An account whose own data or clients are the cause.
-    Tenant(&'a str),
-}
-
-/// Findings before they are merged. Each has one owner at most, and its `subject` is only the part
-/// of that owner, such as a file of a host, or empty.
-#[derive(Debug, Default)]
-pub(super) struct Found {
-    pub(super) all: Vec<Finding>,
-}
-
-/// Adds findings about one owner.
-pub(super) struct About<'a> {
-    found: &'a mut Found,
-    owner: Owner<'a>,
-    part: &'a str,
-}
-
-impl Found {
-    pub(super) const fn about<'a>(&'a mut self, owner: Owner<'a>, part: &'a str) -> About<'a> {
-        About { found: self, owner, part }
-    }
-
-    /// Adds a finding as it is. Its subject becomes the part of `owner`.
-    pub(super) fn include(&mut self, owner: Owner<'_>, finding: &doctor::Finding) {
-        let doctor::Finding { check, subject, problem, remedy, .. } = finding;
-        self.about(owner, subject).add(finding.severity(), check, problem, remedy);
-    }
-}
-
-impl About<'_> {
-    pub(super) fn add(
-        &mut self,
-        severity: Severity,
-        check: impl AsRef<str>,
-        problem: impl Into<String>,
-        remedy: impl Into<String>,
-    ) {
-        let mut finding = Finding::from(doctor::Finding {
-            severity: severity.into(),
-            check: check.as_ref().to_owned(),
-            subject: self.part.to_owned(),
-            problem: problem.into(),
-            remedy: remedy.into(),
-        });
-        finding.caused_by_tenant = matches!(self.owner, Owner::Tenant(_));
-        match self.owner {
-            Owner::Service => {}
-            Owner::Host(name) => finding.hosts.push(name.to_owned()),
-            Owner::Account(name) | Owner::Tenant(name) => finding.accounts.push(name.to_owned()),
-        }
-        self.found.all.push(finding);
-    }
-}
-
-/// Returns the findings for people, the most urgent first.
+/// Returns the findings for people, the most urgent first. Each of `findings` has one owner at
+/// most, and its subject is only a part of that owner, such as a file of a host.
 pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kinds: BTreeMap<_, Vec<Finding>> = BTreeMap::new();
     for finding in findings {
-        let common = &finding.common;
-        let kind = (Reverse(common.severity()), finding.caused_by_tenant, common.check.clone());
+        let kind = (Reverse(finding.severity()), finding.caused_by_tenant, finding.check.clone());
         kinds.entry(kind).or_default().push(finding);
     }
 
@@ -88,7 +26,7 @@ pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
             names.sort();
             names.dedup();
         }
-        finding.common.subject = subject(finding);
+        finding.subject = subject(finding);
     }
     merged
 }
@@ -97,10 +35,10 @@ pub(super) fn merge(findings: Vec<Finding>) -> Vec<Finding> {
 fn merge_kind(findings: Vec<Finding>) -> Vec<Finding> {
     let mut alike: BTreeMap<_, Finding> = BTreeMap::new();
     for finding in findings {
-        let doctor::Finding { check, subject: part, problem, remedy, .. } = &finding.common;
+        let Finding { subject: part, problem, remedy, .. } = &finding;
         // All have the one database, and each host reports what is the whole service's. Their
         // words differ only in a duration or a figure, so those of the first stand for all.
-        let is_shared = check == diagnosis::Check::Database.name()
+        let is_shared = Check::Database.has_found(&finding)
             || (finding.hosts.is_empty() && finding.accounts.is_empty());
         let words = (!is_shared).then(|| (problem.clone(), remedy.clone()));
         alike
@@ -132,14 +70,13 @@ fn absorb(finding: &mut Finding, other: &Finding) {
 fn by_example(findings: &[Finding]) -> Finding {
     let first = &findings[0];
     let example = Finding { accounts: vec![first.accounts[0].clone()], ..first.clone() };
-    let common = doctor::Finding {
-        subject: String::new(),
-        problem: format!("For example, {}: {}", subject(&example), first.common.problem),
-        remedy: format!("{} `meridian doctor --account NAME` shows each.", first.common.remedy),
-        ..first.common.clone()
+    let mut all = Finding {
+        problem: format!("For example, {}: {}", subject(&example), first.problem),
+        remedy: format!("{} `meridian doctor --account NAME` shows each.", first.remedy),
+        ..first.clone()
     };
 
-    let mut all = Finding { common, ..first.clone() };
+    Subject::Whole.assign_to(&mut all);
     for finding in &findings[1..] {
         absorb(&mut all, finding);
     }
@@ -147,8 +84,7 @@ fn by_example(findings: &[Finding]) -> Finding {
 }
 
 /// Such as "--cert-file on host h1", or "hosts h1, h2 and 300 accounts".
-fn subject(Finding { common, hosts, accounts, .. }: &Finding) -> String {
-    let part = &common.subject;
+fn subject(Finding { subject: part, hosts, accounts, .. }: &Finding) -> String {
     let owners = match (hosts.is_empty(), accounts.is_empty()) {
         (true, true) => return part.clone(),
         (false, true) => named("host", hosts),

@@ -8,7 +8,6 @@
 
 mod accounts;
 mod capacity;
-mod check;
 mod conclusion;
 mod hosts;
 mod merge;
@@ -83,7 +82,7 @@ async fn ask_others(api: &Arc<Api>, asker: Asker) -> BTreeMap<String, Result<Obs
     let path = format!("/v1/diagnosis/host?repeated={}", asker != Asker::Command);
     let ask = async |name: &String| {
         let answer = api.ask(name, Request::get(path.clone()).within(PATIENCE)).await;
-        (name.clone(), answer.map_err(|error| error.message))
+        (name.clone(), answer.map(Observation::completed).map_err(|error| error.message))
     };
 
     let contents = api.host.catalogue().contents();
@@ -96,5 +95,7 @@ async fn ask_others(api: &Arc<Api>, asker: Asker) -> BTreeMap<String, Result<Obs
     join_all(asking).await.into_iter().collect()
 }
 
+#[cfg(test)]
+mod reference;
 #[cfg(test)]
 mod tests;

@@ -6,21 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use account::AccountId;
-use diagnosis::{Asker, Subject};
+use diagnosis::{Asker, complete_subject};
 use host::life::missing::{self, Missing};
 use host::life::schedule::{Interruption, JobStatus, Task};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
 use storage::values::Pressure;
 use tokio::time::Instant;
-use wire::doctor::{self, Diagnosis};
+use wire::doctor::{Diagnosis, Finding};
 
 use crate::api::Api;
 use crate::certificates;
 use crate::error::ApiError;
 use crate::jobs::{self, JobView, MOVING};
 use crate::model::{MemoryUse, ResidentState};
-use crate::report::{Backend, Detail, Finding, Use};
+use crate::report::{Backend, Detail, Use};
 use crate::residents::lag_seconds;
 
 /// One host at one moment.
@@ -80,10 +80,10 @@ pub(crate) struct Observation {
     pub(crate) jobs: Vec<JobView>,
     /// The findings about its certificates that the catalogue's member does not know.
     #[serde(default)]
-    pub(crate) certificates: Vec<Reported>,
+    pub(crate) certificates: Vec<Finding>,
     /// The findings about the certificates that the clients of any account have lately shown it.
     #[serde(default)]
-    pub(crate) visitors: Vec<(AccountId, Reported)>,
+    pub(crate) visitors: Vec<(AccountId, Finding)>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -96,7 +96,7 @@ pub(crate) struct CatalogueMember {
     #[serde(default)]
     pub(crate) encryption: Vec<Detail>,
     /// In the member's own words.
-    pub(crate) findings: Vec<Reported>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 /// The host's member of an account.
@@ -128,34 +128,18 @@ pub(crate) struct Loaded {
     #[serde(default)]
     pub(crate) has_too_many_keys: bool,
     /// In the member's own words.
-    pub(crate) findings: Vec<Reported>,
+    pub(crate) findings: Vec<Finding>,
 }
 
-/// A member's finding, whose subject was read when it arrived from the member or from another host.
-///
-/// It is sent as a [`Finding`], because other releases require the empty `hosts` and `accounts`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(from = "Finding", into = "Finding")]
-pub(crate) struct Reported {
-    pub(super) subject: Subject,
-    pub(super) finding: doctor::Finding,
-}
-
-impl From<doctor::Finding> for Reported {
-    fn from(finding: doctor::Finding) -> Self {
-        Self { subject: Subject::of(&finding), finding }
-    }
-}
-
-impl From<Finding> for Reported {
-    fn from(received: Finding) -> Self {
-        received.common.into()
-    }
-}
-
-impl From<Reported> for Finding {
-    fn from(reported: Reported) -> Self {
-        reported.finding.into()
+impl Observation {
+    /// Completes the findings that a host of an earlier release has sent.
+    pub(super) fn completed(mut self) -> Self {
+        let of_catalogue = self.catalogue.iter_mut().flat_map(|member| &mut member.findings);
+        let of_accounts = self.accounts.iter_mut().flat_map(|member| &mut member.findings);
+        let of_visitors = self.visitors.iter_mut().map(|(_, finding)| finding);
+        let all = of_catalogue.chain(of_accounts).chain(of_visitors).chain(&mut self.certificates);
+        all.for_each(complete_subject);
+        self
     }
 }
 
@@ -193,14 +177,13 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let moves = MOVING.into_iter().flat_map(of_task).filter_map(|job| {
         Some((name(job).unwrap_or_else(|| "the catalogue".to_owned()), job.obstacle.clone()?))
     });
-    let visitors = certificates::of_visitors(&api.host).into_iter();
     let backends = api.site.backends();
     let is_outdated = |name: &String| backends.refusal(name).is_some();
     Ok(Observation {
         moves: moves.collect(),
         jobs: jobs::views(api.host.name(), &all),
-        certificates: own_certificates.into_iter().map(Reported::from).collect(),
-        visitors: visitors.map(|(account, finding)| (account, finding.into())).collect(),
+        certificates: own_certificates,
+        visitors: certificates::of_visitors(&api.host),
         outages: backends.outages(),
         outdated_backends: backends.outages().into_keys().filter(is_outdated).collect(),
         is_ready,
@@ -230,7 +213,6 @@ pub(crate) async fn off_the_runtime<T: Send + 'static>(
 }
 
 fn catalogue_member(api: &Api, found: Diagnosis) -> CatalogueMember {
-    let findings = found.findings.into_iter().map(Reported::from).collect();
     let summary = found.summary.unwrap_or_default();
     let journal = summary.journal.unwrap_or_default();
     let backend = Backend {
@@ -246,7 +228,7 @@ fn catalogue_member(api: &Api, found: Diagnosis) -> CatalogueMember {
     };
     let details = summary.encryption.into_iter();
     let encryption = details.map(|it| Detail { name: it.name, text: it.text }).collect();
-    CatalogueMember { is_current: summary.ready, backend, encryption, findings }
+    CatalogueMember { is_current: summary.ready, backend, encryption, findings: found.findings }
 }
 
 fn failed(Missing { id, why }: Missing) -> Loaded {
@@ -317,7 +299,7 @@ fn loaded(resident: &Resident) -> Loaded {
         is_leader: status.leader == status.member,
         lag_seconds: lag_seconds(services),
         has_too_many_keys: matches!(status.values.pressure, Pressure::TooManyKeys),
-        findings: found.findings.into_iter().map(Reported::from).collect(),
+        findings: found.findings,
         ..without_store(ResidentState::Serving)
     }
 }

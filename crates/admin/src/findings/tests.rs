@@ -7,13 +7,14 @@ use account::{
     Account, AccountId, Change, Contents, Document, Host, IssuedCertificate, Phase, Presence,
     authority,
 };
-use diagnosis::{Subject, Verdict};
+use diagnosis::{Verdict, complete_subject};
 use host::life::schedule::Interruption;
-use wire::doctor::Finding;
+use serde_json::{Value, json};
 use wire::doctor::Severity::{self, Critical, Warning};
+use wire::doctor::{Finding, SubjectKind};
 
 use super::conclusion::{Facts, conclude};
-use super::observation::{CatalogueMember, Loaded, Observation, Reported};
+use super::observation::{CatalogueMember, Loaded, Observation};
 use crate::jobs::JobView;
 use crate::model::{MemoryUse, ResidentState};
 use crate::report::Use;
@@ -83,22 +84,25 @@ fn load<'a>(facts: &'a mut Facts, account: &str, host: &str) -> &'a mut Loaded {
     members.last_mut().unwrap()
 }
 
-fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> Reported {
-    Reported::from(Finding {
+fn of_member(severity: Severity, check: &str, subject: &str, problem: &str) -> Finding {
+    let mut finding = Finding {
         severity: severity.into(),
         check: check.to_owned(),
         subject: subject.to_owned(),
         problem: problem.to_owned(),
         remedy: "Fix it.".to_owned(),
-    })
+        ..Finding::default()
+    };
+    complete_subject(&mut finding);
+    finding
 }
 
 fn headings(facts: &Facts, only: Option<&str>) -> Vec<String> {
     let findings =
         conclude(facts, only.map(|name| [name.to_owned()]).as_ref().map(|it| &it[..])).findings;
-    assert!(findings.iter().all(|finding| !finding.common.remedy.is_empty()));
+    assert!(findings.iter().all(|finding| !finding.remedy.is_empty()));
     let heading = |it: &Finding| format!("{:?} {} {}", it.severity(), it.check, it.subject);
-    findings.iter().map(|finding| heading(&finding.common)).collect()
+    findings.iter().map(heading).collect()
 }
 
 fn found(change: impl FnOnce(&mut Facts)) -> Vec<String> {
@@ -179,7 +183,7 @@ fn a_drain_that_has_not_ended_names_the_accounts_that_are_left() {
     let mut facts = service();
     host(&mut facts, "h2").is_drained = true;
     load(&mut facts, "shop", "h2");
-    assert!(conclude(&facts, None).findings[0].common.problem.ends_with("still runs shop."));
+    assert!(conclude(&facts, None).findings[0].problem.ends_with("still runs shop."));
 }
 
 #[test]
@@ -190,8 +194,7 @@ fn hosts_that_differ_are_named() {
     catalogue(&mut facts, "h1").backend.archive = Some("s3://a".to_owned());
 
     let findings = conclude(&facts, None).findings;
-    let lists: Vec<_> =
-        findings.iter().map(|it| it.common.problem.split_once(": ").unwrap().1).collect();
+    let lists: Vec<_> = findings.iter().map(|it| it.problem.split_once(": ").unwrap().1).collect();
     let expected = [
         "none on h2, h3; s3://a on h1.",
         "a key on h2; no key on h1, h3.",
@@ -221,7 +224,7 @@ fn no_restart_of_a_silent_host_is_advised_while_the_database_is_full() {
         let mut facts = service();
         facts.answers.insert("h2".to_owned(), Err("it has refused".to_owned()));
         observation(&mut facts, "h3").journal_is_full = is_full;
-        conclude(&facts, None).findings.remove(0).common.remedy
+        conclude(&facts, None).findings.remove(0).remedy
     };
     assert!(remedy(false).starts_with("Start it, restart it"));
     assert!(remedy(true).starts_with("Make room in the database. Restart no host"));
@@ -234,7 +237,7 @@ fn a_backend_that_was_put_back_is_to_be_restored_and_not_started() {
         let h2 = observation(&mut facts, "h2");
         h2.outages.insert("second".to_owned(), "db lacks entries".to_owned());
         h2.outdated_backends = outdated.iter().map(ToString::to_string).collect();
-        conclude(&facts, None).findings.remove(0).common.remedy
+        conclude(&facts, None).findings.remove(0).remedy
     };
     assert!(remedy(&[]).starts_with("Start that database"));
     assert!(remedy(&["second"]).contains("`meridian account restore --all --backend second`"));
@@ -280,9 +283,9 @@ fn many_accounts_with_different_figures_share_a_finding_and_each_has_its_own() {
     fill(&mut facts, "d");
     assert_eq!(headings(&facts, None), ["Notice quota 4 accounts (a, b, c, …)"]);
     let all = &conclude(&facts, None).findings[0];
-    assert_eq!(all.common.problem, "For example, account a: a is full.");
+    assert_eq!(all.problem, "For example, account a: a is full.");
     assert_eq!(all.accounts, ["a", "b", "c", "d"]);
-    assert_eq!(conclude(&facts, Some(&["d".to_owned()])).findings[0].common.problem, "d is full.");
+    assert_eq!(conclude(&facts, Some(&["d".to_owned()])).findings[0].problem, "d is full.");
 }
 
 #[test]
@@ -315,7 +318,7 @@ fn an_account_far_below_its_limit_is_told_all_ways_to_relieve_its_host() {
         Some(MemoryUse { data_bytes: 4, data_limit_bytes: Some(16), ..MemoryUse::default() });
     member.findings.push(of_member(Critical, "memory", "cluster", "Writes fail."));
 
-    let remedy = &conclude(&facts, Some(&["shop".to_owned()])).findings[0].common.remedy;
+    let remedy = &conclude(&facts, Some(&["shop".to_owned()])).findings[0].remedy;
     for way in ["Add a host", "raise --memory-limit", "delete keys and compact"] {
         assert!(remedy.contains(way), "{remedy}");
     }
@@ -357,18 +360,30 @@ fn what_the_catalogues_members_find_is_said_of_hosts() {
 }
 
 #[test]
-fn a_members_finding_is_sent_as_other_releases_send_it() {
-    let sent = concat!(
-        r#"{"severity":"warning","check":"lag","subject":"member h2","problem":"Slow.","#,
-        r#""remedy":"Fix it.","hosts":[],"accounts":[],"caused_by_tenant":false}"#
-    );
+fn a_members_finding_is_understood_by_and_from_other_releases() {
     let own = of_member(Warning, "lag", "member h2", "Slow.");
-    assert_eq!(serde_json::to_string(&own).unwrap(), sent);
+    let earlier = json!({
+        "severity": "warning", "check": "lag", "subject": "member h2", "problem": "Slow.",
+        "remedy": "Fix it.", "hosts": [], "accounts": [], "caused_by_tenant": false,
+    });
+    let with = |mut finding: Value, field: &str, value: &str| {
+        finding[field] = value.into();
+        finding
+    };
+    let present = with(with(earlier.clone(), "subject_kind", "member"), "subject_name", "h2");
+    assert_eq!(json!(own), present);
 
-    let received: Reported = serde_json::from_str(sent).unwrap();
-    assert_eq!(received.subject, Subject::Member("h2".to_owned()));
-    assert_eq!(received.finding, own.finding);
-    assert!(serde_json::from_str::<Reported>(&sent.replace("warning", "dire")).is_err());
+    let receive = |finding: Value| {
+        let mut sent = json!(observation(&mut service(), "h2"));
+        sent["catalogue"]["findings"] = json!([finding]);
+        let received = serde_json::from_value::<Observation>(sent).ok()?.completed();
+        received.catalogue?.findings.pop()
+    };
+    assert_eq!(receive(earlier.clone()), Some(own.clone()));
+    assert_eq!(receive(present.clone()), Some(own));
+    assert_eq!(receive(with(earlier, "severity", "dire")), None);
+    let later = receive(with(present, "subject_kind", "rack")).unwrap();
+    assert_eq!(later.subject_kind(), SubjectKind::Other);
 }
 
 #[test]

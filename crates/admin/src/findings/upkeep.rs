@@ -1,12 +1,10 @@
 //! Rules for the schedule of a host: what its accounts wait for, and what was left unfinished.
 
 use account::{Account, Contents, Phase};
-use diagnosis::Check as MemberCheck;
-use host::life::schedule::{Interruption, Subject, Task};
+use diagnosis::{Check, Findings, Owner, Subject};
+use host::life::schedule::{self, Interruption, Task};
 use wire::doctor::Severity::{Critical, Warning};
 
-use super::check::Check;
-use super::merge::{Found, Owner};
 use super::observation::Observation;
 use crate::jobs::JobView;
 
@@ -15,7 +13,12 @@ const IN_TURN: &str = "Its host loads such accounts one at a time, and does that
 const DELETED: &str = "A deleted account is not loaded: undelete it until this finding is gone, or \
                        erase it.";
 
-pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, out: &mut Found) {
+pub(super) fn check(
+    contents: &Contents,
+    host: &str,
+    observation: &Observation,
+    out: &mut Findings,
+) {
     check_due(contents, observation, out);
     observation.jobs.iter().for_each(|job| check_overdue(job, out));
 
@@ -23,7 +26,7 @@ pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, 
         // An account that has failed has a finding with the same cause.
         let has_failed = observation.accounts.iter().any(|it| it.id == *id && it.failure.is_some());
         let Some(account) = contents.account_by_id(*id).filter(|_| !has_failed) else { continue };
-        out.about(Owner::Account(account.name().as_str()), "").add(
+        out.of(Owner::Account(account.name().as_str())).add(
             Warning,
             Check::UpkeepFailed,
             format!("Host {host} could not back it up, test it or encrypt it: {why}"),
@@ -39,56 +42,57 @@ pub(super) fn check(contents: &Contents, host: &str, observation: &Observation, 
     }
 }
 
-fn check_due(contents: &Contents, observation: &Observation, out: &mut Found) {
-    let mut report = |names: &[String], check: MemberCheck, problem: &str, advice: &str| {
+fn check_due(contents: &Contents, observation: &Observation, out: &mut Findings) {
+    let mut report = |names: &[String], check: Check, problem: &str, advice: &str| {
         for account in names.iter().filter_map(|name| contents.account(name)) {
             let remedy = if account.phase == Phase::Active { IN_TURN } else { DELETED };
-            let mut out = out.about(Owner::Account(account.name().as_str()), "");
+            let out = out.of(Owner::Account(account.name().as_str()));
             out.add(Warning, check, problem, format!("{remedy}{advice}"));
         }
     };
 
     report(
         &observation.stranded,
-        MemberCheck::SharedCheckpoint,
+        Check::SharedCheckpoint,
         "The backend alone could not load it, because an earlier release has put its checkpoints \
          into the archive's folder.",
         " Keep that folder mounted as --archive meanwhile, and keep the hosts' data directories.",
     );
     report(
         &observation.without_backup,
-        MemberCheck::Backup,
+        Check::Backup,
         "Its backup is missing, outdated or perhaps a drill's.",
         "",
     );
     report(
         &observation.unencrypted,
-        MemberCheck::Encryption,
+        Check::Encryption,
         "It may still have data in clear text, from before the service had a key.",
         "",
     );
     report(
         &observation.untested,
-        MemberCheck::ArchiveProof,
+        Check::ArchiveProof,
         "The restore test of its backup is overdue by a whole --archive-proof-interval.",
         " If the host cannot test all of its accounts in that time, raise the interval.",
     );
 }
 
 /// The other tasks have a finding as soon as they are due, and every failure has one too.
-fn check_overdue(job: &JobView, out: &mut Found) {
+fn check_overdue(job: &JobView, out: &mut Findings) {
     let is_of = |tasks: &[Task]| tasks.iter().any(|task| task.as_str() == job.task);
-    let is_unreported = is_of(&[Task::Survey(Subject::Backup), Task::Countdown, Task::Pruning])
-        || (is_of(&[Task::Expiry, Task::Erasure]) && job.obstacle.is_none());
+    let is_unreported =
+        is_of(&[Task::Survey(schedule::Subject::Backup), Task::Countdown, Task::Pruning])
+            || (is_of(&[Task::Expiry, Task::Erasure]) && job.obstacle.is_none());
     if !job.is_overdue || !is_unreported {
         return;
     }
 
     let JobView { host, task, .. } = job;
     let cause = job.obstacle.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let mut out = match &job.account {
-        Some(name) => out.about(Owner::Account(name), ""),
-        None => out.about(Owner::Service, "catalogue"),
+    let out = match &job.account {
+        Some(name) => out.of(Owner::Account(name)),
+        None => out.of(Owner::Service).about(&Subject::Catalogue),
     };
     out.add(
         Warning,
@@ -99,9 +103,9 @@ fn check_overdue(job: &JobView, out: &mut Found) {
     );
 }
 
-fn check_interruption(account: &Account, interruption: &Interruption, out: &mut Found) {
+fn check_interruption(account: &Account, interruption: &Interruption, out: &mut Findings) {
     let name = account.name().as_str();
-    let mut out = out.about(Owner::Account(name), "");
+    let out = out.of(Owner::Account(name));
     match interruption {
         // Another job may have taken over since the host looked.
         Interruption::Filling { filler }

@@ -80,8 +80,7 @@ fn text(api: &Api, own: &Observation, started: Started) -> String {
     let diagnosis = conclude(&Facts::new(name, Arc::clone(&contents), answers), None);
 
     let mut out = Exposition::default();
-    let findings: Vec<_> = diagnosis.findings.iter().map(|it| it.common.clone()).collect();
-    diagnosis::expose(&findings, &mut out);
+    diagnosis::expose(&diagnosis.findings, &mut out);
     host(api, own, &mut out);
     // Until the catalogue is loaded, its zeros would be untrue.
     if contents.service.is_some() {

@@ -8,6 +8,7 @@ use wire::doctor::{DiagnoseRequest, Diagnosis, Summary};
 use super::pages::Pages;
 use super::scope::Scope;
 use crate::clock::now_ms;
+use crate::subject::complete_subject;
 
 /// The answers of one endpoint.
 pub struct Attempt {
@@ -81,5 +82,7 @@ async fn diagnose(client: &Client<'_>, scope: &Scope, url: &Url) -> Result<Diagn
     let mut channel = client.open(url).await?;
     let limit = scope.remote.command_timeout;
     let call = channel.unary("meridian.doctor.v1.Doctor/Diagnose", &DiagnoseRequest {});
-    timeout(limit, call).await.map_err(|_| Failure::Late(limit))?
+    let mut found: Diagnosis = timeout(limit, call).await.map_err(|_| Failure::Late(limit))??;
+    found.findings.iter_mut().for_each(complete_subject);
+    Ok(found)
 }

@@ -16,9 +16,9 @@ const LEFT_TO_THE_HOST: [Check; 6] = [
 ];
 
 pub(super) fn adapt(findings: &mut Vec<Finding>) {
-    findings.retain(|finding| !LEFT_TO_THE_HOST.iter().any(|check| check.name() == finding.check));
+    findings.retain(|finding| !LEFT_TO_THE_HOST.iter().any(|check| check.has_found(finding)));
     for finding in findings {
-        if let Some(remedy) = Check::named(&finding.check).and_then(remedy) {
+        if let Some(remedy) = Check::of(finding).and_then(remedy) {
             remedy.clone_into(&mut finding.remedy);
         }
     }

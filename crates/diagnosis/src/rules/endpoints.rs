@@ -7,18 +7,16 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Diagnosis, Finding, Member};
 use wire::grpc::Code;
 
+use crate::check::Check;
 use crate::endpoints::{Attempt, Product};
 use crate::findings::Findings;
-use crate::report::{NOT_EXAMINED, Report};
-use crate::subject::Subject;
+use crate::report::Report;
+use crate::subject::{Subject, member_of};
 
 /// etcd warns from the same difference.
 const MAX_SKEW_MS: i64 = 1000;
 /// Tokens expire, and cloud services begin to refuse requests.
 const CRITICAL_SKEW_MS: i64 = 300_000;
-
-/// Members use this check too, for one that does not answer them.
-const UNREACHABLE: &str = "unreachable";
 
 /// The subject of the findings about this command's own certificate.
 pub(crate) fn own_certificate() -> Subject {
@@ -78,9 +76,8 @@ pub(crate) fn evaluate(attempts: &[Attempt], mut out: Findings) -> Report {
 fn collect_diagnoses(attempts: &[Attempt], out: &mut Findings) {
     let mut about_others = Vec::new();
     for found in diagnoses(attempts) {
-        let itself = Subject::Member(found.name.clone());
         for finding in found.findings.iter().cloned() {
-            if Subject::of(&finding) == itself {
+            if member_of(&finding) == Some(&found.name) {
                 out.all.push(finding);
             } else {
                 about_others.push(finding);
@@ -96,11 +93,11 @@ fn check_unexamined(attempts: &[Attempt], out: &mut Findings) {
             // Older releases do not report this themselves.
             let remedy = format!("Start it, or run `etcdctl member remove {id:x}`.");
             out.about(&Subject::Member(format!("{id:x}")));
-            out.add(Warning, "unstarted", "It was added but has never started.", remedy);
+            out.add(Warning, Check::Unstarted, "It was added but has never started.", remedy);
         } else if unreachable.is_empty() {
             let remedy = "Run `meridian doctor --cluster`, or add it to --endpoints.";
             out.about(&Subject::Member(name.clone()));
-            out.add(Notice, NOT_EXAMINED, "It was not examined.", remedy);
+            out.add(Notice, Check::NotExamined, "It was not examined.", remedy);
         }
     }
 }
@@ -113,11 +110,11 @@ fn check_agreement(attempts: &[Attempt], out: &mut Findings) {
     if let Some(ids) = distinct(|found| format!("{:x}", found.cluster_id)) {
         let problem = format!("The endpoints belong to different clusters: {ids}.");
         let remedy = "Give all members the same --journal and --initial-cluster-token.";
-        out.add(Critical, "cluster-id", problem, remedy);
+        out.add(Critical, Check::ClusterId, problem, remedy);
     }
     if let Some(versions) = distinct(|found| found.version.clone()) {
         let problem = format!("The members run different versions: {versions}.");
-        out.add(Notice, "versions", problem, "Finish the upgrade.");
+        out.add(Notice, Check::Versions, problem, "Finish the upgrade.");
     }
 }
 
@@ -131,7 +128,7 @@ fn check_clock(attempt: &Attempt, found: &Diagnosis, out: &mut Findings) {
     if skew > MAX_SKEW_MS {
         out.add(
             if skew > CRITICAL_SKEW_MS { Critical } else { Warning },
-            "clock",
+            Check::Clock,
             format!(
                 "Its clock is at least {} s {direction} this machine's. Certificates, tokens and \
                  restores to a point in time depend on it.",
@@ -149,40 +146,39 @@ fn explain(attempt: &Attempt, failure: &Failure, member: Option<&Member>, out: &
         Some(member) => Subject::Member(member.name.clone()),
         None => Subject::Other(endpoint.clone()),
     };
+    out.about(&subject);
     if let Some(pages) = &attempt.pages {
         // The metrics of a member that others know would mostly repeat their findings.
         let known: BTreeSet<_> = out.all.iter().map(|finding| finding.check.clone()).collect();
         let is_new = |finding: &&Finding| member.is_none() || !known.contains(&finding.check);
-        let findings = pages.findings.iter().filter(is_new);
-        out.all.extend(findings.map(|it| Finding { subject: subject.to_string(), ..it.clone() }));
+        pages.findings.iter().filter(is_new).for_each(|finding| out.include(finding.clone()));
     }
 
-    out.about(&subject);
     if matches!(failure, Failure::Status(Code::Unimplemented, _)) {
         return explain_other_server(attempt, out);
     }
     if failure.needs_login() || matches!(failure, Failure::WrongPort(Port::Pages)) {
-        return out.add(Warning, NOT_EXAMINED, failure.problem(), failure.remedy());
+        return out.add(Warning, Check::NotExamined, failure.problem(), failure.remedy());
     }
 
     if matches!(failure, Failure::NoLogin(_)) {
         // The member answers. If its pages name a cause, the failed login is only a symptom.
         let mut published = attempt.pages.iter().flat_map(|pages| &pages.findings);
         if !published.any(|finding| finding.severity() == Critical) {
-            out.add(Critical, "login", failure.problem(), failure.remedy());
+            out.add(Critical, Check::Login, failure.problem(), failure.remedy());
         }
         return;
     }
 
     let check = match failure {
-        Failure::Starting(_) => "starting",
-        Failure::ServerCertificate(_) => "certificate",
+        Failure::Starting(_) => Check::Starting,
+        Failure::ServerCertificate(_) => Check::Certificate,
         Failure::ClientCertificate(Refusal::Expired) => {
             // The check of the file has found the same, unless a clock is wrong.
             out.about(&own_certificate());
-            "certificate"
+            Check::Certificate
         }
-        _ => UNREACHABLE,
+        _ => Check::Unreachable,
     };
     let mut remedy = match failure.remedy() {
         "" => "Look for the reason in its log.".to_owned(),
@@ -190,8 +186,10 @@ fn explain(attempt: &Attempt, failure: &Failure, member: Option<&Member>, out: &
     };
 
     // The other members miss it too. That is one problem, and their remedy knows the cluster.
-    let is_same =
-        |finding: &mut Finding| finding.check == UNREACHABLE && Subject::of(finding) == subject;
+    let name = member.map(|member| member.name.as_str());
+    let is_same = |it: &mut Finding| {
+        Check::Unreachable.has_found(it) && name.is_some() && member_of(it) == name
+    };
     let missed: Vec<Finding> = out.all.extract_if(.., is_same).collect();
     if let (Some(missed), Failure::NotListening | Failure::NotConnected(_)) =
         (missed.first(), failure)
@@ -222,7 +220,7 @@ fn explain_other_server(attempt: &Attempt, out: &mut Findings) {
             "Use `etcdctl endpoint health`.",
         ),
     };
-    out.add(Warning, NOT_EXAMINED, problem, remedy);
+    out.add(Warning, Check::NotExamined, problem, remedy);
 }
 
 #[cfg(test)]
@@ -276,7 +274,7 @@ mod tests {
     fn a_member_that_both_the_command_and_the_others_miss_is_one_problem() {
         let alive = Diagnosis {
             members: vec![member(0, "m1"), member(1, "m2")],
-            findings: warning(UNREACHABLE, "m2", "It does not answer."),
+            findings: warning("unreachable", "m2", "It does not answer."),
             ..Diagnosis::default()
         };
         let dead = attempt("http://m2:2379", Err(Failure::NotListening));

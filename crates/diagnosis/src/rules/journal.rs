@@ -54,7 +54,9 @@ pub(super) fn check_storage(facts: &Facts, member: &Subject, out: &mut Findings)
 
     let database = facts.database.as_deref();
     if let Some(Database::Inspected { findings, .. }) = database {
-        out.about(member).include(findings);
+        for finding in &findings.all {
+            out.about(member).include(finding.clone());
+        }
     }
     match &facts.runtime {
         Some(runtime) => check_in_use(runtime, backend, database, out.about(member)),
@@ -67,7 +69,7 @@ pub(super) fn check_storage(facts: &Facts, member: &Subject, out: &mut Findings)
 pub(crate) fn has_problem(database: &Database) -> bool {
     let Database::Inspected { findings, .. } = database else { return true };
     Verdict::of(&findings.all) == Verdict::Critical
-        || findings.all.iter().any(|finding| finding.check == Check::Vacuum.name())
+        || findings.all.iter().any(|finding| Check::Vacuum.has_found(finding))
 }
 
 fn check_before_start(backend: Backend, database: Option<&Database>, out: &mut Findings) {
@@ -183,7 +185,7 @@ pub(super) fn check_requests(runtime: &Runtime, backend: Backend, out: &mut Find
     let mean = recent.mean_append_seconds().unwrap_or_default();
     let is_telling = recent.appends >= MIN_APPENDS || recent.append_seconds >= MIN_APPEND_SECONDS;
     let is_slow = is_telling && mean > runtime.append_limit_seconds(backend);
-    let is_far = out.all.iter().any(|finding| finding.check == Check::FarLeader.name());
+    let is_far = out.all.iter().any(|finding| Check::FarLeader.has_found(finding));
     if throttled > recent.appends.max(MIN_APPENDS) / 20 {
         let problem = format!("Cosmos DB has throttled {throttled} requests lately.");
         let remedy = "Buy more with `az cosmosdb sql container throughput update`.";

@@ -88,7 +88,7 @@ fn findings(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
 
     let findings = evaluate(&facts);
     for finding in &findings {
-        assert!(Check::named(&finding.check).is_some(), "{finding:?}");
+        assert!(Check::of(finding).is_some(), "{finding:?}");
         assert!(!finding.remedy.is_empty(), "{finding:?}");
     }
     findings
@@ -292,7 +292,7 @@ fn a_redacted_diagnosis_has_the_same_verdict_and_none_of_the_texts() {
         let certificate = Presented { not_after: 9, not_before: -9000, subject, address };
         runtime.client_certificates.push(certificate);
     });
-    assert_eq!(format!("{findings:?}").matches("secret").count(), 3);
+    assert_eq!(format!("{findings:?}").matches("secret").count(), 4);
 
     let public = redacted(Diagnosis { findings, ..Diagnosis::default() }).findings;
     assert_eq!((public.len(), Verdict::of(&public)), (2, Verdict::Warning));

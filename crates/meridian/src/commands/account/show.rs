@@ -4,13 +4,13 @@ use account::Name;
 use admin::model::{
     AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
-use admin::report::{Diagnosis, Finding};
+use admin::report::Diagnosis;
 use admin::service_record::ServiceRecord;
 use admin::{AdminClient, Request, document};
 use basics::{counted, human_size};
 use diagnosis::latency;
 use serde::Serialize;
-use wire::doctor::Severity;
+use wire::doctor::{Finding, Severity};
 
 use super::list::region_state;
 use super::record;
@@ -87,7 +87,7 @@ impl Task for Show {
 fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
     let path = format!("/v1/diagnosis?account={name}&repeated=true");
     let Diagnosis { mut findings, .. } = admin.call(Request::get(path))?;
-    findings.retain(|it| it.common.severity() != Severity::Notice && !it.accounts.is_empty());
+    findings.retain(|it| it.severity() != Severity::Notice && !it.accounts.is_empty());
     Ok(findings)
 }
 
@@ -97,8 +97,7 @@ fn write(&Shown { account, findings, record }: &Shown<'_>, flags: &str, sheet: &
     sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
 
     if !findings.is_empty() {
-        let findings = Vec::from_iter(findings.iter().map(|finding| &finding.common));
-        write_findings(&findings, Wrap::OnTerminal, sheet);
+        write_findings(&Vec::from_iter(findings), Wrap::OnTerminal, sheet);
     }
 
     let mut usage = usage(account);

@@ -4,12 +4,13 @@
 mod arguments;
 
 use account::Name;
-use admin::report::{Diagnosis, Finding as ServiceFinding};
+use admin::report::Diagnosis;
 use admin::{AdminClient, Request};
 use config::Config;
-use diagnosis::{Check, Examination, FindingJson, Findings, Report, Subject, Verdict};
+use diagnosis::{Check, Examination, Findings, Report, Subject, Verdict};
 use remote::block_on;
 use serde::Serialize;
+use wire::doctor::Finding;
 use wire::doctor::Severity::Critical;
 
 pub(crate) use self::arguments::DoctorFlags;
@@ -18,14 +19,6 @@ use super::contract::Job;
 use super::findings::write_findings;
 use super::layout::{self, Cell, Medium, Sheet, Wrap};
 use super::output::Console;
-
-/// What an examination has found.
-struct Examined {
-    report: Report,
-    /// The findings as a service has sent them. A subject in the report names only the first few of
-    /// a finding's hosts and accounts, and these have all.
-    of_service: Option<Vec<ServiceFinding>>,
-}
 
 /// The JSON of the command. `docs/reference/output.md` explains it to users.
 #[derive(Serialize)]
@@ -36,24 +29,15 @@ struct Document<'a> {
     verdict: &'static str,
     /// What was examined, such as `member m1`.
     examined: &'a [String],
-    findings: FindingList<'a>,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum FindingList<'a> {
-    OfMembers(Vec<FindingJson<'a>>),
-    /// These also list their hosts and accounts.
-    OfService(&'a [ServiceFinding]),
+    findings: &'a [Finding],
 }
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
         match examine(&self.target) {
-            Ok(examined) => {
-                let report = &examined.report;
-                console.result(&text(report, Medium::of_stdout()), &document(&examined));
-                outcome(report).map_or(UNKNOWN, |verdict| verdict as u8)
+            Ok(report) => {
+                console.result(&text(&report, Medium::of_stdout()), &document(&report));
+                outcome(&report).map_or(UNKNOWN, |verdict| verdict as u8)
             }
             Err(why) => {
                 console.error(&why);
@@ -63,19 +47,18 @@ impl Job for Arguments {
     }
 }
 
-fn examine(target: &Target) -> Result<Examined, String> {
-    let report = match target {
+fn examine(target: &Target) -> Result<Report, String> {
+    match target {
         Target::Remote(scope) => block_on(async {
             let client = remote::Client::new(&scope.remote)?;
-            Ok::<_, String>(Examination::run(&client, scope).await.report)
-        })?,
-        Target::Local(config) => block_on(async { Ok::<_, String>(examine_local(config).await) })?,
-        Target::Service { admin, account } => return examine_service(admin, account.as_ref()),
-    };
-    Ok(Examined { report, of_service: None })
+            Ok(Examination::run(&client, scope).await.report)
+        }),
+        Target::Local(config) => block_on(async { Ok(examine_local(config).await) }),
+        Target::Service { admin, account } => examine_service(admin, account.as_ref()),
+    }
 }
 
-fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<Examined, String> {
+fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<Report, String> {
     let query = account.map_or_else(String::new, |name| format!("?account={name}"));
     let found: Diagnosis = admin.call(Request::get(format!("/v1/diagnosis{query}")))?;
 
@@ -83,7 +66,7 @@ fn examine_service(admin: &AdminClient, account: Option<&Name>) -> Result<Examin
     if let Some(name) = account {
         report.examined = vec![format!("account {name}")];
     }
-    Ok(Examined { report, of_service: Some(found.findings) })
+    Ok(report)
 }
 
 async fn examine_local(config: &Result<Config, String>) -> Report {
@@ -100,10 +83,10 @@ async fn examine_local(config: &Result<Config, String>) -> Report {
     if let Some(why) = refusal {
         // A journal that is not this directory's lacks its entries too, and a repair would be the
         // wrong remedy. Only a start that gets past all its checks compares the two.
-        findings.all.retain(|finding| finding.check != Check::LostEntries.name());
+        findings.all.retain(|finding| !Check::LostEntries.has_found(finding));
         let problem = format!("A member cannot start with these settings: {why}");
         findings.about(&Subject::Other("settings".to_owned()));
-        findings.add(Critical, "settings", problem, "");
+        findings.add(Critical, Check::Settings, problem, "");
     }
     Report::new(vec!["the local settings".to_owned()], findings.all)
 }
@@ -136,15 +119,11 @@ fn text(report: &Report, medium: Medium) -> String {
     sheet.finish()
 }
 
-fn document(Examined { report, of_service }: &Examined) -> Document<'_> {
-    let findings = match of_service {
-        Some(findings) => FindingList::OfService(findings),
-        None => FindingList::OfMembers(report.findings.iter().map(FindingJson::from).collect()),
-    };
+fn document(report: &Report) -> Document<'_> {
     Document {
         status: status(report),
         verdict: report.verdict_name(),
         examined: &report.examined,
-        findings,
+        findings: &report.findings,
     }
 }

@@ -4,10 +4,10 @@
 //! because jq and JavaScript round numbers above 2^53.
 
 use backup::timestamp;
-use diagnosis::{Attempt, DetailJson, FindingJson, JobJson};
+use diagnosis::{Attempt, DetailJson, JobJson};
 use serde::Serialize;
 use state::Timestamp;
-use wire::doctor::{Backup, Detail, Journal, Summary, WentBack};
+use wire::doctor::{Backup, Detail, Finding, Journal, Summary, WentBack};
 
 use super::view::{MemberRow, View};
 
@@ -18,7 +18,7 @@ pub(super) struct Document<'a> {
     verdict: &'static str,
     /// Every endpoint is ready.
     ready: bool,
-    findings: Vec<FindingJson<'a>>,
+    findings: &'a [Finding],
     /// Those that were asked.
     endpoints: Vec<EndpointJson<'a>>,
     cluster_id: Option<String>,
@@ -145,7 +145,7 @@ pub(super) fn document<'a>(view: &View<'a>) -> Document<'a> {
     Document {
         verdict: view.report.verdict_name(),
         ready: view.attempts.iter().all(Attempt::is_ready),
-        findings: view.report.findings.iter().map(FindingJson::from).collect(),
+        findings: &view.report.findings,
         endpoints: view.attempts.iter().map(endpoint).collect(),
         cluster_id: diagnosis.and_then(|diagnosis| id(diagnosis.cluster_id)),
         members: view.members.iter().map(member).collect(),

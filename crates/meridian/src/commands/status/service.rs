@@ -7,7 +7,7 @@ use admin::report::{AccountRow, Backend, Detail, Diagnosis, HostRow};
 use admin::{AdminClient, Request};
 use basics::{counted, human_size};
 use diagnosis::{Verdict, latency};
-use wire::doctor::{Finding, Severity};
+use wire::doctor::Severity;
 
 use super::text::{encryption_row, headline, notice_names, row, styled_row};
 use crate::commands::findings::write_findings;
@@ -27,11 +27,10 @@ pub(super) fn show(admin: &AdminClient, console: &mut Console<'_>) -> Result<boo
 fn text(found: &Diagnosis, medium: Medium) -> String {
     let mut sheet = Sheet::new(medium);
     let report = found.report();
-    let (notices, causes): (Vec<&Finding>, Vec<&Finding>) =
-        report.findings.iter().partition(|finding| finding.severity() == Severity::Notice);
+    let notices = report.findings.iter().filter(|finding| finding.severity() == Severity::Notice);
 
-    headline(report.verdict, &causes, &mut sheet);
-    write_findings(&causes, Wrap::Always, &mut sheet);
+    headline(&report, &mut sheet);
+    write_findings(&report.causes(), Wrap::Always, &mut sheet);
     if !found.hosts.is_empty() {
         hosts(&found.hosts, &mut sheet);
         sheet.gap();
@@ -49,7 +48,7 @@ fn text(found: &Diagnosis, medium: Medium) -> String {
         backend(found_backend, &mut sheet);
         encryption(found_backend, &found.encryption, &mut sheet);
     }
-    notice_names(&notices, &mut sheet);
+    notice_names(&Vec::from_iter(notices), &mut sheet);
     sheet.finish()
 }
 

@@ -5,10 +5,10 @@
 use anstyle::Style;
 use backup::timestamp;
 use basics::{counted, human_size, without_error_numbers};
-use diagnosis::{Attempt, NOT_EXAMINED, Verdict, period};
+use diagnosis::{Attempt, Check, Report, Verdict, period};
 use remote::Failure;
 use state::Timestamp;
-use wire::doctor::{Backup, Finding, Journal, Severity, Summary};
+use wire::doctor::{Backup, Finding, Journal, Summary};
 
 use super::members;
 use super::view::View;
@@ -23,15 +23,11 @@ pub(super) fn text(view: &View<'_>, medium: Medium) -> String {
     let mut sheet = Sheet::new(medium);
     let report = view.report;
 
-    // Where no member was examined, the reason for that is no cause of the verdict.
-    let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) = report.findings.iter().partition(|it| {
-        it.check == NOT_EXAMINED
-            && (report.examined.is_empty() || it.severity() == Severity::Notice)
-    });
-    let (notices, causes): (Vec<&Finding>, Vec<&Finding>) =
-        findings.into_iter().partition(|finding| finding.severity() == Severity::Notice);
+    let causes = report.causes();
+    let others = report.findings.iter().filter(|finding| !causes.contains(finding));
+    let (gaps, notices): (Vec<_>, Vec<_>) = others.partition(|it| Check::NotExamined.has_found(it));
 
-    headline(report.verdict, &causes, &mut sheet);
+    headline(report, &mut sheet);
     refused_credentials(view, &mut sheet);
     write_findings(&causes, Wrap::Always, &mut sheet);
     if !view.members.is_empty() {
@@ -59,14 +55,14 @@ pub(super) fn text(view: &View<'_>, medium: Medium) -> String {
     sheet.finish()
 }
 
-pub(super) fn headline(verdict: Option<Verdict>, causes: &[&Finding], sheet: &mut Sheet) {
-    let label = match verdict {
+pub(super) fn headline(report: &Report, sheet: &mut Sheet) {
+    let label = match report.verdict {
         Some(Verdict::Healthy) => Cell::new("✓ healthy  ", GOOD),
         Some(Verdict::Warning) => Cell::new("! warning  ", DOUBTFUL),
         Some(Verdict::Critical) => Cell::new("✗ critical  ", BAD),
         None => Cell::new("? unknown  ", HEADING),
     };
-    let text = match (verdict, causes.len()) {
+    let text = match (report.verdict, report.causes().len()) {
         (None, _) => "too little is known for a verdict".to_owned(),
         (Some(_), 0) => "no problems found".to_owned(),
         (Some(_), count) => format!("{} found", counted(count, "problem")),
