@@ -50,7 +50,7 @@ pub use gather::{
     Inspect, Running, TIMEOUT as INSPECTION_TIMEOUT, certificate, journal_certificates,
     listener_certificates,
 };
-pub use json::{DetailJson, JobJson};
+pub use json::{DetailJson, JobJson, WentBackJson};
 pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, JobProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};

@@ -7,6 +7,7 @@
 
 mod branch;
 mod common;
+mod last_rollback;
 pub mod model;
 mod progress;
 mod restore;
@@ -14,6 +15,7 @@ mod rollback;
 mod snapshot;
 
 pub(crate) use self::branch::branch;
+pub(crate) use self::last_rollback::last_rollback;
 pub(crate) use self::progress::progress;
 pub(crate) use self::restore::restore;
 pub(crate) use self::rollback::rollback;

@@ -6,6 +6,6 @@
 //! that the schedule then finds due, `turn.rs` loads or wakes the member, and keeps it until it has
 //! done the work.
 
-mod backups;
+pub(super) mod backups;
 pub(super) mod survey;
 pub(super) mod turn;

@@ -1,21 +1,22 @@
 //! `meridian account show`: the state, use and settings of one account.
 
 use account::Name;
+use admin::history::model::LastRollback;
 use admin::model::{
     AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
 use admin::report::Diagnosis;
 use admin::service_record::ServiceRecord;
-use admin::{AdminClient, Request, document};
+use admin::{AdminClient, ClientError, Code, Request, document};
 use basics::{counted, human_size};
-use diagnosis::latency;
+use diagnosis::{WentBackJson, latency, now_ms};
 use serde::Serialize;
 use wire::doctor::{Finding, Severity};
 
 use super::list::region_state;
 use super::record;
 use crate::commands::admin_task::{Task, warn};
-use crate::commands::findings::write_findings;
+use crate::commands::findings::{write_findings, write_went_back};
 use crate::commands::jobs;
 use crate::commands::layout::{Cell, HEADING, Medium, PLAIN, Sheet, Wrap};
 use crate::commands::output::Console;
@@ -52,6 +53,8 @@ struct Shown<'a> {
     findings: &'a [Finding],
     /// `None` if it is not known.
     record: Option<&'a ServiceRecord>,
+    /// `None` if it has not gone back, or if that is not known.
+    went_back: Option<&'a WentBackJson>,
 }
 
 impl Task for Show {
@@ -72,7 +75,17 @@ impl Task for Show {
             }
         };
 
-        let shown = Shown { account: &view, findings: &findings, record: record.as_ref() };
+        let went_back = went_back(admin, &self.name).unwrap_or_else(|why| {
+            warn(console, &[format!("its last rollback is not known: {why}")]);
+            None
+        });
+
+        let shown = Shown {
+            account: &view,
+            findings: &findings,
+            record: record.as_ref(),
+            went_back: went_back.as_ref(),
+        };
         let mut sheet = Sheet::new(Medium::of_stdout());
         match shown.record {
             Some(record) if self.record => record::write(record, &mut sheet),
@@ -91,8 +104,18 @@ fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
     Ok(findings)
 }
 
+fn went_back(admin: &AdminClient, name: &Name) -> Result<Option<WentBackJson>, ClientError> {
+    match admin.call(Request::get(format!("/v1/accounts/{name}/last-rollback"))) {
+        Ok(LastRollback { went_back }) => Ok(went_back.map(|it| it.with_flags(admin.flags()))),
+        // A host of an earlier release lacks the route.
+        Err(ClientError::Refused(error)) if error.code == Code::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// `flags` lead the commands in the text to the same service.
-fn write(&Shown { account, findings, record }: &Shown<'_>, flags: &str, sheet: &mut Sheet) {
+fn write(shown: &Shown<'_>, flags: &str, sheet: &mut Sheet) {
+    let Shown { account, findings, record, went_back } = *shown;
     let title = Cell::new(&format!("{}: ", account.name), HEADING);
     sheet.entry(&title, &state(account, flags), Wrap::OnTerminal);
 
@@ -100,13 +123,18 @@ fn write(&Shown { account, findings, record }: &Shown<'_>, flags: &str, sheet: &
         write_findings(&Vec::from_iter(findings), Wrap::OnTerminal, sheet);
     }
 
+    let label = |name: &str| Cell::new(&format!("  {name}"), PLAIN).padded(LABEL_WIDTH);
+    if let Some(went_back) = went_back {
+        sheet.gap();
+        write_went_back(went_back, now_ms(), label, sheet);
+    }
+
     let mut usage = usage(account);
     usage.extend(record.into_iter().flat_map(record::summary));
     for section in [usage, identity(account, flags), document::summary(&account.document)] {
         sheet.gap();
-        for (label, value) in section {
-            let label = Cell::new(&format!("  {label}"), PLAIN).padded(LABEL_WIDTH);
-            sheet.entry(&label, &value, Wrap::OnTerminal);
+        for (name, value) in section {
+            sheet.entry(&label(name), &value, Wrap::OnTerminal);
         }
     }
 }

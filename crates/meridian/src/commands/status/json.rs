@@ -3,11 +3,9 @@
 //! Every field is always there, and null where nothing is known. Ids are hexadecimal strings,
 //! because jq and JavaScript round numbers above 2^53.
 
-use backup::timestamp;
-use diagnosis::{Attempt, DetailJson, JobJson};
+use diagnosis::{Attempt, DetailJson, JobJson, WentBackJson};
 use serde::Serialize;
-use state::Timestamp;
-use wire::doctor::{Backup, Detail, Finding, Journal, Summary, WentBack};
+use wire::doctor::{Backup, Detail, Finding, Journal, Summary};
 
 use super::view::{MemberRow, View};
 
@@ -125,20 +123,6 @@ struct BackupJson<'a> {
     jobs: Vec<JobJson<'a>>,
 }
 
-#[derive(Serialize)]
-struct WentBackJson {
-    /// When the store went back.
-    time: String,
-    /// The revision that it has left.
-    from_revision: i64,
-    /// Only some keys went back.
-    partial: bool,
-    /// The command that undoes it; null if the caller may not see it.
-    undo: Option<String>,
-    /// The command that writes the keys that are not back yet, if there are any.
-    finish: Option<String>,
-}
-
 pub(super) fn document<'a>(view: &View<'a>) -> Document<'a> {
     let summary = view.summary();
     let diagnosis = view.source.and_then(Attempt::diagnosis);
@@ -153,17 +137,7 @@ pub(super) fn document<'a>(view: &View<'a>) -> Document<'a> {
         journal: summary.and_then(|summary| summary.journal.as_ref()).map(journal),
         backup: summary.and_then(|summary| summary.backup.as_ref()).map(backup),
         encryption: summary.map(|summary| details(&summary.encryption)),
-        went_back: summary.and_then(|it| it.went_back.as_ref()).map(|it| went_back(view, it)),
-    }
-}
-
-fn went_back(view: &View<'_>, went_back: &WentBack) -> WentBackJson {
-    WentBackJson {
-        time: timestamp::format(Timestamp(went_back.time_ms.unsigned_abs())),
-        from_revision: went_back.from_revision,
-        partial: went_back.is_partial,
-        undo: view.command(went_back, &went_back.undo),
-        finish: view.command(went_back, &went_back.finish),
+        went_back: view.went_back(),
     }
 }
 

@@ -3,16 +3,14 @@
 //! `testdata/` has examples of the layout.
 
 use anstyle::Style;
-use backup::timestamp;
 use basics::{counted, human_size, without_error_numbers};
 use diagnosis::{Attempt, Check, Report, Verdict, period};
 use remote::Failure;
-use state::Timestamp;
 use wire::doctor::{Backup, Finding, Journal, Summary};
 
 use super::members;
 use super::view::View;
-use crate::commands::findings::write_findings;
+use crate::commands::findings::{write_findings, write_went_back};
 use crate::commands::jobs;
 use crate::commands::layout::{BAD, Cell, DOUBTFUL, GOOD, HEADING, Medium, PLAIN, Sheet, Wrap};
 
@@ -45,7 +43,10 @@ pub(super) fn text(view: &View<'_>, medium: Medium) -> String {
         }
         if let Some(summary) = source.summary() {
             store(summary, clock_ms(source), &mut sheet);
-            went_back(view, summary, clock_ms(source), &mut sheet);
+        }
+        if let Some(went_back) = view.went_back() {
+            let label = |name: &str| label(name, HEADING);
+            write_went_back(&went_back, clock_ms(source), label, &mut sheet);
         }
     }
     notice_names(&notices, &mut sheet);
@@ -149,25 +150,6 @@ fn store(summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
 pub(super) fn encryption_row(name: &str, text: &str, sheet: &mut Sheet) {
     // Scripts wait for phrases such as "may be destroyed", which a line break would hide.
     sheet.entry(&label(name, HEADING), &without_error_numbers(text), Wrap::OnTerminal);
-}
-
-fn went_back(view: &View<'_>, summary: &Summary, now_ms: i64, sheet: &mut Sheet) {
-    let Some(went_back) = &summary.went_back else { return };
-    let text = format!(
-        "{} from revision {}, {} ago, at {}",
-        if went_back.is_partial { "some keys" } else { "the store" },
-        went_back.from_revision,
-        age(went_back.time_ms, now_ms),
-        timestamp::format(Timestamp(went_back.time_ms.unsigned_abs()))
-    );
-    row("went back", &text, sheet);
-    if let Some(finish) = view.command(went_back, &went_back.finish) {
-        row("", "not all are written: that is under way, or was interrupted", sheet);
-        sheet.command(&label("to finish", HEADING), &finish);
-    }
-    if let Some(undo) = view.command(went_back, &went_back.undo) {
-        sheet.command(&label("to undo", HEADING), &undo);
-    }
 }
 
 fn journal(journal: &Journal, sheet: &mut Sheet) {

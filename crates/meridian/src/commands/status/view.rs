@@ -1,7 +1,7 @@
 //! Chooses, from the answers of all endpoints, what the text and the JSON of a status show.
 
-use diagnosis::{Attempt, Examination, Report};
-use wire::doctor::{Member, Progress, Standing, Summary, WentBack};
+use diagnosis::{Attempt, Examination, Report, WentBackJson};
+use wire::doctor::{Member, Progress, Standing, Summary};
 
 /// The contents of a status.
 pub(super) struct View<'a> {
@@ -28,10 +28,11 @@ pub(super) struct MemberRow<'a> {
 }
 
 impl<'a> View<'a> {
-    /// One of the commands of `went_back`, if the member tells it.
-    pub(super) fn command(&self, went_back: &WentBack, command: &str) -> Option<String> {
-        let connection = if went_back.is_account { "" } else { &self.connection };
-        (!command.is_empty()).then(|| format!("{command}{connection}"))
+    /// The store's last way back, with commands that reach it as this one did.
+    pub(super) fn went_back(&self) -> Option<WentBackJson> {
+        let went_back = self.summary()?.went_back.as_ref()?;
+        let flags = if went_back.is_account { "" } else { &self.connection };
+        Some(WentBackJson::from(went_back).with_flags(flags))
     }
 
     pub(super) fn of(examination: &'a Examination) -> Self {
