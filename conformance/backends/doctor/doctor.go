@@ -31,8 +31,8 @@ func Main(ctx context.Context) (err error) {
 	return nil
 }
 
-// ignored are the checks that depend on this machine, and the notice about a missing archive.
-var ignored = []string{"disk-space", "latency", "lag", "backup"}
+// ignored are the checks that depend on this machine, and the two notices that come with a missing archive.
+var ignored = []string{"disk-space", "latency", "lag", "backup", "may-create-store"}
 
 // expect waits until the doctor reports exactly the checks in want, in alphabetical order, and its output contains words.
 func (j judge) expect(fault, want, words string, args ...string) {

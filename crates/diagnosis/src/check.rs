@@ -99,6 +99,10 @@ checks! {
     JournalFlagOutdated "journal-flag-outdated"
         "The store has moved, and `--journal` still names the journal that it has left."
         "Give the member the `--journal` that `meridian move` was given, and restart it."
+    MayCreateStore "may-create-store"
+        "The member or host has no archive and is still permitted to create a store, so on an \
+         empty directory it would take an emptied or mistyped database for a new one."
+        "Add [`--initial-cluster-state existing`](../deploy/cluster.md#what-a-start-checks)."
     NotExamined "not-examined"
         "The database or bucket was not examined."
         "Ask again, or start the member."

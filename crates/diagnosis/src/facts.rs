@@ -46,6 +46,8 @@ pub(super) struct Settings {
     /// The URL of `--archive` without credentials.
     pub(super) archive: Option<String>,
     pub(super) unsafe_no_fsync: bool,
+    /// `--initial-cluster-state` is `new`.
+    pub(super) may_create_store: bool,
     /// `--initial-advertise-peer-urls`
     pub(super) peer_urls: Vec<String>,
     /// `--region`

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use backup::Archiver;
 use basics::settings::WhenFull;
-use config::{ArchiveUrl, Config, JournalPlace, Side, Tls};
+use config::{ArchiveUrl, Config, InitialClusterState, JournalPlace, Side, Tls};
 use engine::Engine;
 use futures::future::BoxFuture;
 use journal::file::{Disk as _, RealDisk};
@@ -91,6 +91,7 @@ pub(super) fn settings(config: &Config) -> Settings {
         moved_from: config.moved_from.as_ref().map(ToString::to_string),
         archive: config.archive.as_ref().map(|archive| archive.url.to_string()),
         unsafe_no_fsync: config.flags.unsafe_no_fsync,
+        may_create_store: config.initial_cluster_state == InitialClusterState::New,
         peer_urls: peer_urls.collect(),
         region: config.region.clone(),
         is_account: false,

@@ -7,7 +7,7 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 
 use super::format::period;
 use crate::check::Check;
-use crate::facts::{Backend, Database, Facts, Runtime};
+use crate::facts::{Backend, Database, Facts, Runtime, Settings};
 use crate::findings::Findings;
 use crate::subject::Subject;
 use crate::verdict::Verdict;
@@ -61,6 +61,19 @@ pub(super) fn check_storage(facts: &Facts, member: &Subject, out: &mut Findings)
     match &facts.runtime {
         Some(runtime) => check_in_use(runtime, backend, database, out.about(member)),
         None => check_before_start(backend, database, out.about(member)),
+    }
+}
+
+/// For a member that runs, and so has a store. A used archive refuses a new store by itself.
+pub(super) fn check_creation(settings: &Settings, out: &mut Findings) {
+    let is_shared = settings.backend != Backend::File;
+    if is_shared && settings.may_create_store && settings.archive.is_none() {
+        let problem = "It runs with --initial-cluster-state new, although its store exists. If it \
+                       started with an empty directory and an emptied or mistyped database, it \
+                       would create an empty store and serve that.";
+        let remedy = "Add --initial-cluster-state existing to its flags. That needs no restart, \
+                      but this notice stays until the next one.";
+        out.add(Notice, Check::MayCreateStore, problem, remedy);
     }
 }
 

@@ -49,6 +49,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
 
 fn check_running(facts: &Facts, runtime: &Runtime, member: &Subject, out: &mut Findings) {
     store::check_member(runtime, out.about(member));
+    journal::check_creation(&facts.settings, out.about(member));
     damage::check(&runtime.status.damage, facts.settings.backend, out.about(member));
     damage::check_awaited(runtime.status.values.awaited, out.about(member));
     store::check(&facts.settings, runtime, out.about(&Subject::Cluster));

@@ -366,6 +366,24 @@ fn keys_cannot_escape_from_a_suggested_command() {
 }
 
 #[test]
+fn only_a_shared_journal_without_an_archive_is_warned_of_a_new_store() {
+    let has_notice = |change: fn(&mut Facts)| {
+        let found = found(|facts| {
+            let backend = Backend::Bucket;
+            facts.settings = Settings { backend, may_create_store: true, ..Settings::default() };
+            change(facts);
+        });
+        found.contains("Notice may-create-store")
+    };
+
+    assert!(has_notice(|_| {}));
+    assert!(!has_notice(|facts| facts.settings.may_create_store = false));
+    assert!(!has_notice(|facts| facts.settings.archive = Some("file:///a".into())));
+    assert!(!has_notice(|facts| facts.settings.backend = Backend::File));
+    assert!(!has_notice(|facts| facts.runtime = None), "the first start needs `new`");
+}
+
+#[test]
 fn an_account_is_told_of_its_document_and_not_of_what_its_host_reports() {
     let found = findings(|facts| {
         facts.settings =

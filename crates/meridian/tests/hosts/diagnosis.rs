@@ -80,6 +80,24 @@ pub(crate) async fn clears(host: &Host, check: &str) {
     until(host, |diagnosis| finding(diagnosis, check).is_none()).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_may_create_a_service_has_a_notice_until_a_flag_or_an_archive_forbids_that() {
+    let bucket = Bucket::start().await;
+    let mut host = Host::start_on(&bucket, &["--name=one"]);
+    host.connect(&host.create("shop").await).await.put("key", "value").await;
+    says(&host, "doctor", 0, "NOTICE [may-create-store] host one\n");
+
+    let archive = Bucket::start().await;
+    let flags = host.setup.flags.clone();
+    for guard in ["--initial-cluster-state=existing".to_owned(), archive.archive_flag()] {
+        let mut setup = host.stop("TERM");
+        setup.flags = [&flags[..], &[guard]].concat();
+        host = setup.start();
+        let diagnosis = until(&host, |diagnosis| diagnosis["ready"] == true).await;
+        assert_eq!(finding(&diagnosis, "may-create-store"), None);
+    }
+}
+
 #[tokio::test]
 async fn an_account_near_its_quota_is_reported_alone_until_its_document_has_a_larger_one() {
     let metrics = free_address();
