@@ -77,6 +77,11 @@ checks! {
     LostEntries "lost-entries"
         "The database lacks entries that the member has applied."
         "Run [`meridian repair`](../operate/recover.md#the-database-lost-entries)."
+    PossibleLoss "possible-loss"
+        "The leader has begun a timeline by itself, because the database may have lost \
+         acknowledged writes. This is a warning for an hour, and a notice for the rest of a day."
+        "Ask the member that led then, with `--cluster`. The finding has the `rollback --dry-run` \
+         that shows what could come back. It ends early when that member or its host restarts."
     Read "read"
         "A linearizable read fails."
         "Check the journal's storage and the member's log."

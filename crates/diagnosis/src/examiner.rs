@@ -97,15 +97,10 @@ impl Examiner {
             backend: host.backend,
             archive: host.archive.map(|_| String::new()),
             region: host.region,
-            is_account: true,
+            account: Some(name.to_owned()),
             ..Settings::default()
         };
-        Self {
-            account: Some(settings),
-            to_leader: Some(peers),
-            rollbacks: Rollbacks::of_account(name),
-            ..Self::default()
-        }
+        Self { account: Some(settings), to_leader: Some(peers), ..Self::default() }
     }
 
     /// Returns the findings, the members and the summary. Takes 2.5 s at most, and 0.1 s for a
@@ -123,7 +118,7 @@ impl Examiner {
             self.survey(member, &settings, asker),
             self.read(member, asker, has_outage),
             self.usage(member, asker, has_outage),
-            self.rollbacks.last(member, asker),
+            self.rollbacks.last(member, settings.account.clone(), asker),
         );
 
         // The quick facts come after the wait, in which an outage may have become plain.
@@ -240,7 +235,7 @@ impl Examiner {
             let peers = Arc::clone(&peers);
             let status = member.engine.status();
             let own_urls = settings.peer_urls.clone();
-            let is_account = settings.is_account;
+            let is_account = settings.is_account();
             async move {
                 match is_account {
                     true => Survey::of_leader(&*peers, &status).await,

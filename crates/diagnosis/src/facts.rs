@@ -52,8 +52,15 @@ pub(super) struct Settings {
     pub(super) peer_urls: Vec<String>,
     /// `--region`
     pub(super) region: String,
-    /// The member belongs to an account, whose settings are in a document and not in flags.
-    pub(super) is_account: bool,
+    /// The name of the account that the member belongs to.
+    pub(super) account: Option<String>,
+}
+
+impl Settings {
+    /// An account has its settings in a document and not in flags.
+    pub(super) const fn is_account(&self) -> bool {
+        self.account.is_some()
+    }
 }
 
 /// The kind of storage that holds the journal.

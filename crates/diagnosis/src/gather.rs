@@ -94,7 +94,7 @@ pub(super) fn settings(config: &Config) -> Settings {
         may_create_store: config.initial_cluster_state == InitialClusterState::New,
         peer_urls: peer_urls.collect(),
         region: config.region.clone(),
-        is_account: false,
+        account: None,
     }
 }
 

@@ -55,7 +55,9 @@ pub use metrics::{expose, expose_place, expose_while_starting};
 pub use peers::{Answer, ArchiveProgress, JobProgress, Peers, Position};
 pub use redact::{for_tenant, redacted};
 pub use report::Report;
-pub use rules::{Expiry, check_certificate, check_client_certificate, latency, period};
+pub use rules::{
+    Expiry, check_certificate, check_client_certificate, check_possible_loss, latency, period,
+};
 pub use subject::{Subject, complete_subject, member_of};
 pub use verdict::{Verdict, severity_name};
 pub use visitors::{Visitors, presented};

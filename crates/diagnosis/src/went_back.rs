@@ -16,17 +16,17 @@ use crate::gather::Running;
 /// The ways back that one member knows of.
 #[derive(Default)]
 pub(crate) struct Rollbacks {
-    /// The name of the store, if it is an account.
-    account: Option<String>,
     last: Cached<Option<WentBack>>,
 }
 
 impl Rollbacks {
-    pub(crate) fn of_account(name: &str) -> Self {
-        Self { account: Some(name.to_owned()), ..Self::default() }
-    }
-
-    pub(crate) async fn last(&self, member: &Running<'_>, asker: Asker) -> Option<WentBack> {
+    /// `account` is the name of the store, if it is one.
+    pub(crate) async fn last(
+        &self,
+        member: &Running<'_>,
+        account: Option<String>,
+        asker: Asker,
+    ) -> Option<WentBack> {
         // A listing of a bucket costs money, and one of an archive that fails takes long.
         let archiver = member.archiver.upgrade().filter(|it| it.last_error().is_none())?;
         let store = archiver.store().clone();
@@ -35,7 +35,6 @@ impl Rollbacks {
             return None;
         }
 
-        let account = self.account.clone();
         let revision = member.engine.view().revision();
         // A folder is read on the thread that polls, and its volume may hang.
         let fetch = || async move {
@@ -51,6 +50,14 @@ impl Rollbacks {
     }
 }
 
+/// The command that takes a server back, or the account with this name.
+pub(crate) fn rollback_command(account: Option<&str>) -> String {
+    match account {
+        Some(name) => format!("meridian account rollback {name}"),
+        None => "meridian rollback".to_owned(),
+    }
+}
+
 /// The last way back of a store that has `revision` now. `catalog` is a listing of its archive.
 pub async fn last_way_back(
     store: &Store,
@@ -58,10 +65,7 @@ pub async fn last_way_back(
     revision: Revision,
     account: Option<&str>,
 ) -> Option<WentBack> {
-    let command = match account {
-        Some(name) => format!("meridian account rollback {name}"),
-        None => "meridian rollback".to_owned(),
-    };
+    let command = rollback_command(account);
     let at = |time: Timestamp, from: Revision| WentBack {
         time_ms: time.0.cast_signed(),
         from_revision: from.0,

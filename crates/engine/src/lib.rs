@@ -58,5 +58,5 @@ pub use open::{Parts, Tasks, run};
 pub use options::{AutoCompaction, Options, StartCheck};
 pub use readers::Readers;
 pub use refusal::WritesRefused;
-pub use status::{Status, StopReason};
+pub use status::{PossibleLoss, Status, StopReason};
 pub use store_id::{JournalContents, StoreId};

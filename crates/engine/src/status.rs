@@ -9,6 +9,19 @@ use storage::values::{DamageReport, ValueStatus};
 
 use crate::leader_history::LeaderHistory;
 
+/// A moment at which the leader went on although acknowledged writes may have been lost.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PossibleLoss {
+    /// When the leader decided to go on.
+    pub time: Timestamp,
+    /// The reason for its doubt, such as "the journal's database was promoted".
+    pub cause: Arc<str>,
+    /// The revision that the store had then.
+    pub revision: Revision,
+    /// False if the cluster's level is too low for a timeline, so that clients were not told.
+    pub begins_timeline: bool,
+}
+
 /// A member's role in the current epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
@@ -56,6 +69,8 @@ pub struct Status {
     pub leader_history: LeaderHistory,
     /// Set if the engine has stopped by itself.
     pub stop_reason: Option<StopReason>,
+    /// The last time since the start that this member, as the leader, could not rule out a loss.
+    pub possible_loss: Option<PossibleLoss>,
     /// This member's role.
     pub role: Role,
     /// The newest slot known to be durable.

@@ -10,6 +10,7 @@ use account::place::DEFAULT;
 use account::{Account, AccountId, Contents, Host, Phase, Presence, allotment, placement};
 use budget::{MemoryBudget, MemoryPool};
 use config::Url;
+use engine::PossibleLoss;
 use engine::replication::Verdicts;
 use fairness::Scheduler;
 use parking_lot::Mutex;
@@ -82,6 +83,9 @@ pub struct Counters {
     pub refusals: Refusals,
     /// The clients of accounts whose certificates expire soon.
     pub visitors: AccountVisitors,
+    /// The last possible loss that a member of each account had noted when it stopped. An idle
+    /// account is unloaded long before the operator looks.
+    pub possible_losses: Mutex<BTreeMap<AccountId, PossibleLoss>>,
 }
 
 /// The stages of a host's process, in their order.

@@ -159,6 +159,7 @@ fn check_observed_accounts(facts: &Facts, out: &mut Findings) {
     for (host, answer) in &facts.answers {
         let Ok(observation) = answer else { continue };
         upkeep::check(&facts.contents, host, observation, out);
+        out.all.extend(observation.possible_losses.iter().cloned());
         for (id, why) in &observation.erasures {
             if let Some(account) = facts.contents.account_by_id(*id) {
                 accounts::check_erasure(account, host, why, out);

@@ -303,6 +303,10 @@ const fn remedy(check: Check) -> Option<&'static str> {
             "Start the database, or fix what the error names. Leave the hosts running: they go on \
              by themselves."
         }
+        Check::PossibleLoss => {
+            "Apply your account documents again, and repeat recent revocations and suspensions. An \
+             account that may have lost writes says so once it has been loaded."
+        }
         Check::Leader => {
             "An election takes a few seconds. If this lasts, check the database, and that every \
              host can connect to the peer URLs of the others."

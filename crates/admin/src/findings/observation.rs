@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use account::AccountId;
-use diagnosis::{Asker, complete_subject};
+use diagnosis::{Asker, Findings, Owner, check_possible_loss, complete_subject};
 use host::life::missing::{self, Missing};
 use host::life::schedule::{Interruption, JobStatus, Task};
 use host::{Refused, Resident};
@@ -84,6 +84,9 @@ pub(crate) struct Observation {
     /// The findings about the certificates that the clients of any account have lately shown it.
     #[serde(default)]
     pub(crate) visitors: Vec<(AccountId, Finding)>,
+    /// The findings about possible losses that members of accounts have left behind.
+    #[serde(default)]
+    pub(crate) possible_losses: Vec<Finding>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -184,6 +187,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         jobs: jobs::views(api.host.name(), &all),
         certificates: own_certificates,
         visitors: certificates::of_visitors(&api.host),
+        possible_losses: possible_losses(api),
         outages: backends.outages(),
         outdated_backends: backends.outages().into_keys().filter(is_outdated).collect(),
         is_ready,
@@ -202,6 +206,20 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         interruptions: api.life.interruptions(),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
+}
+
+fn possible_losses(api: &Api) -> Vec<Finding> {
+    let contents = api.host.catalogue().contents();
+    let has_archive = api.config.archive.is_some();
+    let now = diagnosis::now_ms() / 1000;
+
+    let mut out = Findings::default();
+    for (id, loss) in &*api.host.counters().possible_losses.lock() {
+        let Some(account) = contents.account_by_id(*id) else { continue };
+        let name = account.name().as_str();
+        check_possible_loss(loss, Some(name), has_archive, now, out.of(Owner::Account(name)));
+    }
+    out.all
 }
 
 /// Runs work that grows with the number of accounts where it holds up no connection.

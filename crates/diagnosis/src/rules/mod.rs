@@ -12,6 +12,7 @@ mod files;
 mod format;
 mod growth;
 mod journal;
+mod loss;
 mod members;
 mod regions;
 mod store;
@@ -21,10 +22,11 @@ use std::cmp::Reverse;
 pub use clients::check_client_certificate;
 pub use files::{Expiry, check_certificate};
 pub use format::{latency, period};
+pub use loss::check_possible_loss;
 use wire::doctor::Finding;
 
 pub(super) use self::journal::{SLOW_READ, has_problem};
-use super::facts::{Facts, Runtime};
+use super::facts::{Facts, Runtime, Settings};
 use super::findings::Findings;
 use super::subject::Subject;
 
@@ -39,7 +41,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Finding> {
     if let Some(runtime) = &facts.runtime {
         check_running(facts, runtime, &member, &mut out);
     }
-    if facts.settings.is_account {
+    if facts.settings.is_account() {
         account::adapt(&mut out.all);
     }
 
@@ -53,6 +55,10 @@ fn check_running(facts: &Facts, runtime: &Runtime, member: &Subject, out: &mut F
     damage::check(&runtime.status.damage, facts.settings.backend, out.about(member));
     damage::check_awaited(runtime.status.values.awaited, out.about(member));
     store::check(&facts.settings, runtime, out.about(&Subject::Cluster));
+    if let Some(loss) = &runtime.status.possible_loss {
+        let Settings { account, archive, .. } = &facts.settings;
+        check_possible_loss(loss, account.as_deref(), archive.is_some(), facts.now, out);
+    }
     members::check(&facts.settings, runtime, out);
     clients::check(runtime, member, facts.now, out);
     growth::check(&runtime.usage, out);

@@ -82,7 +82,7 @@ pub(super) fn check(settings: &Settings, runtime: &Runtime, out: &mut Findings) 
             cluster.members().contains_key(&alarm.member) || cluster.is_removed(alarm.member);
         alarm.alarm == AlarmType::Corrupt && is_member
     });
-    if runtime.has_alarm(AlarmType::Corrupt) && settings.is_account && !names_a_member {
+    if runtime.has_alarm(AlarmType::Corrupt) && settings.is_account() && !names_a_member {
         out.add(
             Critical,
             Check::ClientAlarm,
@@ -138,7 +138,7 @@ fn check_import(runtime: &Runtime, out: &mut Findings) {
 
 fn check_quota(settings: &Settings, runtime: &Runtime, out: &mut Findings) {
     let used = runtime.status.in_use_bytes;
-    let setting = if settings.is_account {
+    let setting = if settings.is_account() {
         "`quota` in the account's document"
     } else {
         "--quota-backend-bytes"

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use basics::settings::WhenFull;
 use encryption::rotation::Phase;
-use engine::EngineError;
 use engine::replication::Role;
+use engine::{EngineError, PossibleLoss};
 use journal::file::Shortage;
 use journal::remote::Outage;
 use observe::connections::Presented;
@@ -16,7 +16,7 @@ use observe::encryption::Rotating;
 use observe::limits::Limits;
 use observe::usage::{Point, PrefixUsage, Report, Size};
 use security::{FileDates, Outgoing, Validity};
-use state::{Alarm, AlarmType, Level, MemberId};
+use state::{Alarm, AlarmType, Level, MemberId, Revision, Timestamp};
 use storage::values::Pressure;
 use wire::doctor::{Diagnosis, Finding, Severity};
 use wire::grpc::{Code, Limit, Status};
@@ -384,10 +384,39 @@ fn only_a_shared_journal_without_an_archive_is_warned_of_a_new_store() {
 }
 
 #[test]
+fn a_possible_loss_is_a_warning_for_an_hour_and_ends_after_a_day() {
+    let after = |seconds: i64, change: fn(&mut Settings)| {
+        let mut found = findings(|facts| {
+            facts.now = 60 + seconds;
+            change(&mut facts.settings);
+            facts.runtime.as_mut().unwrap().status.possible_loss = Some(PossibleLoss {
+                time: Timestamp(60_000),
+                cause: "the database was promoted".into(),
+                revision: Revision(7),
+                begins_timeline: true,
+            });
+        });
+        found.retain(|finding| Check::PossibleLoss.has_found(finding));
+        found.pop()
+    };
+
+    let severities = [3599, 3600, 86_400].map(|it| after(it, |_| {}).map(|it| it.severity()));
+    assert_eq!(severities, [Some(Severity::Warning), Some(Severity::Notice), None]);
+
+    let remedy = |change| after(0, change).unwrap().remedy;
+    assert!(remedy(|_| {}).contains("`meridian rollback --to 1970-01-01T00:00:59.999Z --dry-run`"));
+    assert!(remedy(|it| it.account = Some("shop".into())).contains("account rollback shop --to"));
+    assert!(!remedy(|it| it.archive = None).contains("rollback"));
+}
+
+#[test]
 fn an_account_is_told_of_its_document_and_not_of_what_its_host_reports() {
     let found = findings(|facts| {
-        facts.settings =
-            Settings { backend: Backend::Postgres, is_account: true, ..Settings::default() };
+        facts.settings = Settings {
+            backend: Backend::Postgres,
+            account: Some("shop".into()),
+            ..Settings::default()
+        };
         let runtime = facts.runtime.as_mut().unwrap();
         runtime.status.in_use_bytes = 7 << 30;
         runtime.live_bytes = 1 << 30;

@@ -28,7 +28,7 @@ use super::node::Node;
 use super::shared::Shared;
 use crate::incarnation::{self, Incarnation};
 use crate::level::{check_command, next_level};
-use crate::status::{Role, StopReason};
+use crate::status::{PossibleLoss, Role, StopReason};
 
 /// How often a member compares the database's incarnation with the recorded one. That needs no
 /// request if they agree.
@@ -63,8 +63,11 @@ impl Node {
         // The timeline has no base: it keeps the keys that the database has.
         let shared = Arc::clone(&self.shared);
         let highest = revision.max(shared.continuity.lock().archived);
-        let first = state::first_revision(shared.clock.wall(), highest);
+        let now = shared.clock.wall();
+        let first = state::first_revision(now, highest);
         let command = Command::Timeline(Timeline { first: first.revision, base: None });
+        let cause = doubt.as_str().into();
+        let loss = PossibleLoss { time: now, cause, revision, begins_timeline: true };
 
         let cluster = self.state().cluster();
         let target = shared.options.levels().target;
@@ -83,6 +86,8 @@ impl Node {
                  `meridian repair --keep=database`, or restart the API servers and every other \
                  client that keeps a cache"
             );
+            shared.status.lock().possible_loss =
+                Some(PossibleLoss { begins_timeline: false, ..loss });
             shared.continuity.lock().settle();
             return true;
         }
@@ -114,6 +119,7 @@ impl Node {
             "acknowledged writes may have been lost: beginning a new timeline, so that clients \
              list again"
         );
+        shared.status.lock().possible_loss = Some(loss);
         self.append(Batch::internal(vec![shared.internal(command)]));
         false
     }

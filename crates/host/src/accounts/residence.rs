@@ -195,8 +195,8 @@ impl Residence {
         let _counting = self.context.call_log.count(id, door.services().clone());
         *self.entry.peer_door.lock() = Some(door.clone());
         let mut ending = None;
+        let engine = door.services().engine.clone();
         let serve = async {
-            let engine = door.services().engine.clone();
             let ended = self.serve(&orders, door, follower).await;
             // From here on visitors wait, instead of entering a member that is stopping.
             self.entry.state.send_replace(match ended {
@@ -214,6 +214,9 @@ impl Residence {
         };
         let stopped = run_beside(member, serve).await;
         *self.entry.peer_door.lock() = None;
+        if let Some(loss) = engine.status().possible_loss {
+            self.context.counters.possible_losses.lock().insert(id, loss);
+        }
 
         match (ending, stopped.map_err(|error| failure(error, account.name().as_str()))?) {
             (Some(ending), _) => ending,

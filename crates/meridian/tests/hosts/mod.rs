@@ -4,6 +4,7 @@ mod admins;
 mod api;
 mod backends;
 mod commands;
+mod databases;
 mod description;
 pub(crate) mod diagnosis;
 mod door;

@@ -9,7 +9,7 @@ use server::member::DIVERGED;
 
 use super::running::{Process, free_address, meridian, run};
 use super::standby::Pair;
-use crate::support::{eventually, everything};
+use crate::support::{eventually, everything, finds};
 
 /// The name and addresses of a member, stable across restarts.
 struct MemberSpec {
@@ -206,6 +206,9 @@ async fn a_running_member_begins_a_timeline_after_a_crash_although_the_storage_k
     pair.detach_standby();
     pair.fail_over();
     member.says(&["may have been lost", "promoted"]);
+
+    let finding = finds(member.address, "warning possible-loss").await;
+    assert!(finding.problem.contains("promoted"), "{finding:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

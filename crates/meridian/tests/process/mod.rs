@@ -44,7 +44,7 @@ mod values;
 mod waiting;
 
 #[path = "../../../postgres/tests/standby/mod.rs"]
-mod standby;
+pub(crate) mod standby;
 
 #[path = "../rpc/collector.rs"]
 mod collector;
