@@ -362,10 +362,12 @@ checks! {
         "The hosts do not write to the same archive."
         "Start every host with the same `--archive`."
     BackendOutage "backend-outage"
-        "One of several backends does not answer a host, or has gone back to an earlier state, so \
-         its accounts wait."
+        "One of several backends does not answer a host, is empty, or has gone back to an earlier \
+         state, so its accounts wait."
         "Start the database, or fix what the error names. The accounts go on by themselves. If \
-         the later state is gone for good, restart the host and restore the accounts."
+         its data is gone for good, restart the hosts, [adopt an empty \
+         database](../service/backends.md#when-a-backend-fails), and run `meridian recover --admin \
+         URL`."
     MoveHeldUp "move-held-up"
         "A host cannot take an account or the catalogue to another backend."
         "Fix what the finding names. The host tries again by itself."

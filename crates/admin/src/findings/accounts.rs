@@ -10,6 +10,7 @@ use wire::doctor::Severity::{Critical, Notice, Warning};
 use wire::doctor::{Finding, SubjectKind};
 
 use super::capacity;
+use super::hosts::remedy_for_emptied;
 use super::observation::Loaded;
 use super::tenants::is_caused_by_tenant;
 
@@ -245,8 +246,14 @@ pub(super) fn check_refusals(account: &Account, host: &str, refused: &Refused, o
     out.of(Owner::Tenant(name)).add(severity, check, problem, remedy);
 }
 
-/// For the account's member on `host`.
-pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: &mut Findings) {
+/// For the account's member on `host`, which has found the backends `emptied` without journals.
+pub(super) fn check_member(
+    account: &Account,
+    host: &str,
+    member: &Loaded,
+    emptied: &[String],
+    out: &mut Findings,
+) {
     let name = account.name().as_str();
     if let Some(why) = &member.failure {
         out.of(Owner::Account(name)).add(
@@ -281,7 +288,13 @@ pub(super) fn check_member(account: &Account, host: &str, member: &Loaded, out: 
             continue;
         }
 
-        let remedy = capacity::remedy(finding, member).to_owned();
+        // A member takes its missing tables for an outage that will pass.
+        let backend = &account.place.backend;
+        let remedy = if Check::Database.has_found(finding) && emptied.contains(backend) {
+            remedy_for_emptied(backend)
+        } else {
+            capacity::remedy(finding, member).to_owned()
+        };
         let mut finding = Finding { remedy, ..finding.clone() };
         if matches!(finding.subject_kind(), SubjectKind::Cluster | SubjectKind::Member) {
             Subject::Whole.assign_to(&mut finding);

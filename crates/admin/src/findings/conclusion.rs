@@ -79,7 +79,8 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
         accounts::check(&facts.contents, account, facts.now, &mut found);
         capacity::check_reservation(account, &facts.answers, &mut found);
         for Placed { host, member } in members {
-            accounts::check_member(account, host, member, &mut found);
+            let emptied = facts.observation(host).map_or(&[][..], |it| &it.emptied_backends);
+            accounts::check_member(account, host, member, emptied, &mut found);
             capacity::check_member(account, host, member, row.usage.is_some(), &mut found);
         }
         if row.state == AccountState::Unloaded {

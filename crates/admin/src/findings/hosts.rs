@@ -117,7 +117,15 @@ fn check_ways(host: &str, bypassed: &[String], out: &mut Findings) {
 
 fn check_backends(host: &str, observation: &Observation, out: &mut Findings) {
     for (backend, why) in &observation.outages {
-        let (problem, remedy) = if observation.outdated_backends.contains(backend) {
+        let (problem, remedy) = if observation.emptied_backends.contains(backend) {
+            (
+                format!(
+                    "The backend {backend} answers, but the journals are gone from it, so the \
+                     accounts there wait: {why}."
+                ),
+                remedy_for_emptied(backend),
+            )
+        } else if observation.outdated_backends.contains(backend) {
             (
                 format!(
                     "The backend {backend} has gone back to an earlier state, so the accounts \
@@ -151,6 +159,15 @@ fn check_backends(host: &str, observation: &Observation, out: &mut Findings) {
             "Fix that, and it goes on by itself. `meridian host backends` lists all moves.",
         );
     }
+}
+
+/// What to do about a named backend whose database is empty.
+pub(super) fn remedy_for_emptied(backend: &str) -> String {
+    format!(
+        "Put its database back, or correct its address in the file of --backends. If it is gone \
+         for good, restart the hosts, run `meridian host backends --adopt {backend}`, and restore \
+         its accounts with `meridian recover --admin URL`."
+    )
 }
 
 /// A drain is a mark in the catalogue, so it goes on whatever becomes of the command.

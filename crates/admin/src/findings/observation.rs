@@ -4,15 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use account::AccountId;
 use diagnosis::{Asker, Findings, Owner, check_possible_loss, complete_subject};
+use futures::future::join_all;
 use host::life::missing::{self, Missing};
 use host::life::schedule::{Interruption, JobStatus, Task};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
 use storage::values::Pressure;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use wire::doctor::{Diagnosis, Finding};
 
 use crate::api::Api;
@@ -22,6 +24,9 @@ use crate::jobs::{self, JobView, MOVING};
 use crate::model::{MemoryUse, ResidentState};
 use crate::report::{Backend, Detail, Use};
 use crate::residents::lag_seconds;
+
+/// How long a backend that is unavailable gets to show that it is empty.
+const BACKEND_PATIENCE: Duration = Duration::from_secs(1);
 
 /// One host at one moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -72,6 +77,9 @@ pub(crate) struct Observation {
     /// The names of those among them whose database answers, but lacks what the host has seen.
     #[serde(default)]
     pub(crate) outdated_backends: Vec<String>,
+    /// The names of those among them whose database answers, but is empty.
+    #[serde(default)]
+    pub(crate) emptied_backends: Vec<String>,
     /// What holds up each move that it has failed at, by the name of the store.
     #[serde(default)]
     pub(crate) moves: BTreeMap<String, String>,
@@ -146,17 +154,20 @@ impl Observation {
     }
 }
 
-/// Looks at this host. Only the catalogue's member and the search for missing stores make requests
-/// for it, and `asker` limits the wait for those.
+/// Looks at this host. Only the catalogue's member, the search for missing stores and the look at
+/// unavailable backends make requests for it, and `asker` limits the wait for those.
 pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation, ApiError> {
+    let backends = api.site.backends();
+    let outages = backends.outages();
     let examine = async {
         let door = api.host.catalogue_door()?;
         Some(catalogue_member(api, door.services().diagnose(asker).await))
     };
-    let (catalogue, mut missing, own_certificates) = tokio::join!(
+    let (catalogue, mut missing, own_certificates, emptied_backends) = tokio::join!(
         examine,
         missing::find(&api.life, asker, asker.patience()),
         api.certificates.examine(&api.site, asker),
+        emptied_backends(api, &outages, asker),
     );
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
     let is_ready = is_current && api.host.is_serving() && !api.host.lacks_registration();
@@ -180,16 +191,16 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
     let moves = MOVING.into_iter().flat_map(of_task).filter_map(|job| {
         Some((name(job).unwrap_or_else(|| "the catalogue".to_owned()), job.obstacle.clone()?))
     });
-    let backends = api.site.backends();
-    let is_outdated = |name: &String| backends.refusal(name).is_some();
+    let is_outdated = |name: &&String| backends.refusal(name).is_some();
     Ok(Observation {
         moves: moves.collect(),
         jobs: jobs::views(api.host.name(), &all),
         certificates: own_certificates,
         visitors: certificates::of_visitors(&api.host),
         possible_losses: possible_losses(api),
-        outages: backends.outages(),
-        outdated_backends: backends.outages().into_keys().filter(is_outdated).collect(),
+        outdated_backends: outages.keys().filter(is_outdated).cloned().collect(),
+        outages,
+        emptied_backends,
         is_ready,
         journal_is_full,
         catalogue,
@@ -206,6 +217,23 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         interruptions: api.life.interruptions(),
         journal_distance_seconds: api.host.journal_distance().map(|it| it.as_secs_f64()),
     })
+}
+
+/// The answer changes only the words of a finding, so a scrape does without it.
+async fn emptied_backends(
+    api: &Api,
+    outages: &BTreeMap<String, String>,
+    asker: Asker,
+) -> Vec<String> {
+    if asker == Asker::Scrape {
+        return Vec::new();
+    }
+    let backends = api.site.backends();
+    let if_emptied = async |name: String| {
+        let is_emptied = timeout(BACKEND_PATIENCE, backends.is_emptied(&name)).await;
+        (is_emptied == Ok(true)).then_some(name)
+    };
+    join_all(outages.keys().cloned().map(if_emptied)).await.into_iter().flatten().collect()
 }
 
 fn possible_losses(api: &Api) -> Vec<Finding> {

@@ -20,6 +20,7 @@ use config::backends::{DEFAULT_BACKEND, JournalAddress};
 use futures::future::try_join_all;
 use journal::Objects;
 use journal::stored;
+use postgres_journal::FailureKind;
 use tokio::time::timeout;
 
 use super::application::{self, Admission};
@@ -92,7 +93,28 @@ impl Backends {
         };
         if let Ok(Err(error)) = timeout(CHECK_TIMEOUT, answer).await {
             tracing::debug!(backend = name, %error, "cannot answer another host in a backend");
+
+            // A check only pings an open journal, which succeeds without the tables too. Now the
+            // next check has to open the journal again, and reports the outage.
+            if timeout(CHECK_TIMEOUT, self.lacks_tables(name)).await == Ok(true) {
+                self.own_journals.lock().remove(name);
+            }
         }
+    }
+
+    /// True if a named backend answers, but has nothing of what the service has put there. It makes
+    /// requests and has no time limit, so ask it only about an outage.
+    pub async fn is_emptied(&self, name: &str) -> bool {
+        if self.recorded(name).is_none() {
+            return false;
+        }
+        let id = async { read(&*self.objects_of(name).await?, ID).await };
+        self.lacks_tables(name).await || matches!(id.await, Ok(None))
+    }
+
+    async fn lacks_tables(&self, name: &str) -> bool {
+        let Some(pool) = self.pool(name) else { return false };
+        pool.empty_logs(Vec::new()).await.is_err_and(|failure| failure.kind == FailureKind::Absent)
     }
 
     /// Records the address that another host has left in the database of a backend.
