@@ -73,10 +73,11 @@ checks! {
     EmptyDatabase "empty-database"
         "The database answers, but the journal is gone from it."
         "Keep the members running, and [fill the database from \
-         one](../operate/recover.md#when-the-database-has-lost-everything)."
+         one](../operate/recover.md#when-the-database-has-lost-everything) with `meridian recover`."
     LostEntries "lost-entries"
         "The database lacks entries that the member has applied."
-        "Run [`meridian repair`](../operate/recover.md#the-database-lost-entries)."
+        "Run [`meridian recover`](../operate/recover.md#the-database-lost-entries) with the \
+         member's flags."
     PossibleLoss "possible-loss"
         "The leader has begun a timeline by itself, because the database may have lost \
          acknowledged writes. This is a warning for an hour, and a notice for the rest of a day."

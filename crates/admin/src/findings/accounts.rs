@@ -262,8 +262,8 @@ pub(super) fn check_member(
             format!("It has failed on host {host}: {why}"),
             format!(
                 "If its journal is lost or damaged, or has lost entries, run `meridian account \
-                 restore {}`, or with --all for every account. Otherwise fix what the reason \
-                 names; the host tries again when a client connects.",
+                 restore {}`, or `meridian recover --admin URL` for all such accounts. Otherwise \
+                 fix what the reason names; the host tries again when a client connects.",
                 account.name()
             ),
         );

@@ -131,11 +131,9 @@ fn check_backends(host: &str, observation: &Observation, out: &mut Findings) {
                     "The backend {backend} has gone back to an earlier state, so the accounts \
                      there wait: {why}."
                 ),
-                format!(
-                    "Bring back the database that has everything. If that is gone for good, \
-                     restart the host, and run `meridian account restore --all --backend \
-                     {backend}`."
-                ),
+                "Bring back the database that has everything. If that is gone for good, restart \
+                 the host, and run `meridian recover --admin URL`."
+                    .to_owned(),
             )
         } else {
             (
@@ -319,6 +317,11 @@ const fn remedy(check: Check) -> Option<&'static str> {
         Check::Database => {
             "Start the database, or fix what the error names. Leave the hosts running: they go on \
              by themselves."
+        }
+        Check::LostEntries => "When it has stopped, run `meridian recover host` with its flags.",
+        Check::EmptyDatabase => {
+            "Put the database back. If it is gone for good, run `meridian recover host` with the \
+             flags of a host: see docs/operate/recover.md#a-whole-service-is-lost."
         }
         Check::PossibleLoss => {
             "Apply your account documents again, and repeat recent revocations and suspensions. An \

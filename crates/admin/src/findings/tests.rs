@@ -240,7 +240,7 @@ fn a_backend_that_was_put_back_is_to_be_restored_and_not_started() {
         conclude(&facts, None).findings.remove(0).remedy
     };
     assert!(remedy(&[]).starts_with("Start that database"));
-    assert!(remedy(&["second"]).contains("`meridian account restore --all --backend second`"));
+    assert!(remedy(&["second"]).contains("`meridian recover --admin URL`"));
 }
 
 #[test]

@@ -53,14 +53,13 @@ fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
     if files.lacks_journal && facts.runtime.is_some() {
         let problem = "The journal has been deleted from the data directory, so writes are \
                        refused, and the store ends with this process.";
-        // The result of a snapshot is a new store, which the archive would refuse.
+        // Only `restore` reads a snapshot. Its result is a new store, which the archive refuses.
         let source = match &facts.settings.archive {
-            Some(archive) => format!(
-                "`meridian restore {} --data-dir DIR`. The snapshot is for the case that the \
-                 archive is behind, and then needs a new archive",
-                quoted(archive)
-            ),
-            None => "`meridian restore FILE --data-dir DIR --new-timeline`".to_owned(),
+            Some(_) => {
+                "`meridian recover` with its flags. The snapshot is for the case that the archive \
+                 is behind, and then needs a new archive"
+            }
+            None => "`meridian restore FILE --data-dir DIR --new-timeline`",
         };
         let remedy = format!(
             "Do not stop the server yet. Run `etcdctl snapshot save FILE`. Then stop it, move its \

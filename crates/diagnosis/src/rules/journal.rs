@@ -103,7 +103,7 @@ fn check_in_use(
 ) {
     if let Some(why) = &runtime.diverged {
         let problem = format!("The member serves nothing, because entries are lost: {why}");
-        let remedy = "When it has stopped, run `meridian repair` with its flags.";
+        let remedy = "When it has stopped, run `meridian recover` with its flags.";
         return out.add(Critical, Check::LostEntries, problem, remedy);
     }
 
@@ -114,7 +114,8 @@ fn check_in_use(
             "The database answers, but the journal is gone from it: its tables were dropped, or \
              it was replaced by an empty one.",
             "Keep the members running, since they have the newest copy of the data. Put the tables \
-             back, or follow docs/operate/recover.md#when-the-database-has-lost-everything.",
+             back, or fill the database with `meridian recover` and the flags of a member: see \
+             docs/operate/recover.md#when-the-database-has-lost-everything.",
         ),
         (Some(outage), _) => check_outage(outage, backend, database, out),
         (None, Some(Database::Failed(why))) => {

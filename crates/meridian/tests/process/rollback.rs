@@ -254,10 +254,11 @@ async fn a_server_whose_directory_is_emptied_takes_no_write_and_still_gives_its_
     assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
     assert_eq!(site.contents().await.0, ["/a=kept"]);
 
-    let restore = doctor.1.split('`').find(|part| part.starts_with("meridian restore")).unwrap();
+    assert_says(&doctor, 2, &["`meridian recover` with its flags"]);
     let site = site.restart("TERM", |dir| {
         std::fs::rename(&data, dir.join("away")).unwrap();
-        assert_says(&program(&restore.replace("DIR", data.to_str().unwrap())), 0, &[]);
+        let restore = format!("restore file://{0}/archive --data-dir {0}/data", dir.display());
+        assert_says(&program(&restore), 0, &[]);
     });
     site.server.says(&["archived a checkpoint"]);
     assert_eq!(site.contents().await.0, ["/a=kept"]);

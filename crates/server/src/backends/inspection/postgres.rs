@@ -54,7 +54,7 @@ fn check_access(found: &Inspection, out: &mut Findings) {
             Check::LostEntries,
             "The database lacks entries that this member has applied, as after a failover to an \
              asynchronous standby or a restore.",
-            "Run `meridian repair` with this member's flags; the other members may keep running.",
+            "Run `meridian recover` with this member's flags; the other members may keep running.",
         );
     }
     if found.unverified_tls {
