@@ -617,11 +617,13 @@ components:
       required: ["code","error"]
       type: "object"
     Finding:
-      description: "A problem, which several hosts or accounts may share."
+      description: "One problem of a server or of a service, where several hosts or accounts may share it."
       properties:
         accounts:
-          $ref: "#/components/schemas/Texts"
           description: "All accounts that have it."
+          items:
+            type: "string"
+          type: "array"
         caused_by_tenant:
           default: false
           description: "The account's own data or clients cause it. It is then a notice, except in the diagnosis of that account."
@@ -630,8 +632,10 @@ components:
           description: "The code of the rule that has found it. It is stable, while the sentences may change."
           type: "string"
         hosts:
-          $ref: "#/components/schemas/Texts"
           description: "All hosts that have it."
+          items:
+            type: "string"
+          type: "array"
         problem:
           description: "What is wrong."
           type: "string"
@@ -643,7 +647,15 @@ components:
           enum: ["notice","warning","critical"]
           type: "string"
         subject:
-          description: "What it is about, such as a member."
+          description: "What it is about, for people. In a service it names the first few hosts and accounts."
+          type: "string"
+        subject_kind:
+          default: "unstated"
+          description: "`cluster`, `database`, `member`, `file`, `client`, or `other`, as for a whole host or account."
+          type: "string"
+        subject_name:
+          default: ""
+          description: "The name of the member, the flag of the file, or the subject of the client's certificate."
           type: "string"
       required: ["severity","check","subject","problem","remedy","hosts","accounts"]
       type: "object"
@@ -822,6 +834,33 @@ components:
       description: "How much later than the leader a write is there. Null if it is not known."
       format: "double"
       type: ["number","null"]
+    LastRollback:
+      description: "The last time that an account went back."
+      properties:
+        went_back:
+          description: "Null if it has not, or if its archive can no longer undo that."
+          properties:
+            finish:
+              description: "The command that writes the keys that are not back yet, if there are any."
+              type: ["string","null"]
+            from_revision:
+              description: "The revision that it has left."
+              format: "int64"
+              type: "integer"
+            partial:
+              description: "Only some keys went back."
+              type: "boolean"
+            time:
+              description: "When the store went back."
+              format: "date-time"
+              type: "string"
+            undo:
+              description: "The command that undoes it; null if the caller may not see it."
+              type: ["string","null"]
+          required: ["time","from_revision","partial","undo","finish"]
+          type: ["object","null"]
+      required: ["went_back"]
+      type: "object"
     Moment:
       additionalProperties: false
       description: "Chooses a state in an account's archive. With neither a time nor a revision it is the latest."
@@ -1190,6 +1229,7 @@ components:
         type: "string"
       type: "array"
     Verdict:
+      description: "The condition of a store or a service. Its number is the value of `meridian_verdict`.\n\n- `healthy`: There are notices at most.\n- `warning`: There is a warning.\n- `critical`: There is a critical finding."
       enum: ["healthy","warning","critical"]
       type: "string"
   securitySchemes:
@@ -1493,6 +1533,26 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Issue a client certificate with a new key"
+  "/v1/accounts/{name}/last-rollback":
+    get:
+      description: "It lists the account's archive, and does not load the account."
+      operationId: "showLastRollback"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/LastRollback"
+          description: "The last rollback or restore."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "When an account last went back, and how to undo that"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
   "/v1/accounts/{name}/progress":
     get:
       description: "For a branch, the name is that of the new account, which need not exist yet."
