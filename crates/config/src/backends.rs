@@ -178,11 +178,17 @@ impl Backends {
 
         let mut texts = BTreeMap::new();
         for Entry { key, value, .. } in fields {
-            let is_known = matches!(key.as_str(), "journal" | "capacity" | "replaces");
+            if !matches!(key.as_str(), "journal" | "capacity" | "replaces") {
+                // A mistyped line can make an address, with its password, the name of a field.
+                let is_word = key.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
+                let unknown = if is_word { format!("{key} is unknown: ") } else { String::new() };
+                return Err(format!("{unknown}{FIELDS}"));
+            }
             let Node::Text(text) = value else {
                 return Err(format!("{FIELDS}. Write each as a text, and a size with its unit"));
             };
-            if !is_known || texts.insert(key.as_str(), text.as_str()).is_some() {
+            // A text after `>` or `|` ends with a line end.
+            if texts.insert(key.as_str(), text.trim()).is_some() {
                 return Err(FIELDS.to_owned());
             }
         }
@@ -276,5 +282,14 @@ mod tests {
             let refusal = Backends::parse(text).unwrap_err().to_string();
             assert!(refusal.contains(words), "{text}: {refusal}");
         }
+    }
+
+    #[test]
+    fn a_folded_address_loses_its_line_end_and_an_unknown_field_is_named() {
+        let address = |text| Backends::parse(text).unwrap().named["east"].address.text().to_owned();
+        assert_eq!(address("east:\n  journal: >\n    s3://bucket/east\n"), "s3://bucket/east");
+
+        let error = Backends::parse("east: {jornal: s3://bucket/east}").unwrap_err().to_string();
+        assert!(error.contains("jornal is unknown"), "{error}");
     }
 }

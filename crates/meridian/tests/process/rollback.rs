@@ -256,10 +256,27 @@ async fn a_server_whose_directory_is_emptied_takes_no_write_and_still_gives_its_
 
     assert_says(&doctor, 2, &["`meridian recover` with its flags"]);
     let site = site.restart("TERM", |dir| {
-        std::fs::rename(&data, dir.join("away")).unwrap();
-        let restore = format!("restore file://{0}/archive --data-dir {0}/data", dir.display());
-        assert_says(&program(&restore), 0, &[]);
+        let flags = format!("--archive file://{0}/archive --data-dir {0}/data", dir.display());
+        assert_says(&program(&format!("recover {flags} --yes")), 0, &["Recovered."]);
     });
     site.server.says(&["archived a checkpoint"]);
     assert_eq!(site.contents().await.0, ["/a=kept"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_store_takes_a_rollback_that_only_deletes() {
+    let site = Site::start(&["--quota-backend-bytes=1000000"]);
+    let before = site.put("/logs/kept", "").await;
+    let mut client = site.server.client().await;
+    for nth in 0.. {
+        let key = format!("/logs/{nth}").into();
+        let put = pb::PutRequest { key, value: vec![0; 100_000].into(), ..Default::default() };
+        if client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await.is_err() {
+            break;
+        }
+    }
+
+    let flags = format!("--revision={before} --prefix=/logs/ --yes");
+    assert_says(&rollback(&site.server, &flags), 0, &["rolled back"]);
+    assert_eq!(site.contents().await.0, ["/logs/kept="]);
 }

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Write};
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,9 +13,11 @@ use admin::{AdminClient, ClientError, Download, Request, Transfer};
 use basics::human_size;
 use clap::ValueHint;
 use futures::{StreamExt, stream};
+use offline::restore::StoreError;
 use recovery::sources::{check_snapshot, unpack};
 use remote::block_on;
 use serde_json::json;
+use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
 use super::job;
@@ -112,15 +115,21 @@ pub(super) struct Opened {
 impl Opened {
     /// Unpacks and checks the file, so that a wrong one leaves no account behind.
     pub(super) fn of(path: &Path, quota: u64, err: &mut dyn Write) -> Result<Self, String> {
+        let unreadable = |error: io::Error| format!("{}: {error}", path.display());
+        let copy = copy_of_pipe(path, quota).map_err(unreadable)?;
+        let source = copy.as_ref().map_or(path, NamedTempFile::path);
+        let named = |error: StoreError| {
+            error.0.replace(&*source.to_string_lossy(), &path.to_string_lossy())
+        };
+
         let mut lines = progress::open("account", err, &[])?;
-        let unpacked = unpack(path, &std::env::temp_dir(), &mut lines).map_err(|error| error.0)?;
-        let plain = unpacked.as_ref().map_or(path.to_owned(), |unpacked| unpacked.path());
+        let unpacked = unpack(source, &std::env::temp_dir(), &mut lines).map_err(named)?;
+        let plain = unpacked.as_ref().map_or(source.to_owned(), |unpacked| unpacked.path());
         check_snapshot(&plain).map_err(|error| match &unpacked {
-            Some(unpacked) => unpacked.explain(&error).0,
-            None => error.0,
+            Some(unpacked) => named(unpacked.explain(&error)),
+            None => named(error),
         })?;
 
-        let unreadable = |error: io::Error| format!("{}: {error}", path.display());
         let file = File::open(plain).map_err(unreadable)?;
         let bytes = file.metadata().map_err(unreadable)?.len();
         if bytes > quota {
@@ -155,4 +164,16 @@ impl Opened {
         };
         job::watch(admin, account.as_str(), upload, job::Leaves::Filling, err)
     }
+}
+
+/// A snapshot is read more than once, so what comes from a pipe goes to a temporary file first.
+fn copy_of_pipe(path: &Path, quota: u64) -> io::Result<Option<NamedTempFile>> {
+    if !path.metadata()?.file_type().is_fifo() {
+        return Ok(None);
+    }
+    let mut copy = NamedTempFile::new()?;
+    if io::copy(&mut File::open(path)?.take(quota + 1), &mut copy)? > quota {
+        return Err(io::Error::other("it is more than the account's quota: give a larger --quota"));
+    }
+    Ok(Some(copy))
 }

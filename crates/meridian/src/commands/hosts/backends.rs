@@ -48,7 +48,10 @@ impl Task for Backends {
                     0 => first.clone(),
                     more => format!("{first} and {more} more"),
                 };
-                notes.push(format!("{name} still has old or unfinished journals of {accounts}"));
+                notes.push(format!(
+                    "{name} still has old or unfinished journals of {accounts}. Old ones go by \
+                     themselves, and an unfinished one when its account moves there or is erased"
+                ));
             }
             notes.extend(outages.iter().map(|(host, why)| format!("{name}, from {host}: {why}")));
         }
