@@ -14,7 +14,7 @@ RESTORE = re.compile(r"`((?:mv [^`]+ && )?meridian restore \S+ [^`]*--[^`]+)`")
 RESTORE_ACCOUNT = re.compile(r"`(meridian account restore [^`]+)`")
 ABANDON = re.compile(r"`(meridian backup abandon \S+ [^`]*--timeline [^`]+)`")
 # The states among which an operator who wants the newest writes chooses, the best first.
-PLACES = ["archive", "member", "journal"]
+PLACES = ["archive", "member", "checkpoint", "journal"]
 # A host's record that it has had an archive, which it may ask the operator to delete.
 LAST_ARCHIVE = "last-archive"
 

@@ -73,7 +73,7 @@ checks! {
     EmptyDatabase "empty-database"
         "The database answers, but the journal is gone from it."
         "Keep the members running, and [fill the database from \
-         one](../operate/recover.md#when-the-database-has-lost-everything) with `meridian recover`."
+         one](../operate/recover.md#in-a-cluster) with `meridian recover`."
     LostEntries "lost-entries"
         "The database lacks entries that the member has applied."
         "Run [`meridian recover`](../operate/recover.md#the-database-lost-entries) with the \
@@ -154,7 +154,7 @@ checks! {
     ["The store"]
     Quota "quota"
         "The quota is nearly used up, or the NOSPACE alarm is raised."
-        "[Make room](../operate/recover.md#the-store-is-full), or raise `--quota-backend-bytes`."
+        "[Make room](../operate/incidents.md#the-store-is-full), or raise `--quota-backend-bytes`."
     History "history"
         "Old revisions take most of the space, because they are not compacted."
         "Set `--auto-compaction-retention`, or run `etcdctl compact`."
@@ -172,7 +172,7 @@ checks! {
         "End the [import](../operate/migrate.md#import-a-running-etcd) with its cut-over."
     Damage "damage"
         "Values are damaged on disk, or have been."
-        "[Repair them](../operate/recover.md#a-value-is-damaged) from another member or a backup."
+        "[Repair them](../operate/incidents.md#a-value-is-damaged) from another member or a backup."
     Fetching "fetching"
         "A new member lacks some value files, so it is not yet a full copy."
         "Keep the other members' data until it [has them](../deploy/cluster.md#shared-checkpoints)."
@@ -187,7 +187,7 @@ checks! {
     ["The machine"]
     Writes "writes"
         "Writes are refused for lack of disk space, file descriptors or room in the journal."
-        "[Make room](../operate/recover.md#the-store-is-full), or raise the limit of open files."
+        "[Make room](../operate/incidents.md#the-store-is-full), or raise the limit of open files."
     Disk "disk"
         "The data directory cannot be used."
         "Check its permissions, its mount and the disk."
@@ -202,7 +202,7 @@ checks! {
         "Find the client that holds them, or raise `LimitNOFILE`."
     Certificate "certificate"
         "A certificate of the member or of a backend cannot be used, or expires soon."
-        "[Replace the file](../operate/recover.md#a-certificate-has-expired)."
+        "[Replace the file](../operate/incidents.md#a-certificate-has-expired)."
     Audit "audit"
         "The audit log cannot be written."
         "Fix [its output](../deploy/security.md#audit-log)."
@@ -247,7 +247,7 @@ checks! {
         "Move its folder to another volume, and change `--archive`."
     ArchiveLag "archive-lag"
         "The archive is behind, so new writes have no backup and the journal is not trimmed."
-        "[Fix the archive](../operate/recover.md#the-archive-is-failing). The member catches up by \
+        "[Fix the archive](../operate/incidents.md#the-archive-is-failing). The member catches up by \
          itself."
     ArchiveProof "archive-proof"
         "The backup could not be restored as a test."
@@ -256,11 +256,11 @@ checks! {
     ArchiveForked "archive-forked"
         "Another store has written a timeline of its own to the archive."
         "Stop the store that does not count, and [abandon its \
-         timeline](../operate/recover.md#the-archive-has-forked)."
+         timeline](../operate/incidents.md#the-archive-has-forked)."
     Encryption "encryption"
         "The KMS, the key file or the key rotation is failing."
         "Keep the members running, and [bring the KMS or the key \
-         back](../operate/recover.md#an-encryption-key-is-missing)."
+         back](../operate/incidents.md#an-encryption-key-is-missing)."
     Rotation "rotation"
         "A key rotation is in progress, or makes no progress."
         "Keep all keys, and give all members the same `--encryption-config`."

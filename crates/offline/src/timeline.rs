@@ -14,14 +14,14 @@ use engine::Clock;
 use engine::append::append_and_apply;
 use engine::incarnation::{self, Database};
 use engine::recover;
-use journal::{Journal, Objects};
+use journal::{Journal, JournalError, Objects};
 use state::{
     Base, Checkpoint, Command, FirstRevision, Identity, Level, Slot, State, Superseded, Timeline,
 };
 use storage::checkpoint::base::{self, Bases};
 use storage::checkpoint::{self, Written, repaired};
 use storage::entries::tail;
-use storage::values::ValueFolder;
+use storage::values::{ValueFolder, fetch_awaited};
 use storage::{DiskPath, OpenError};
 
 use crate::restore::StoreError;
@@ -91,6 +91,40 @@ impl OpenStore {
         Ok(read_state(&self.store, &self.scratch).await?)
     }
 
+    /// True if a shared checkpoint is of entries that the journal lacks, so that no member starts.
+    ///
+    /// # Errors
+    /// If the database does not answer.
+    #[boxed]
+    pub async fn is_torn(&self) -> Result<bool, OpenError> {
+        let SharedStore { journal, objects, .. } = &self.store;
+        let names = objects.names().await?;
+        match checkpoint::check_none_beyond_end(&**journal, &names, self.state.slot()).await {
+            Err(OpenError::Journal(JournalError::Diverged(_))) => Ok(true),
+            checked => checked.map(|()| false),
+        }
+    }
+
+    /// The state of the newest shared checkpoint after [`OpenStore::state`], if there is one.
+    ///
+    /// # Errors
+    /// If that checkpoint is damaged or incomplete.
+    #[boxed]
+    pub async fn later_checkpoint(&self) -> Result<Option<State>, StoreError> {
+        let (objects, keys) = (&*self.store.objects, &self.store.encryption.for_other_store());
+        let later = Slot(self.state.slot().0 + 1)..;
+        let read = async {
+            let values = ValueFolder::temporary();
+            checkpoint::fetch(objects, &self.scratch, later, keys, &values).await?;
+            fetch_awaited(objects, &self.scratch, keys).await?;
+            let file = checkpoint::newest(&self.scratch).ok().flatten();
+            file.map(|path| checkpoint::read(&path, keys)).transpose()
+        };
+        let read = read.await;
+        clear(&self.scratch)?;
+        Ok(read?)
+    }
+
     /// Applies what running members have appended since the store was opened.
     ///
     /// # Errors
@@ -140,19 +174,19 @@ impl OpenStore {
         chosen: FirstRevision,
     ) -> Result<Begun, StoreError> {
         let first = chosen.revision;
-        let objects = Arc::clone(&self.store.objects);
-
-        // A shared checkpoint of lost entries has to go before their slots are filled again, after
-        // which nothing would tell it from a valid one.
-        checkpoint::remove_beyond_end(&*self.store.journal, &*objects).await.map_err(failed)?;
+        let SharedStore { journal, objects, encryption, .. } = &self.store;
 
         // The base comes before the entry, since no member gets past the entry without it.
         if let Some(content) = &content {
-            let bases = Bases::new(&self.scratch, Some(objects), &self.store.encryption);
+            let bases = Bases::new(&self.scratch, Some(Arc::clone(objects)), encryption);
             let pinned = content.checkpoint();
             let stored = encryption::unblock(move || bases.store(first, &pinned)).await;
             stored.map_err(failed)?.map_err(failed)?;
         }
+
+        // A shared checkpoint of lost entries has to go before their slots are filled again, after
+        // which nothing would tell it from a valid one. It may be the source of the base.
+        checkpoint::remove_beyond_end(&**journal, &**objects).await.map_err(failed)?;
 
         // A base brings its epoch. Without one, the leader goes on in an epoch above those of the
         // entries that the database has lost.

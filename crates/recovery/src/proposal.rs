@@ -27,6 +27,8 @@ pub struct Facts {
 pub enum Journal {
     /// It can be read to its end, at this revision.
     Intact(Revision),
+    /// It ends at this revision, and a checkpoint beside it shows that it had more entries.
+    Torn(Revision),
     /// It is gone or empty, or a restore into it was interrupted.
     Missing,
     /// It cannot be read to its end, for these reasons.
@@ -197,6 +199,7 @@ mod tests {
             let origin = match &word[..1] {
                 "j" => Origin::Journal,
                 "m" => Origin::Member,
+                "c" => Origin::Checkpoint,
                 _ => Origin::Archive,
             };
             let revision = Revision(word[1..].trim_end_matches('!').parse().unwrap());
@@ -244,6 +247,7 @@ mod tests {
     #[test]
     fn a_store_in_a_shared_journal() {
         use Member::{Covered, Saved, Unsaved};
+        let torn = || Journal::Torn(Revision(5));
         let other = |is_successor| Journal::OfOtherStore { revision: Revision(5), is_successor };
         for (journal, member, archive, states, expected) in [
             (intact(), Covered, Archive::NotGiven, "", Leave),
@@ -253,6 +257,8 @@ mod tests {
             (intact(), Unsaved, Archive::NotGiven, "j5 m2!", Keep(Origin::Journal)),
             (intact(), Unsaved, Archive::Ahead, "j5! m2! a9", Keep(Origin::Archive)),
             (Journal::Missing, Unsaved, Archive::NotGiven, "m2", Keep(Origin::Member)),
+            (torn(), Covered, Archive::NotGiven, "j5! c8", Keep(Origin::Checkpoint)),
+            (torn(), Saved, Archive::NotGiven, "j5! m9 c8!", Keep(Origin::Member)),
             (
                 Journal::Damaged(Vec::new()),
                 Saved,

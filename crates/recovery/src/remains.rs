@@ -1,9 +1,8 @@
 //! What is left of a store, and the one choice of the state that it goes on with. No I/O but to
 //! read values.
 //!
-//! Up to three places have a state: the journal, the directory of a member, and the archive. They
-//! cannot be merged, because two of them may have given the same revisions to different writes. So
-//! one is kept, and a new timeline begins above all of them.
+//! The states of its [places](Origin) cannot be merged, because two of them may have given the same
+//! revisions to different writes. So one is kept, and a new timeline begins above all of them.
 
 use backup::Heritage;
 use serde::Serialize;
@@ -18,6 +17,8 @@ use crate::plan::{Content, Source};
 pub enum Origin {
     /// The archive.
     Archive,
+    /// A shared checkpoint of entries that the journal beside it lacks.
+    Checkpoint,
     /// What a member's data directory has beside a journal that is lost, damaged or behind.
     Member,
     /// The journal as it is.
@@ -78,9 +79,11 @@ pub struct Remains {
     pub journal: Option<Checkpoint>,
     /// The state in a member's directory.
     pub member: Option<State>,
+    /// The state of a shared checkpoint beyond the end of the journal.
+    pub checkpoint: Option<State>,
     /// A state of the archive.
     pub archive: Option<State>,
-    /// The journal is known to lack entries of the other two, whatever their revisions are.
+    /// The journal is known to lack entries of the others, whatever their revisions are.
     pub is_journal_behind: bool,
     /// Clients may have seen revisions up to this one, which none of the states need show.
     pub highest: Revision,
@@ -93,6 +96,7 @@ impl Remains {
         let places = [
             (Origin::Journal, self.journal.clone()),
             (Origin::Member, self.member.as_ref().map(State::checkpoint)),
+            (Origin::Checkpoint, self.checkpoint.as_ref().map(State::checkpoint)),
             (Origin::Archive, self.archive.as_ref().map(State::checkpoint)),
         ];
         places.into_iter().filter_map(|(origin, state)| Some((origin, state?))).collect()
@@ -144,6 +148,7 @@ impl Remains {
             content: match origin {
                 Origin::Journal => Content::OfTarget,
                 Origin::Member => Content::Whole(self.member?),
+                Origin::Checkpoint => Content::Whole(self.checkpoint?),
                 Origin::Archive => Content::Whole(self.archive?),
             },
             highest: revisions.fold(self.highest, Revision::max),
@@ -196,7 +201,10 @@ pub(crate) fn common(one: &View, other: &View) -> Option<Revision> {
     (common > compacted || compacted == Revision::FIRST).then_some(common)
 }
 
+/// A damaged value must not pass for a fork, so its length stands for it.
 fn is_same_event(our: &KvRef<'_>, their: &KvRef<'_>) -> bool {
-    (our.at(), our.key, our.value, our.tombstone)
-        == (their.at(), their.key, their.value, their.tombstone)
+    let differ = || matches!((our.read_value(), their.read_value()), (Ok(a), Ok(b)) if a != b);
+    (our.at(), our.key, our.value.len(), our.tombstone)
+        == (their.at(), their.key, their.value.len(), their.tombstone)
+        && !differ()
 }

@@ -58,7 +58,7 @@ fn answer_of(name: String, report: Report) -> Restore {
     let Report { origin, kept, revision, changes, warnings } = report;
     let kept_revision = kept.0;
     let from = match origin {
-        Origin::Journal => Place::Journal,
+        Origin::Journal | Origin::Checkpoint => Place::Journal,
         Origin::Member => Place::Host,
         Origin::Archive => Place::Archive,
     };

@@ -115,7 +115,7 @@ fn check_in_use(
              it was replaced by an empty one.",
             "Keep the members running, since they have the newest copy of the data. Put the tables \
              back, or fill the database with `meridian recover` and the flags of a member: see \
-             docs/operate/recover.md#when-the-database-has-lost-everything.",
+             docs/operate/recover.md#in-a-cluster.",
         ),
         (Some(outage), _) => check_outage(outage, backend, database, out),
         (None, Some(Database::Failed(why))) => {

@@ -1,6 +1,7 @@
 //! `meridian recover` for a service.
 
 use std::fs;
+use std::process::Command;
 
 use super::history::{create_archived, id_of, put, read, with_archive};
 use super::relocation::move_to;
@@ -45,7 +46,7 @@ async fn an_idle_account_that_has_lost_nothing_keeps_its_history() {
     let lost = id_of(&host, "shop").await;
 
     let setup = host.stop("TERM");
-    bucket.tamper(&format!("log/meridian.{lost}"), |_, _| false);
+    bucket.tamper(&format!("log/meridian.{lost}/journal/"), |_, _| false);
     let host = setup.start();
     let line = format!("recover --admin {} --yes", host.setup.admin);
     assert_says(&program(&line), 0, &["restored shop", "left alone: 1 account"]);
@@ -72,4 +73,14 @@ async fn a_host_that_was_not_restarted_since_its_move_can_be_recovered() {
     let host = setup.start();
     assert_says(&recover(&host.setup, "--yes"), 0, &["restored shop"]);
     assert_eq!(read(&host, &shop).await, "paid");
+}
+
+#[test]
+fn an_account_is_created_from_a_snapshot_in_a_pipe() {
+    let host = Setup::new(&[]).start();
+    let snapshot = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/restore/snapshot.db");
+    let line = r#"cat "$1" | "$0" account create wiki --from /dev/stdin --admin "$2""#;
+    let words = [env!("CARGO_BIN_EXE_meridian"), snapshot, &host.setup.admin.to_string()];
+    let output = Command::new("sh").args(["-c", line]).args(words).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

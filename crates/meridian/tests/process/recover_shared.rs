@@ -1,8 +1,12 @@
 //! `meridian recover` for members that share a journal in a bucket.
 
+use std::io::Write;
+use std::process::Command;
+
 use super::rollback::{assert_says, program};
 use super::running::Process;
 use super::site::{Site, keys};
+use super::terminal::open_terminal;
 use crate::support::{eventually, finds};
 
 fn stop(member: Process) {
@@ -76,4 +80,22 @@ async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
     assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &["Lost: nothing.", "Move "]);
     assert_eq!(keys(&site.member("a").with(&archive).serve()).await, 1);
     assert_eq!(keys(&first).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_a_terminal_a_cluster_is_replaced_only_after_a_yes() {
+    let site = Site::new().await;
+    let member = site.found(&[]).await;
+    let snapshot = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/restore/snapshot.db");
+    let replaces = |answer: &str| {
+        let (mut screen, terminal) = open_terminal();
+        writeln!(screen, "{answer}").unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+        command.args(["restore", snapshot, "--replace", &site.bucket.journal_flag()]);
+        command.current_dir(&site.folder).stdin(terminal).output().unwrap().status.success()
+    };
+
+    assert!(!replaces("y"));
+    assert_eq!(keys(&member).await, 1);
+    assert!(replaces("yes"));
 }

@@ -44,9 +44,9 @@ impl Checksum {
             let path = path.display();
             return Err(StoreError(if bytes % SECTOR == 0 {
                 format!(
-                    "{path} has no checksum behind it. If it is a copy of member/snap/db, say \
-                     --skip-hash-check; if `etcdctl snapshot save` has made it, its end is \
-                     missing: get another copy"
+                    "{path} has no checksum behind it. If it is a copy of member/snap/db, only \
+                     `meridian restore --skip-hash-check` takes it; if `etcdctl snapshot save` has \
+                     made it, its end is missing: get another copy"
                 )
             } else {
                 format!(

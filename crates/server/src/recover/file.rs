@@ -7,7 +7,7 @@ use offline::check::{self, Anomaly, Checked, Severity};
 use offline::data_dir::{self, Founding, Intent, Refusal, Start, decide};
 use offline::salvage::{Loss, Salvage};
 use recovery::proposal::{Archive, Facts, Journal, Member};
-use recovery::remains::{self, Origin, Remains};
+use recovery::remains::Remains;
 use state::{Revision, State};
 
 use super::archive::{Backups, Readable};
@@ -164,20 +164,4 @@ fn find_lost_values(
         None => Journal::Intact(revision),
     };
     (journal, Found::Salvage(Box::new(salvage)))
-}
-
-/// A damaged value differs from its copy in the archive, which must not pass for a fork.
-pub(super) fn ignore_damaged_values(facts: &mut Facts) {
-    let Journal::DamagedValues { revision: last, .. } = facts.journal else { return };
-    let archived = facts.candidate(Origin::Archive).map(|it| it.extent.revision);
-    for candidate in &mut facts.candidates {
-        let (other, end) = match candidate.origin {
-            Origin::Archive => (Origin::Journal, Some(last)),
-            _ => (Origin::Archive, archived),
-        };
-        let first = candidate.extent.revision.next();
-        let lost = end.filter(|end| first <= *end);
-        candidate.losses =
-            Vec::from_iter(lost.map(|last| (other, remains::Loss::Revisions { first, last })));
-    }
 }

@@ -174,7 +174,6 @@ impl Examination<'_> {
         }
 
         self.facts.candidates = self.remains.candidates();
-        file::ignore_damaged_values(&mut self.facts);
     }
 }
 

@@ -14,6 +14,7 @@ use offline::timeline::{OpenStore, SharedStore};
 use recovery::proposal::{Archive, Facts, Journal, Member};
 use recovery::remains::Remains;
 use recovery::sources::member::{self, Standing};
+use state::State;
 use storage::checkpoint::PRESERVED;
 use tempfile::TempDir;
 
@@ -112,7 +113,8 @@ pub(super) fn read<'a>(
                     archive = Some(runtime.block_on(backups.beside(readable))?);
                 }
                 remains.journal = Some(state);
-                found.store = Some(open);
+                let is_torn = runtime.block_on(open.is_torn())?;
+                let open = found.store.insert(open);
 
                 let survey = offline::data_dir::Facts { journal: Some(contents), ..survey };
                 if let Err(Refusal::OtherStore { .. }) = decide(&survey, &intent) {
@@ -127,7 +129,12 @@ pub(super) fn read<'a>(
                         runtime.block_on(member::standing(&data_dir.checkpoints(), &store))?;
                     is_member_ahead = standing == Standing::Ahead;
                     warnings.extend(note_former_state(recover, standing));
-                    Journal::Intact(revision)
+                    if is_torn {
+                        remains.checkpoint = read_checkpoint(recover, open, &mut warnings);
+                        Journal::Torn(revision)
+                    } else {
+                        Journal::Intact(revision)
+                    }
                 }
             }
         },
@@ -148,8 +155,9 @@ pub(super) fn read<'a>(
         remains.member.take_if(|state| *is_successor && backups.has_revision(state.revision()));
     }
 
-    remains.is_journal_behind =
-        is_member_ahead || matches!(archive, Archive::Ahead | Archive::AheadByOther);
+    remains.is_journal_behind = is_member_ahead
+        || remains.checkpoint.is_some()
+        || matches!(archive, Archive::Ahead | Archive::AheadByOther);
     Ok(Some(Examination {
         facts: Facts { is_shared: true, journal, member, archive, candidates: Vec::new() },
         warnings,
@@ -176,6 +184,15 @@ fn read_member(recover: &Recover, remains: &mut Remains, warnings: &mut Vec<Stri
     }
     remains.member = unless_damaged(member::last_checkpoint(&folder, &recover.keys));
     Member::Unsaved
+}
+
+fn read_checkpoint(
+    recover: &Recover,
+    store: &OpenStore,
+    warnings: &mut Vec<String>,
+) -> Option<State> {
+    let damaged = |error| warnings.push(format!("the later checkpoint cannot be read: {error}"));
+    recover.runtime.block_on(store.later_checkpoint()).map_err(damaged).ok().flatten()
 }
 
 /// The member that a recovery was run on may not have been the one with the newest state.

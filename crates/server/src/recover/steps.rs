@@ -11,7 +11,7 @@ use observe::progress::Lines;
 use offline::data_dir::DataDir;
 use offline::restore::{Destination, StoreError};
 use offline::timeline::OpenStore;
-use recovery::proposal::{Archive, Journal};
+use recovery::proposal::{Archive, Journal, Member};
 use recovery::remains::Origin;
 use recovery::targets::{self, Cluster, Directory};
 use recovery::{Installed, Plan, Present, Revisions, install};
@@ -100,9 +100,7 @@ impl<'a> Examination<'a> {
         let dir = &self.recover.config.data_dir;
         let step = match (origin, &self.facts.journal, found) {
             (Origin::Journal, Journal::DamagedValues { .. }, _) => Step::GiveUpValues,
-            (Origin::Journal, Journal::Intact(_), _) => {
-                Step::Abandon(self.backups.iter().flat_map(|it| it.missing.clone()).collect())
-            }
+            (Origin::Journal, Journal::Intact(_), _) => self.abandonment(),
             (Origin::Journal, ..) => {
                 return Err(StartError::Flags(format!(
                     "the journal cannot be replayed without a value that is lost: run `meridian \
@@ -138,8 +136,18 @@ impl<'a> Examination<'a> {
             (Journal::Damaged(_), _) => [vec![Step::EraseJournal], fill].concat(),
             (Journal::OfOtherStore { .. }, Origin::Journal) => vec![move_directory()?],
             (Journal::OfOtherStore { .. }, _) => vec![Step::BeginTimeline, move_directory()?],
-            _ => vec![Step::BeginTimeline],
+            (_, Origin::Archive) => vec![Step::BeginTimeline],
+            _ if self.facts.archive != Archive::AheadByOther => vec![Step::BeginTimeline],
+            // Only the archive is wrong, so the store's clients need not notice anything.
+            (Journal::Intact(_), Origin::Journal) if self.facts.member == Member::Covered => {
+                vec![self.abandonment()]
+            }
+            _ => vec![self.abandonment(), Step::BeginTimeline],
         })
+    }
+
+    fn abandonment(&self) -> Step {
+        Step::Abandon(self.backups.iter().flat_map(|it| it.missing.clone()).collect())
     }
 }
 
@@ -275,7 +283,7 @@ impl Examination<'_> {
         let identity = match origin {
             _ if self.recover.host_dir.is_some() => None,
             Origin::Archive => archived.or(record.ids()),
-            Origin::Member | Origin::Journal => record.ids().or(archived),
+            _ => record.ids().or(archived),
         };
 
         let destination = Destination::claim(aside.unwrap_or(&config.data_dir), keys)?;

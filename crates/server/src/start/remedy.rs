@@ -13,7 +13,7 @@ use journal::FolderObjects;
 use super::hosting::Hosting;
 use crate::archive::BACKUP;
 
-const BEHIND: &str = "docs/operate/recover.md#the-store-is-behind-its-archive";
+const BEHIND: &str = "docs/operate/recover.md#the-store-is-lost-damaged-or-behind";
 const RUNBOOK: &str = "docs/operate/recover.md#a-whole-service-is-lost";
 /// The ending of the folder for the temporary files of a restore into a shared journal.
 const SCRATCH: &str = "restore";

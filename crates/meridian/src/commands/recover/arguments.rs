@@ -84,6 +84,8 @@ enum Place {
     Journal,
     /// What the data directory has left
     Member,
+    /// A checkpoint beside the journal that has later entries
+    Checkpoint,
     /// The archive
     Archive,
 }
@@ -121,6 +123,7 @@ impl Subcommand for RecoverFlags {
         let mut keep = self.keep.map(|place| match place {
             Place::Journal => Origin::Journal,
             Place::Member => Origin::Member,
+            Place::Checkpoint => Origin::Checkpoint,
             Place::Archive => Origin::Archive,
         });
         if selection != Selection::default()

@@ -29,6 +29,7 @@ pub(super) const fn name(origin: Origin) -> &'static str {
     match origin {
         Origin::Journal => "journal",
         Origin::Member => "member",
+        Origin::Checkpoint => "checkpoint",
         Origin::Archive => "archive",
     }
 }
@@ -37,6 +38,7 @@ const fn place(origin: Origin) -> &'static str {
     match origin {
         Origin::Journal => "the journal",
         Origin::Member => "the data directory",
+        Origin::Checkpoint => "the checkpoint beside the journal",
         Origin::Archive => "the archive",
     }
 }
@@ -70,6 +72,9 @@ fn journal(journal: &Journal) -> String {
     };
     match journal {
         Journal::Intact(revision) => format!("is intact, and ends at revision {revision}."),
+        Journal::Torn(revision) => {
+            format!("ends at revision {revision}, but a checkpoint beside it has later entries.")
+        }
         Journal::Missing => "is missing or empty.".to_owned(),
         Journal::Damaged(causes) => with_causes("is damaged", causes),
         Journal::DamagedCheckpoint(causes) => with_causes("needs a file that is damaged", causes),
@@ -98,7 +103,7 @@ const fn member(member: Member) -> &'static str {
 }
 
 fn archive(facts: &Facts) -> String {
-    let is_beside_journal = matches!(facts.journal, Journal::Intact(_));
+    let is_beside_journal = matches!(facts.journal, Journal::Intact(_) | Journal::Torn(_));
     match &facts.archive {
         Archive::NotGiven | Archive::Empty => "has no backup.".to_owned(),
         Archive::Unreadable(why) => format!("cannot be used: {why}"),
@@ -183,7 +188,7 @@ pub(super) fn proposal(facts: &Facts, origin: Origin) -> String {
     let is_unreadable = !matches!(facts.journal, Journal::Intact(_) | Journal::OfOtherStore { .. });
     if matches!(facts.journal, Journal::DamagedValues { .. }) {
         lost.extend((origin == Origin::Journal).then(|| "the values above".to_owned()));
-    } else if is_unreadable || facts.member == Member::Unsaved {
+    } else if is_unreadable || (facts.member == Member::Unsaved && !is_joining(facts, origin)) {
         let time = timestamp::format(kept.extent.clock);
         lost.push(format!("whatever was written after {time}, if anything"));
     }
@@ -226,14 +231,18 @@ pub(super) fn steps(steps: &[Step], config: &Config) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
+/// True if the member only gives up its directory, and the store in the journal stays as it is.
+const fn is_joining(facts: &Facts, origin: Origin) -> bool {
+    matches!((&facts.journal, origin), (Journal::OfOtherStore { .. }, Origin::Journal))
+}
+
 /// What this one examination cannot rule out.
 pub(super) fn cautions(facts: &Facts, origin: Origin, arguments: &Arguments) -> Vec<String> {
     let mut cautions = Vec::new();
     if facts.is_shared && facts.journal == Journal::Missing {
         cautions.push("a mistyped --journal looks empty too, and would become a second store");
     }
-    let is_joining =
-        matches!(facts.journal, Journal::OfOtherStore { .. }) && origin == Origin::Journal;
+    let is_joining = is_joining(facts, origin);
     if facts.is_shared && facts.member != Member::Saved && !is_joining {
         cautions.push(
             "another member may have saved a later state: if there is one, compare with --dry-run \
