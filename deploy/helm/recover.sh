@@ -1,19 +1,20 @@
 #!/bin/sh
-# Runs `meridian repair` or `meridian restore` for a pod of the chart, without replacing the pod:
+# Runs `meridian recover`, `repair` or `restore` for a pod of the chart, without replacing the pod:
 #
+#   recover.sh NAMESPACE POD recover [--dry-run | --yes] [--keep=PLACE]
 #   recover.sh NAMESPACE POD repair [--keep=member | --keep=database]
 #   recover.sh NAMESPACE POD restore [--dry-run] [--at=TIME]
 #
 # The image has no shell and the server's container keeps ending, so `kubectl exec` cannot do that.
 # This adds an ephemeral container with the server's image, flags, variables and volumes. A restore
-# reads the release's archive. For hosts, both commands concern the catalogue. The exit code is the
+# reads the release's archive. For hosts, all three concern the catalogue. The exit code is the
 # command's.
 set -eu
 
 fail() { echo "recover.sh: $*" >&2; exit 2; }
 case ${3:-} in
-  repair | restore) ;;
-  *) fail "usage: recover.sh NAMESPACE POD repair|restore [FLAG...]" ;;
+  recover | repair | restore) ;;
+  *) fail "usage: recover.sh NAMESPACE POD recover|repair|restore [FLAG...]" ;;
 esac
 command -v jq >/dev/null || fail "jq is not on PATH: install it"
 namespace=$1
@@ -51,7 +52,7 @@ flags=$(printf '%s' "$server" | jq --raw-output --arg command "$command" '
   | if $server.command[1] == "host" then
       "\(.service // "meridian").catalogue" as $catalogue
       | .["data-dir"] += "/catalogue"
-      | if .journal then .["initial-cluster-token"] = $catalogue else . end
+      | if .journal or $command == "recover" then .["initial-cluster-token"] = $catalogue else . end
       | (.journal, .archive | strings) |= below($catalogue)
       | (.archive | strings | select($command == "restore" and startswith("file:"))) += "/\($catalogue).backup"
     else . end
