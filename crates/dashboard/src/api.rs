@@ -8,11 +8,12 @@ use encryption::Encryption;
 use futures::future::BoxFuture;
 use grpc::Status;
 use serde_json::Value;
-use services::Services;
+use services::{RollbackLog, Services};
 
 use super::backups::Backups;
 use super::call::UNKNOWN_CALL;
 use super::caller::Caller;
+use super::continuity::Continuity;
 use super::keys::KeyBrowser;
 use super::overview::Overview;
 use super::site::{Api, Call};
@@ -26,12 +27,26 @@ pub struct Dashboard {
     overview: Overview,
     backups: Backups,
     keys: KeyBrowser,
+    rollbacks: RollbackLog,
+}
+
+/// What a dashboard needs beside its member's settings and services.
+pub struct Parts<'a> {
+    /// The engine's encryption, which counts the bytes of a checkpoint.
+    pub encryption: Encryption,
+    /// The name of the store, if it is an account.
+    pub account: Option<&'a str>,
+    /// The charts of the members that have run this store before.
+    pub continuity: Continuity,
+    /// The log in which the member's Timeline service records.
+    pub rollbacks: RollbackLog,
 }
 
 impl Dashboard {
-    /// `encryption` is the engine's, which counts the bytes of a checkpoint.
+    /// Makes the dashboard of a member. Its charts need [`Dashboard::sample`].
     #[must_use]
-    pub fn new(config: &Config, services: &Services, encryption: Encryption) -> Arc<Self> {
+    pub fn new(config: &Config, services: &Services, parts: Parts<'_>) -> Arc<Self> {
+        let Parts { encryption, account, continuity, rollbacks } = parts;
         let is_self_signed = config.tls.as_ref().is_some_and(|tls| tls.self_signed.is_some());
         if is_self_signed && !config.listen_dashboard_urls.is_empty() {
             tracing::warn!("Chromium rejects the P-521 certificate of --auto-tls; use --cert-file");
@@ -40,9 +55,10 @@ impl Dashboard {
             services: services.clone(),
             hosts: config.flags.host_whitelist.clone(),
             encryption,
-            overview: Overview::default(),
-            backups: Backups::default(),
+            overview: Overview::new(continuity),
+            backups: Backups::new(config, account, rollbacks.clone()),
             keys: KeyBrowser::default(),
+            rollbacks,
         })
     }
 
@@ -59,7 +75,7 @@ impl Dashboard {
             "login" => caller.login(&arguments).await,
             "session" => caller.session().await,
             "overview" => self.overview.describe(caller, arguments.number("since")).await,
-            "health" => health::describe(caller).await,
+            "health" => health::describe(caller, &self.rollbacks).await,
             "keys" => self.keys.list(caller, arguments).await,
             "changes" => self.keys.changes(caller, arguments).await,
             "history" => self.keys.history(caller, arguments).await,

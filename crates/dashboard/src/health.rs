@@ -9,7 +9,10 @@ use grpc::Status;
 use serde::Serialize;
 use serde_json::Value;
 use wire::doctor::{Detail, Diagnosis, Finding, Member, Standing, Summary};
+use services::RollbackLog;
+use state::Revision;
 
+use super::backups::Point;
 use super::call::to_json;
 use super::caller::Caller;
 
@@ -98,6 +101,8 @@ struct BackupJson<'a> {
 struct WentBackJson {
     time_ms: i64,
     from_revision: i64,
+    /// The state that it went to; null unless this process has done the rollback.
+    to: Option<Point>,
     /// Only some keys went back.
     partial: bool,
     /// The command that undoes it, with the endpoints; null if the user may not see it.
@@ -107,7 +112,7 @@ struct WentBackJson {
 }
 
 /// Every user gets the verdict, but only root the texts that name paths, addresses and keys.
-pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
+pub(super) async fn describe(caller: &Caller<'_>, log: &RollbackLog) -> Result<Value, Status> {
     caller.require_user().await?;
     let mut found = caller.services.diagnose(Asker::Page).await;
     if caller.services.may_administer(&caller.context).is_err() {
@@ -119,7 +124,7 @@ pub(super) async fn describe(caller: &Caller<'_>) -> Result<Value, Status> {
         findings: &found.findings,
         members: found.members.iter().map(|it| member(it, &found)).collect(),
         spread: diagnosis::is_spread(&found.members),
-        summary: found.summary.as_ref().map(|it| summary(it, &found)),
+        summary: found.summary.as_ref().map(|it| summary(it, &found, log)),
     }))
 }
 
@@ -153,7 +158,7 @@ fn standing(standing: &Standing) -> StandingJson {
     }
 }
 
-fn summary<'a>(summary: &'a Summary, found: &'a Diagnosis) -> SummaryJson<'a> {
+fn summary<'a>(summary: &'a Summary, found: &'a Diagnosis, log: &RollbackLog) -> SummaryJson<'a> {
     let journal = summary.journal.as_ref().map(|journal| JournalJson {
         backend: &journal.backend,
         place: &journal.place,
@@ -180,6 +185,7 @@ fn summary<'a>(summary: &'a Summary, found: &'a Diagnosis) -> SummaryJson<'a> {
         WentBackJson {
             time_ms: went_back.time_ms,
             from_revision: went_back.from_revision,
+            to: log.destination(Revision(went_back.from_revision)).map(Point::from),
             partial: went_back.is_partial,
             undo: command(&went_back.undo),
             finish: command(&went_back.finish),

@@ -11,6 +11,7 @@ mod backups;
 mod call;
 mod caller;
 mod command;
+mod continuity;
 mod guard;
 mod health;
 mod jobs;
@@ -23,7 +24,8 @@ mod service;
 mod site;
 mod usage;
 
-pub use api::Dashboard;
+pub use api::{Dashboard, Parts};
 pub use assets::find as page_file;
 pub use command::{CommandPage, PageError, serve_listener};
+pub use continuity::Continuity;
 pub use site::{Api, Call, serve_connection};

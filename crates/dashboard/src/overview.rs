@@ -8,21 +8,20 @@ use std::time::SystemTime;
 use encryption::Encryption;
 use engine::LeaderChange;
 use grpc::Status;
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 use services::Services;
 
 use super::call::to_json;
 use super::caller::Caller;
+use super::continuity::Continuity;
 use super::jobs::{self, EngineJobs, JobJson};
 use super::sample::{Counters, Sample};
-use super::series::{SAMPLE_INTERVAL, Series};
+use super::series::SAMPLE_INTERVAL;
 
 /// What the overview remembers of a member's past.
-#[derive(Default)]
 pub(super) struct Overview {
-    series: Mutex<Series>,
+    continuity: Continuity,
 }
 
 #[derive(Serialize)]
@@ -59,6 +58,10 @@ struct ChangeJson<'a> {
 }
 
 impl Overview {
+    pub(super) const fn new(continuity: Continuity) -> Self {
+        Self { continuity }
+    }
+
     /// Extends the charts and follows the engine's jobs. Never completes.
     pub(super) async fn sample(&self, services: &Services, encryption: &Encryption) {
         let metrics = &services.metrics;
@@ -68,7 +71,7 @@ impl Overview {
             let now = Counters::read(services);
             let status = services.engine.status();
             let sample = Sample::between(&before, &now, wall_ms(), status.in_use_bytes);
-            self.series.lock().push(sample);
+            self.continuity.series().lock().push(sample);
             before = now;
             services.sample_for_diagnosis();
             metrics.usage.activity.note();
@@ -106,7 +109,7 @@ impl Overview {
             leases: status.leases,
             watches: watches.watchers,
             streams: watches.streams,
-            samples: self.series.lock().since(since),
+            samples: self.continuity.series().lock().since(since),
             leader_changes,
             jobs: jobs::describe(&metrics.jobs),
         }))

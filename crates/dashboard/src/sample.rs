@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const KV_METHODS: [Method; 5] =
     [Method::Range, Method::RangeStream, Method::Put, Method::DeleteRange, Method::Txn];
 
-/// A reading of the counters, all of which only grow.
+/// A reading of the counters, which only grow, and of the memory.
 pub(super) struct Counters {
     at: Instant,
     /// Successful ranges and read-only transactions.
@@ -23,13 +23,17 @@ pub(super) struct Counters {
     events: u64,
     appends: Latencies,
     tails: Latencies,
+    /// This and the memory are those of the whole process, so a tenant gets neither.
     cpu_seconds: Option<f64>,
+    resident_bytes: Option<f64>,
 }
 
 impl Counters {
     pub(super) fn read(services: &Services) -> Self {
         let metrics = &services.metrics;
         let journal = services.journal();
+        let sees_host = services.audience().sees_host();
+        let memory = sees_host.then(process::memory).flatten();
 
         Self {
             at: Instant::now(),
@@ -40,11 +44,8 @@ impl Counters {
             events: services.engine.hub().counts().events_sent,
             appends: Latencies::read([&metrics.store.fine_append]),
             tails: journal.map(|journal| journal.tail_latencies()).unwrap_or_default(),
-            cpu_seconds: if services.audience().sees_host() {
-                process::cpu_seconds()
-            } else {
-                None
-            },
+            cpu_seconds: sees_host.then(process::cpu_seconds).flatten(),
+            resident_bytes: memory.map(|(_, resident)| resident as f64),
         }
     }
 }
@@ -100,7 +101,7 @@ impl Sample {
             append_p99: figure(appends.percentile(99)),
             tail_mean: figure(now.tails.since(&before.tails).mean()),
             bytes: bytes as f32,
-            memory: figure(process::memory().map(|(_, resident)| resident as f64)),
+            memory: figure(now.resident_bytes),
             cpu: figure(cpu_seconds.map(|used| used / seconds)),
         }
     }

@@ -93,6 +93,8 @@ pub struct Kept {
     /// Loaded by the first start, so that a later one does not depend on the KMS.
     keys: Option<Encryption>,
     clearance: Clearance,
+    continuity: dashboard::Continuity,
+    rollbacks: services::RollbackLog,
 }
 
 /// As [`start`], for a process that starts its member again by itself. `on_recovery` is called
@@ -259,6 +261,8 @@ async fn assemble(
         authentication,
         dialer: Dialer::new(peer_credentials),
         committer: Committer::Own(commit_thread),
+        continuity: kept.continuity.clone(),
+        rollbacks: kept.rollbacks.clone(),
     };
     let (mut member, _) =
         assembly.finish(&|what| lobby.waits_for(what), Box::new(on_recovery)).await?;

@@ -30,6 +30,7 @@ use super::dashboard::{self, DashboardService, DashboardSource};
 use super::moves::{self, Mover};
 use super::pacing::{Pacer, Pacing};
 use super::rollback::{self, RollbackSteps, Rollbacks};
+use super::rollback_log::RollbackLog;
 use super::server::{Authentication, Endpoints, HostSlot, Identity, Limits, ServerState};
 use super::shutdown::Shutdown;
 use super::snapshot::SnapshotLimit;
@@ -171,8 +172,8 @@ impl Services {
     }
 
     /// Enables the Timeline service, if the member has an archive too.
-    pub fn with_rollback(self, bases: Bases) -> Self {
-        Self { rollbacks: Some(Rollbacks::new(bases)), ..self }
+    pub fn with_rollback(self, bases: Bases, log: RollbackLog) -> Self {
+        Self { rollbacks: Some(Rollbacks::new(bases, log)), ..self }
     }
 
     /// Begins what the Timeline service does, for a caller who needs no user of the store: the

@@ -35,6 +35,7 @@ mod pacing;
 mod range;
 mod response;
 mod rollback;
+mod rollback_log;
 mod scans;
 mod server;
 mod shutdown;
@@ -57,6 +58,7 @@ pub use methods::Method;
 pub use moves::{MoveSteps, Mover};
 pub use pacing::{Admission, Lane, Pacer};
 pub use rollback::RollbackSteps;
+pub use rollback_log::{Destination, PastRollback, RollbackLog};
 pub use server::{Authentication, Endpoints, HostSlot, Identity, Limits, ServerState};
 pub use version::{ETCD_VERSION, VERSION};
 

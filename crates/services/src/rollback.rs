@@ -26,6 +26,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wire::timeline::rollback_response::Step;
 use wire::timeline::{self as pb, rollback_request};
 
+use super::rollback_log::{Destination, RollbackLog};
 use super::{Method, ServerState};
 
 /// How long a rollback waits until the archive has the store's present state, and how often it
@@ -43,13 +44,14 @@ const QUEUE: usize = 4;
 #[derive(Clone)]
 pub(super) struct Rollbacks {
     bases: Bases,
+    log: RollbackLog,
     /// One at a time, because each holds a second set of keys in memory.
     turn: Arc<Semaphore>,
 }
 
 impl Rollbacks {
-    pub(super) fn new(bases: Bases) -> Self {
-        Self { bases, turn: Arc::new(Semaphore::new(1)) }
+    pub(super) fn new(bases: Bases, log: RollbackLog) -> Self {
+        Self { bases, log, turn: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -108,6 +110,7 @@ pub(super) async fn begin(
     let job = Job {
         engine: server.engine.clone(),
         bases: rollbacks.bases.clone(),
+        log: rollbacks.log.clone(),
         store: archiver.store().clone().sparing_memory(),
         archiver: Arc::downgrade(&archiver),
         archived,
@@ -186,6 +189,7 @@ async fn wait_for_archive(archiver: &Archiver, revision: Revision) -> Result<(),
 struct Job {
     engine: Engine,
     bases: Bases,
+    log: RollbackLog,
     store: Store,
     /// Weak, so that the job does not keep the journal of a stopped member open.
     archiver: Weak<Archiver>,
@@ -287,6 +291,7 @@ impl Job {
         present: Checkpoint,
     ) -> Result<Step, Status> {
         let mut preview = preview(&restored, present.view().revision());
+        let destination = destination(&restored);
         let source = Source::of(Content::Whole(restored.state));
         let view = present.view().clone();
         let plan = recovery::plan(source, Present::Served(present), Revisions::NewTimeline);
@@ -314,6 +319,7 @@ impl Job {
             &mut |_, _| {},
         ));
         let done = done.map_err(status_of)?;
+        self.log.record(done.receipt.last, destination);
 
         tracing::warn!(
             %to_revision,
@@ -348,6 +354,7 @@ impl Job {
         }
 
         let to_revision = preview.revision;
+        let destination = destination(&restored);
         let flags = PartialFlags {
             keys: scope.flags(),
             finish: scope.flags_as_previewed(
@@ -367,6 +374,7 @@ impl Job {
                 "rolling some keys back; a rollback of the same keys to the last revision undoes \
                  that"
             );
+            self.log.record(last, destination);
             self.note(last, false, &flags).await;
         };
         let is_wanted = || !self.steps.is_closed();
@@ -435,6 +443,10 @@ impl Job {
 /// The job's own timers, because those of the member end with it.
 fn timers() -> Result<Runtime, Status> {
     Builder::new_current_thread().enable_time().build().map_err(refused)
+}
+
+fn destination(restored: &Restored) -> Destination {
+    Destination { revision: restored.state.revision(), time: restored.time }
 }
 
 /// A preview that has no changes yet.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use account::{Account, AccountId};
 use budget::MemoryBudget;
 use engine::AutoCompaction;
-use server::hosted::{Founding, Keys, StoreName, Tenant};
+use server::hosted::{Continuity, Founding, Keys, StoreName, Tenant};
 
 use crate::context::Context;
 use crate::links::link::StoreNetwork;
@@ -34,6 +34,7 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         level_limit: None,
         expected: Some(context.catalogue.subscribe_to_host_names()),
         defers: false,
+        continuity: Continuity::default(),
     }
 }
 
@@ -55,6 +56,7 @@ pub(crate) fn of_account(context: &Context, orders: &Orders, entry: &Entry) -> T
         level_limit: Some(context.catalogue.subscribe_to_level()),
         expected: None,
         defers: orders.defers || entry.is_spare(),
+        continuity: entry.continuity.clone(),
     }
 }
 

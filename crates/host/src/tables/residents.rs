@@ -13,7 +13,7 @@ use engine::replication::Verdicts;
 use fairness::Share;
 use grpc::{ByteStream, Peer};
 use parking_lot::Mutex;
-use server::hosted::Door;
+use server::hosted::{Continuity, Door};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -118,6 +118,8 @@ pub(crate) struct Entry {
     /// The memory of its data when its first member here had loaded.
     pub(crate) loaded_memory: AtomicU64,
     pub(crate) created: Instant,
+    /// Carries the dashboard's charts from one of its members to the next.
+    pub(crate) continuity: Continuity,
     /// Tells the task that its [`Orders`] may have changed.
     pub(crate) nudge: watch::Sender<()>,
     pub(crate) state: watch::Sender<ResidentState>,
@@ -156,6 +158,7 @@ impl Entry {
             budget,
             loaded_memory: AtomicU64::new(0),
             created: Instant::now(),
+            continuity: Continuity::default(),
             nudge: watch::Sender::new(()),
             state: watch::Sender::new(state),
             visitors: watch::Sender::new(0),

@@ -59,6 +59,7 @@ fn account(id: u64, founding: Founding) -> Tenant {
         level_limit: None,
         expected: None,
         defers: false,
+        continuity: server::hosted::Continuity::default(),
     }
 }
 

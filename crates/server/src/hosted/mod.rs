@@ -17,6 +17,8 @@ mod site;
 mod tenant;
 mod threads;
 
+pub use dashboard::Continuity;
+
 pub use self::backends::{Backends, Database, Locator, NEXT_BACKEND, Relocating};
 pub use self::directory::{is_foreign, remove as remove_store_folder};
 pub use self::journals::cannot_erase;

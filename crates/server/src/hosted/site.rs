@@ -21,7 +21,7 @@ use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use peers::Dialer;
 use security::{Passwords, Tokens};
-use services::Authentication;
+use services::{Authentication, RollbackLog};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -75,6 +75,7 @@ struct Shared {
     /// The catalogue's archive, once its member has started with one.
     catalogue_archive: Mutex<Option<Binding>>,
     running_times: Mutex<BTreeMap<StoreName, RunningTime>>,
+    rollback_logs: Mutex<BTreeMap<StoreName, RollbackLog>>,
 }
 
 impl Site {
@@ -134,6 +135,7 @@ impl Site {
             free_disk: Mutex::default(),
             catalogue_archive: Mutex::default(),
             running_times: Mutex::default(),
+            rollback_logs: Mutex::default(),
             readers: Readers::new(start::values::options(config).memory_limit),
             commit_threads: CommitThreads::start().map_err(no_thread)?,
         })))
@@ -343,6 +345,8 @@ impl Site {
             authentication,
             dialer: Dialer::on(Arc::clone(&tenant.network)),
             committer,
+            continuity: tenant.continuity.clone(),
+            rollbacks: self.rollback_log(tenant.store),
         };
         assembly.finish(&|_| {}, Box::new(|| {})).await
     }
@@ -429,9 +433,16 @@ impl Site {
         self.0.running_times.lock().entry(store).or_default().clone()
     }
 
-    /// Forgets that time for the stores that no longer exist.
-    pub fn retain_running_times(&self, exists: impl Fn(StoreName) -> bool) {
+    /// The rollbacks that this host has done to a store. The log stays when the store is unloaded.
+    #[must_use]
+    pub fn rollback_log(&self, store: StoreName) -> RollbackLog {
+        self.0.rollback_logs.lock().entry(store).or_default().clone()
+    }
+
+    /// Forgets the running times and the rollbacks of the stores that no longer exist.
+    pub fn retain_stores(&self, exists: impl Fn(StoreName) -> bool) {
         self.0.running_times.lock().retain(|store, _| exists(*store));
+        self.0.rollback_logs.lock().retain(|store, _| exists(*store));
     }
 
     /// The stores that have a folder on this host.

@@ -11,6 +11,7 @@ use config::identity::{member_id, shared_cluster_id};
 use config::{
     ArchiveUrl, ByteSize, Config, Identity, InitialClusterState, InitialMember, Membership, Url,
 };
+use dashboard::Continuity;
 use engine::AutoCompaction;
 use engine::replication::{Listing, Verdicts};
 use observe::logs::{account_span, catalogue_span};
@@ -91,6 +92,8 @@ pub struct Tenant {
     pub expected: Option<watch::Receiver<BTreeSet<String>>>,
     /// A better placed member runs on another host, so this one does not claim while it joins.
     pub defers: bool,
+    /// The charts and the uptime, which go on when the host starts the member again.
+    pub continuity: Continuity,
 }
 
 impl Tenant {

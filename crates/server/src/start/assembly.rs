@@ -7,7 +7,7 @@ use audit::AuditLog;
 use backup::Clearance;
 use boxed::boxed;
 use config::{Config, Identity as Ids};
-use dashboard::Dashboard;
+use dashboard::{Continuity, Dashboard};
 use diagnosis::Examiner;
 use encryption::Encryption;
 use journal::FailureSignal;
@@ -17,7 +17,7 @@ use observe::spans::Spans;
 use observe::store::StoreMetrics;
 use offline::data_dir::Start;
 use peers::Dialer;
-use services::{Audience, Authentication, Identity, Services};
+use services::{Audience, Authentication, Identity, RollbackLog, Services};
 use state::Level;
 
 use super::archive::BoundArchive;
@@ -45,6 +45,8 @@ pub(crate) struct Assembly<'a> {
     pub(crate) authentication: Authentication,
     pub(crate) dialer: Dialer,
     pub(crate) committer: Committer,
+    pub(crate) continuity: Continuity,
+    pub(crate) rollbacks: RollbackLog,
 }
 
 impl Assembly<'_> {
@@ -56,13 +58,14 @@ impl Assembly<'_> {
         waits_for: Progress<'_>,
         on_recovery: Box<dyn FnOnce() + Send + '_>,
     ) -> Result<(Member, Weak<Moves>), MemberError> {
-        let Self { keys, dialer, directory, clearance, .. } = self;
+        let Self { keys, dialer, directory, clearance, continuity, rollbacks, .. } = self;
         let Directory { config, hosting, .. } = directory;
         let is_account = hosting.is_some_and(|hosting| hosting.is_account);
         let account = hosting.filter(|_| is_account).map(|hosting| hosting.label.as_str());
         let mut metrics = Services::metrics(metrics_settings(config));
         let (spans, exporter) = config.tracing.as_ref().map(Spans::new).unzip();
         metrics.spans = spans;
+        metrics.started = continuity.started();
         if is_account {
             metrics.usage.clients = Arc::new(observe::usage::Clients::of_account());
         }
@@ -127,9 +130,12 @@ impl Assembly<'_> {
         let moves = Moves::start(movable, dialer, &services, &mut member);
         let weak_moves = Arc::downgrade(&moves);
         let services = services.with_mover(Some(moves));
-        let dashboard = Dashboard::new(config, &services.for_audience(audience), encryption);
+        let parts =
+            dashboard::Parts { encryption, account, continuity, rollbacks: rollbacks.clone() };
+        let dashboard = Dashboard::new(config, &services.for_audience(audience), parts);
         member.serving.dashboard = Some(Arc::clone(&dashboard));
-        member.serving.services = services.with_rollback(bases).with_dashboard(dashboard);
+        member.serving.services =
+            services.with_rollback(bases, rollbacks).with_dashboard(dashboard);
         member.extras.exporter = exporter;
         member.extras.committer = Some(self.committer);
         member.extras.audience = audience;

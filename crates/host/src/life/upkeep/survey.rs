@@ -57,7 +57,7 @@ impl Activity {
 /// Lists the catalogue's archive, and finds out once which accounts may lack a checkpoint.
 pub(in crate::life) async fn service(life: &Life) -> Result<(), LifeError> {
     let contents = life.host.catalogue().contents();
-    life.site.retain_running_times(|store| match store {
+    life.site.retain_stores(|store| match store {
         StoreName::Account(id) => contents.account_by_id(AccountId(id)).is_some(),
         StoreName::Catalogue => true,
     });
