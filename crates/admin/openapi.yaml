@@ -203,6 +203,19 @@ components:
       enum: ["new","unloaded","loading","waiting","serving","leaderless","failed","unplaced","suspended","filling","deleted","erasing","unknown"]
       type: "string"
     ArchivedState:
+      description: "A state of the account."
+      properties:
+        revision:
+          description: "Its revision."
+          format: "int64"
+          type: "integer"
+        time:
+          description: "When the account got it."
+          format: "date-time"
+          type: "string"
+      required: ["time","revision"]
+      type: "object"
+    "ArchivedState2":
       description: "A state that was found in an archive."
       properties:
         revision:
@@ -326,6 +339,68 @@ components:
           $ref: "#/components/schemas/Texts"
           description: "Why this may be incomplete or out of date."
       required: ["backends","relocation","moves","warnings"]
+      type: "object"
+    Backups:
+      description: "What the archive has of an account."
+      properties:
+        has_archive:
+          description: "False if the service has no archive. The lists are then empty."
+          type: "boolean"
+        rollbacks:
+          description: "The rollbacks and restores that the archive can still undo, the newest first."
+          items:
+            description: "A rollback or a restore."
+            properties:
+              finish:
+                description: "For such a caller, the command that writes the keys that are not back yet."
+                type: ["string","null"]
+              from_revision:
+                description: "The revision that the account has left."
+                format: "int64"
+                type: "integer"
+              is_partial:
+                description: "Only some keys went back."
+                type: "boolean"
+              time:
+                description: "When it happened."
+                format: "date-time"
+                type: "string"
+              to:
+                anyOf:
+                  - $ref: "#/components/schemas/ArchivedState"
+                  - type: "null"
+                description: "The state that it went to. Only the host that did the rollback knows it, until it stops."
+              undo:
+                description: "The command that undoes the newest one, for a caller who may roll the account back."
+                type: ["string","null"]
+            required: ["time","from_revision","to","is_partial","undo","finish"]
+            type: "object"
+          type: "array"
+        timelines:
+          description: "The periods that can be restored, the newest first."
+          items:
+            description: "The part of a timeline that can be restored."
+            properties:
+              checkpoints:
+                description: "The number of its checkpoints."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              end:
+                $ref: "#/components/schemas/ArchivedState"
+                description: "The newest state."
+              id:
+                description: "The number of the timeline."
+                format: "int64"
+                minimum: 0
+                type: "integer"
+              start:
+                $ref: "#/components/schemas/ArchivedState"
+                description: "The oldest state."
+            required: ["id","start","end","checkpoints"]
+            type: "object"
+          type: "array"
+      required: ["has_archive","timelines","rollbacks"]
       type: "object"
     Changes:
       description: "All that differs between two states: the numbers of keys, in all and by prefix, and those of leases, users and roles. Its JSON is the field `changes` of commands and answers."
@@ -491,6 +566,10 @@ components:
           items:
             $ref: "#/components/schemas/HostRow"
           type: "array"
+        is_limited:
+          default: false
+          description: "The caller may look only at some accounts, so all that concerns the hosts is left empty."
+          type: "boolean"
         jobs:
           default: []
           description: "The jobs that run, and then those that are overdue."
@@ -753,6 +832,30 @@ components:
           format: "int64"
           minimum: 0
           type: ["integer","null"]
+        memory:
+          default: null
+          description: "The memory of its accounts; `null` unless it has answered."
+          properties:
+            claimed_bytes:
+              description: "What they have claimed or reserved, within 2 % of the room; `null` without a limit."
+              format: "int64"
+              minimum: 0
+              type: ["integer","null"]
+            is_crowded:
+              description: "So much is claimed that the host has the finding `host-memory`."
+              type: "boolean"
+            room_bytes:
+              description: "The most that they may claim; `null` without a limit."
+              format: "int64"
+              minimum: 0
+              type: ["integer","null"]
+            used_bytes:
+              description: "What the data and the clients of its accounts take now."
+              format: "int64"
+              minimum: 0
+              type: "integer"
+          required: ["used_bytes","room_bytes","claimed_bytes","is_crowded"]
+          type: ["object","null"]
         name:
           description: "Its `--name`."
           type: "string"
@@ -1182,7 +1285,7 @@ components:
           description: "The account has been loaded again, and serves the new timeline."
           type: "boolean"
         to:
-          $ref: "#/components/schemas/ArchivedState"
+          $ref: "#/components/schemas/ArchivedState2"
           description: "The earlier state."
         undo_revision:
           description: "Its last revision before. A rollback to that undoes this one."
@@ -1421,6 +1524,26 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Create an account, or replace its document"
+  "/v1/accounts/{name}/backups":
+    get:
+      description: "It does not load the account, but each request lists its archive."
+      operationId: "showBackups"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/Backups"
+          description: "What the archive has."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The periods to which an account can go back, and its rollbacks"
+    parameters:
+      - in: "path"
+        name: "name"
+        required: true
+        schema:
+          $ref: "#/components/schemas/Name"
   "/v1/accounts/{name}/branch":
     parameters:
       - in: "path"
@@ -1466,7 +1589,7 @@ paths:
                 description: "The answer to a branch."
                 properties:
                   at:
-                    $ref: "#/components/schemas/ArchivedState"
+                    $ref: "#/components/schemas/ArchivedState2"
                     description: "The state that it begins with."
                   changes:
                     $ref: "#/components/schemas/Changes"
@@ -2214,6 +2337,20 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "The check that one host asks of another before a move"
+  "/v1/record":
+    get:
+      description: "The seconds are sums over the accounts, so the availability is their mean. An outage is a time in which at least one account could not be served."
+      operationId: "showTotalRecord"
+      responses:
+        "200":
+          content:
+            "application/json":
+              schema:
+                $ref: "#/components/schemas/ServiceRecord"
+          description: "The record."
+        default:
+          $ref: "#/components/responses/Error"
+      summary: "The service records of all accounts, added up"
   "/v1/residents":
     get:
       operationId: "listResidents"

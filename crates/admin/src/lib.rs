@@ -24,6 +24,7 @@ mod guard;
 pub mod history;
 mod hosts;
 pub mod jobs;
+mod limited;
 mod metrics;
 pub mod model;
 mod openapi;

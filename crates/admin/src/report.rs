@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use account::{HostLoad, capacity};
 use basics::without_error_numbers;
 use diagnosis::{Report, Verdict, complete_subject};
 use serde::{Deserialize, Serialize};
 use wire::doctor::{Finding, Severity};
 
 use crate::jobs::JobView;
-use crate::model::{AccountState, RegionView};
+use crate::model::{AccountState, MemoryUse, RegionView};
 
 /// What is wrong with a service, and its hosts and accounts at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,6 +22,9 @@ pub struct Diagnosis {
     /// True if that host's `/readyz` would answer 200.
     #[serde(rename = "ready")]
     pub is_ready: bool,
+    /// The caller may look only at some accounts, so all that concerns the hosts is left empty.
+    #[serde(default)]
+    pub is_limited: bool,
     /// The most urgent comes first.
     pub findings: Vec<Finding>,
     /// `None` while that host has not opened the catalogue.
@@ -50,7 +54,10 @@ impl Diagnosis {
             finding.problem = without_error_numbers(&finding.problem);
         }
 
-        let examined = names.iter().map(|name| format!("host {name}")).collect();
+        let examined = match self.is_limited {
+            true => vec!["the service".to_owned()],
+            false => names.iter().map(|name| format!("host {name}")).collect(),
+        };
         Report { examined, findings, verdict: Some(self.verdict) }
     }
 }
@@ -111,6 +118,36 @@ pub struct HostRow {
     pub loaded: Option<usize>,
     /// The connections of their clients; `None` unless it has answered.
     pub connections: Option<u64>,
+    /// The memory of its accounts; `None` unless it has answered.
+    #[serde(default)]
+    pub memory: Option<HostMemory>,
+}
+
+/// The memory that a host has for accounts.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct HostMemory {
+    /// What the data and the clients of its accounts take now.
+    pub used_bytes: u64,
+    /// The most that they may claim; `None` without a limit.
+    pub room_bytes: Option<u64>,
+    /// What they have claimed or reserved, within 2 % of the room; `None` without a limit.
+    pub claimed_bytes: Option<u64>,
+    /// So much is claimed that the host has the finding `host-memory`.
+    pub is_crowded: bool,
+}
+
+impl HostMemory {
+    /// `load` is what the host has published. Without a limit it does not keep that up to date.
+    pub(crate) fn of(load: Option<&HostLoad>, members: impl Iterator<Item = MemoryUse>) -> Self {
+        let load = load.filter(|load| load.room.is_some());
+        Self {
+            used_bytes: members.map(|member| member.data_bytes + member.client_bytes).sum(),
+            room_bytes: load.and_then(|load| load.room),
+            claimed_bytes: load.map(|load| load.claimed),
+            is_crowded: load.is_some_and(capacity::is_crowded),
+        }
+    }
 }
 
 /// An account at a glance.

@@ -73,6 +73,10 @@ static ROUTES: &[Route] = &[
             .details("It does not load the account. What other hosts have seen of it in the last \
                 five minutes may be missing.")
             .gives::<service_record::ServiceRecord>("The record.")),
+    route!(GET "/v1/accounts/{name}/backups", Account, history::backups::show, [],
+        operation("showBackups", "The periods to which an account can go back, and its rollbacks")
+            .details("It does not load the account, but each request lists its archive.")
+            .gives::<history::backups::Backups>("What the archive has.")),
     route!(PUT "/v1/accounts/{name}", Each, apply::put, ["dry_run", "id"],
         operation("putAccount", "Create an account, or replace its document")
             .details("Idempotent. A field that the document leaves out gets its default.")
@@ -148,6 +152,11 @@ static ROUTES: &[Route] = &[
         operation("showLastRollback", "When an account last went back, and how to undo that")
             .details("It lists the account's archive, and does not load the account.")
             .gives::<history::model::LastRollback>("The last rollback or restore.")),
+    route!(GET "/v1/record", Service, service_record::of_service, [],
+        operation("showTotalRecord", "The service records of all accounts, added up")
+            .details("The seconds are sums over the accounts, so the availability is their mean. \
+                An outage is a time in which at least one account could not be served.")
+            .gives::<service_record::ServiceRecord>("The record.")),
     route!(GET "/v1/hosts", Service, hosts::list, [],
         operation("listHosts", "All hosts, with their load")
             .gives::<model::HostList>(HOSTS)),

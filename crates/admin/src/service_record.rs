@@ -1,12 +1,16 @@
-//! The service that an account has had, and the handler that gives it.
+//! The service that an account has had, or all accounts together, and the handlers that give it.
 
-use account::service_record::Figures;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use account::service_record::{Figures, Period, Spans, Tally};
 use host::life::records::{find, time_text};
 use serde::{Deserialize, Serialize};
 
 use crate::api::Known;
 use crate::call::{Call, Reply};
 use crate::error::ApiError;
+use crate::findings::off_the_runtime;
 
 /// The outages that a record lists one by one.
 const LISTED_OUTAGES: usize = 50;
@@ -69,26 +73,70 @@ pub struct Outage {
 /// `GET /v1/accounts/{name}/record`
 pub(crate) async fn show(call: Call) -> Result<Reply, ApiError> {
     let Known { contents, .. } = call.api.known().await?;
-    let record = call.api.recorder.record_of(find(&contents, call.name())?);
+    let record = call.api.recorder.reader()(find(&contents, call.name())?);
+    Ok(Reply::json(&add_up([record])))
+}
+
+/// `GET /v1/record`
+pub(crate) async fn of_service(call: Call) -> Result<Reply, ApiError> {
+    let Known { contents, .. } = call.api.known().await?;
+    let recorder = Arc::clone(&call.api.recorder);
+    let total = off_the_runtime(move || {
+        let record_of = recorder.reader();
+        add_up(contents.accounts().map(|account| record_of(account)))
+    });
+    Ok(Reply::json(&total.await?))
+}
+
+/// One period of any number of accounts.
+#[derive(Default)]
+struct Total {
+    recorded_ms: u64,
+    /// A tally joins outages that overlap, but each account that had one counts here.
+    unavailable_ms: u64,
+    tally: Tally,
+}
+
+/// The record of all of these accounts together.
+fn add_up(
+    records: impl IntoIterator<Item = account::service_record::ServiceRecord>,
+) -> ServiceRecord {
+    let mut days = BTreeMap::new();
+    let mut months = BTreeMap::new();
+    let mut outages = Spans::default();
+    for record in records {
+        add_periods(&mut days, record.days);
+        add_periods(&mut months, record.months);
+        outages.add(&record.outages);
+    }
 
     let outage = |&(from, to): &(u64, u64)| Outage {
         start: time_text(from / 1000),
         seconds: seconds(to - from),
     };
-    Ok(Reply::json(&ServiceRecord {
-        days: record.days.iter().map(describe).collect(),
-        months: record.months.iter().map(describe).collect(),
-        outages: record.outages.as_slice().iter().rev().take(LISTED_OUTAGES).map(outage).collect(),
-    }))
+    ServiceRecord {
+        days: days.iter().rev().map(describe).collect(),
+        months: months.iter().rev().map(describe).collect(),
+        outages: outages.as_slice().iter().rev().take(LISTED_OUTAGES).map(outage).collect(),
+    }
 }
 
-fn describe(figures: &Figures) -> PeriodRecord {
-    let tally = &figures.tally;
+fn add_periods(totals: &mut BTreeMap<Period, Total>, periods: Vec<Figures>) {
+    for Figures { period, recorded_ms, mut tally } in periods {
+        let total = totals.entry(period).or_default();
+        total.recorded_ms += recorded_ms;
+        total.unavailable_ms += std::mem::take(&mut tally.outages).milliseconds();
+        total.tally.add(&tally);
+    }
+}
+
+fn describe((period, total): (&Period, &Total)) -> PeriodRecord {
+    let tally = &total.tally;
     PeriodRecord {
-        period: figures.period.to_string(),
-        recorded_seconds: seconds(figures.recorded_ms),
-        unavailable_seconds: seconds(tally.outages.milliseconds()),
-        availability: figures.availability(),
+        period: period.to_string(),
+        recorded_seconds: seconds(total.recorded_ms),
+        unavailable_seconds: seconds(total.unavailable_ms),
+        availability: 1.0 - total.unavailable_ms as f64 / total.recorded_ms as f64,
         read_p99_seconds: tally.reads.p99(),
         write_p99_seconds: tally.writes.p99(),
         backup_age_seconds: tally.backup_age_ms.map(seconds),
@@ -103,4 +151,26 @@ fn describe(figures: &Figures) -> PeriodRecord {
 
 fn seconds(milliseconds: u64) -> f64 {
     milliseconds as f64 / 1000.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_counts_once_for_each_account_that_had_it() {
+        let period = Period::parse("2027-02-01").unwrap();
+        let account = |outage_ms: u64, reads: [u64; 3]| {
+            let outages = Spans::of(period.start, period.start + outage_ms);
+            let reads = reads.into_iter().collect();
+            let tally = Tally { outages: outages.clone(), reads, ..Tally::default() };
+            let days = vec![Figures { period, recorded_ms: 10_000, tally }];
+            account::service_record::ServiceRecord { days, months: Vec::new(), outages }
+        };
+
+        let total = add_up([account(2000, [500, 0, 0]), account(3000, [0, 0, 1])]);
+        assert_eq!(total.days[0].availability, 0.75);
+        assert_eq!(total.days[0].read_p99_seconds, Some(0.001));
+        assert_eq!(Vec::from_iter(total.outages.iter().map(|it| it.seconds)), [3.0]);
+    }
 }

@@ -113,14 +113,6 @@ impl ServiceRecord {
     }
 }
 
-impl Figures {
-    /// The share of the recorded time in which the account could be served.
-    #[must_use]
-    pub fn availability(&self) -> f64 {
-        1.0 - self.tally.outages.milliseconds() as f64 / self.recorded_ms as f64
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -158,8 +150,10 @@ mod tests {
         let tallies = [(period("2027-02-01"), today), (period("2027-01-31"), with_requests(4))];
 
         let record = ServiceRecord::new(&account, &tallies.into(), uptime, midnight + 10 * HOUR);
-        let brief =
-            |it: &Figures| format!("{} {:.2} {}", it.period, it.availability(), it.tally.requests);
+        let brief = |it: &Figures| {
+            let share = 1.0 - it.tally.outages.milliseconds() as f64 / it.recorded_ms as f64;
+            format!("{} {share:.2} {}", it.period, it.tally.requests)
+        };
         assert_eq!(
             Vec::from_iter(record.days.iter().chain(&record.months).map(brief)),
             ["2027-02-01 0.70 3", "2027-01-31 0.75 4", "2027-02 0.70 3", "2027-01 0.75 4"]

@@ -15,7 +15,7 @@ use super::observation::{Loaded, Observation};
 use super::{accounts, capacity, upkeep};
 use crate::model::AccountState;
 use crate::regions::{self, Answered, Member};
-use crate::report::{AccountRow, Diagnosis, HostRow, Use};
+use crate::report::{AccountRow, Diagnosis, HostMemory, HostRow, Use};
 use crate::views::{self, Hosts};
 
 /// All that is known of a service.
@@ -113,6 +113,7 @@ pub(crate) fn conclude(facts: &Facts, only: Option<&[String]>) -> Diagnosis {
         verdict: Verdict::of(&findings),
         examined_by: facts.host.clone(),
         is_ready: own.is_some_and(|own| own.is_ready),
+        is_limited: false,
         findings: merge(findings),
         backend: catalogue.map(|member| member.backend.clone()),
         encryption: catalogue.map(|member| member.encryption.clone()).unwrap_or_default(),
@@ -283,5 +284,8 @@ fn host_row(facts: &Facts, host: &Host, accounts: &[AccountRow]) -> HostRow {
         placed: accounts.iter().filter(|account| account.hosts.contains(&host.name)).count(),
         loaded: uses.clone().map(Iterator::count),
         connections: uses.map(|uses| uses.map(|usage| usage.connections).sum()),
+        memory: members.map(|members| {
+            HostMemory::of(facts.contents.load_of(host), members.iter().filter_map(|it| it.memory))
+        }),
     }
 }

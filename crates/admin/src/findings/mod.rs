@@ -65,7 +65,8 @@ pub(crate) async fn of_service(call: Call) -> Result<Reply, ApiError> {
 
     let facts = Facts::new(api.host.name(), contents, answers);
     let diagnosis = off_the_runtime(move || conclude(&facts, only.as_deref())).await?;
-    Ok(Reply::json(&diagnosis))
+    let sees_hosts = call.rights.permit(Access::Read, None);
+    Ok(Reply::json(&if sees_hosts { diagnosis } else { diagnosis.without_hosts() }))
 }
 
 /// `GET /v1/diagnosis/host`

@@ -5,6 +5,7 @@
 //! even if the client leaves. The host that gets it passes it on to the account's first host, which
 //! has its member and its folder. The work itself is in `host::life::history`.
 
+pub(crate) mod backups;
 mod branch;
 mod common;
 mod last_rollback;

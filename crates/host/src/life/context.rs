@@ -10,7 +10,7 @@ use diagnosis::Cached;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use server::hosted::Site;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout};
 
 use super::error::LifeError;
@@ -24,6 +24,9 @@ use crate::locator::ByCatalogue;
 
 /// How long a request waits for a host that is starting, and for the catalogue's journal.
 pub const CATALOGUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The archives of accounts that a host lists at a time for requests.
+const MAX_LISTINGS: usize = 4;
 
 /// The hosts of the service, as one of them asks the others. They answer through their admin API.
 pub trait Hosts: Send + Sync {
@@ -46,6 +49,8 @@ pub struct Life {
     pub(super) has_news: Notify,
     /// The records of the accounts whose stores the last search has not found.
     pub(super) missing: Cached<Vec<Arc<Account>>>,
+    /// A permit for each listing of an archive that a request has asked for.
+    pub(super) listings: Arc<Semaphore>,
     pub(crate) peer_port: Arc<PeerPort>,
     /// Weak, because the admin API that answers for them owns this.
     hosts: OnceLock<Weak<dyn Hosts>>,
@@ -80,6 +85,7 @@ impl Life {
             schedule: Mutex::new(Schedule::new(times, Instant::now())),
             has_news: Notify::new(),
             missing: Cached::default(),
+            listings: Arc::new(Semaphore::new(MAX_LISTINGS)),
             peer_port,
             hosts: OnceLock::new(),
         }

@@ -8,6 +8,7 @@
 mod outage_detector;
 mod stored;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -55,23 +56,32 @@ impl Recorder {
         Self { host, site, tallies: Mutex::default(), uptime: Mutex::default(), last_look }
     }
 
-    /// The record of `account`, without what other hosts have not written yet.
-    #[must_use]
-    pub fn record_of(&self, account: &Account) -> ServiceRecord {
+    /// Returns a function that gives the present record of an account, without what other hosts
+    /// have not written yet. The function reads the uptime of each backend only once.
+    pub fn reader(&self) -> impl Fn(&Account) -> ServiceRecord {
         self.collect();
         let catalogue = self.host.catalogue();
-        let mut tallies = stored::tallies(catalogue, account.id);
-        for (day, tally) in self.tallies.lock().get(&account.id).into_iter().flatten() {
-            tallies.entry(*day).or_default().add(tally);
-        }
-
         let now = self.note_uptime(None);
-        let uptime = |backend: &str| {
-            let mut all = self.uptime.lock().get(backend).cloned().unwrap_or_default();
-            all.add(&stored::uptime(catalogue, backend, 0));
-            all
-        };
-        ServiceRecord::new(account, &tallies, uptime, now)
+        let uptimes = RefCell::new(BTreeMap::new());
+
+        move |account| {
+            let mut tallies = stored::tallies(catalogue, account.id);
+            for (day, tally) in self.tallies.lock().get(&account.id).into_iter().flatten() {
+                tallies.entry(*day).or_default().add(tally);
+            }
+
+            let uptime = |backend: &str| {
+                let mut known = uptimes.borrow_mut();
+                known.entry(backend.to_owned()).or_insert_with(|| self.uptime_of(backend)).clone()
+            };
+            ServiceRecord::new(account, &tallies, uptime, now)
+        }
+    }
+
+    fn uptime_of(&self, backend: &str) -> Spans {
+        let mut all = self.uptime.lock().get(backend).cloned().unwrap_or_default();
+        all.add(&stored::uptime(self.host.catalogue(), backend, 0));
+        all
     }
 
     /// Runs while the host accepts clients. Looks go on while a write waits for the catalogue.

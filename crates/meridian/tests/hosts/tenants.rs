@@ -238,6 +238,15 @@ async fn a_tenant_manages_its_account_and_changes_nothing_that_the_operator_has_
     assert!(page("/v1/diagnosis").await.unwrap().contains(" 403 "));
     let own = page("/v1/diagnosis?own=true").await.unwrap();
     assert!(own.contains(r#""name":"shop""#) && !own.contains("bank"), "{own}");
+
+    let folder = host.setup.data_dir().display().to_string();
+    for found in [own, page("/v1/diagnosis?account=shop").await.unwrap()] {
+        assert!(found.contains(r#""examined_by":"""#) && !found.contains(&folder), "{found}");
+        assert!(!found.contains(r#""placed""#), "{found}");
+    }
+    for path in ["/v1/record", "/v1/accounts/bank/backups"] {
+        assert!(page(path).await.unwrap().contains(" 403 "), "{path}");
+    }
 }
 
 #[tokio::test]

@@ -155,12 +155,17 @@ impl Arguments {
                 })
             }
             Source::Service(admin) => {
-                let host = ServiceSite::reach(admin).await.map_err(StartError::NoHost)?;
+                let connected = ServiceSite::connect(Arc::clone(admin), secret).await;
+                let (site, host) = connected.map_err(StartError::NoHost)?;
+                let service = match host.as_str() {
+                    "" => "the service".to_owned(),
+                    host => format!("the service of host {}", host.escape_debug()),
+                };
                 Ok(Connected {
-                    name: format!("the service of host {} at {}", host.escape_debug(), admin.url()),
+                    name: format!("{service} at {}", admin.url()),
                     origin: Origin::Host { host, endpoint: admin.url().to_owned() },
                     pages: None,
-                    site: Arc::new(ServiceSite::new(Arc::clone(admin), secret)),
+                    site: Arc::new(site),
                 })
             }
         }
