@@ -12,6 +12,9 @@ const NO_ANSWER = isTunnelled
 /** The server wants a login, or `meridian dashboard` its secret. */
 export class Unauthenticated extends Error {}
 
+/** The server has no such call, or nothing of that name. */
+class NotFound extends Error {}
+
 /**
  * @template {keyof Calls} Name
  * @param {Name} name
@@ -35,9 +38,26 @@ export async function call(name, body = {}) {
 
   if (response.ok) return response.json();
   const message = (await response.text()).replace(/^etcdserver: (mvcc: )?/, "");
+  if (response.status === 404) throw new NotFound(message);
   if (response.status !== 401) throw new Error(message);
   if (token === sessionStorage.getItem("token") && (token || name !== "session")) setToken(null);
   throw new Unauthenticated(message);
+}
+
+/**
+ * As `call`, for what a host of an earlier release does not know. The result is then null.
+ * @template {keyof Calls} Name
+ * @param {Name} name
+ * @param {object} [body]
+ * @returns {Promise<Calls[Name] | null>}
+ */
+export async function callIfKnown(name, body = {}) {
+  try {
+    return await call(name, body);
+  } catch (error) {
+    if (error instanceof NotFound) return null;
+    throw error;
+  }
 }
 
 /** Changes the user, which restarts the page. @param {string | null} token */

@@ -1,8 +1,8 @@
-// A line chart of samples, drawn by uPlot, with a mark at each change of leader. Its legend gives the values as text.
+// A line chart of samples, drawn by uPlot, with a mark at each event, such as a change of leader. Its legend gives the values as text.
 
-/** @import { LeaderChange, RecordPoint, Sample } from "./types.js" */
+/** @import { RecordPoint, Sample } from "./types.js" */
 import { h, refresh } from "./dom.js";
-import { clock, time, visible } from "./format.js";
+import { clock, time } from "./format.js";
 import { uPlot } from "./vendor/libraries.js";
 import { card } from "./widgets.js";
 
@@ -12,17 +12,21 @@ import { card } from "./widgets.js";
  * @typedef {object} Chart
  * @property {string} title
  * @property {(value: number) => string} format
- * @property {number} floor the lowest top of the axis
+ * @property {number} floor the shortest span of the axis
+ * @property {boolean} [isFromTop] the axis reaches down from 1, and not up from 0
  * @property {[field: keyof Point, label: string, color: "accent" | "second" | "third" | "critical"][]} lines
  * @property {number[]} [steps] the distances that the axis may have between its labels
  * @property {boolean} [isDaily] each point is a day in UTC
  */
 
+/** @typedef {{ at: number, label: string }} Mark */
+
 /**
  * What a chart shows: the time from `start` to `end`.
- * @typedef {{ start: number, end: number, samples: Point[], leaderChanges: LeaderChange[] }} Period
+ * @typedef {{ start: number, end: number, samples: Point[], marks: Mark[] }} Period
  */
 
+export const DAY_MS = 86_400_000;
 const HEIGHT = 150;
 const FONT = "Inter, system-ui, sans-serif";
 const color = (name = "") => getComputedStyle(document.body).getPropertyValue(`--${name}`);
@@ -30,9 +34,13 @@ const color = (name = "") => getComputedStyle(document.body).getPropertyValue(`-
 /** @type {uPlot.Axis.DynamicValues} */
 const clockLabels = (_plot, times, _axis, _space, step) => times.map((at) => clock(at).slice(0, step < 60_000 ? 8 : 5));
 
-/** @type {Partial<uPlot.Axis>} */
+/** The days of a chart end one day before its axis, and every seventh has a label. @type {Partial<uPlot.Axis>} */
 const DAY_AXIS = {
-  splits: (plot) => [...plot.data[0]].filter((_, index, all) => (all.length - 1 - index) % 7 === 0),
+  splits: (_plot, _axis, start, end) => {
+    const weeks = Math.ceil((end - start) / (7 * DAY_MS));
+    const days = Array.from({ length: weeks }, (_, week) => end - (7 * week + 1) * DAY_MS);
+    return days.filter((at) => at > start).reverse();
+  },
   values: (_plot, times) => times.map((at) => time(at).slice(5, 10)),
 };
 
@@ -48,15 +56,18 @@ function isolatedValues(plot, line) {
 }
 
 /** @type {(chart: Chart, period: () => Period) => uPlot.Options} */
-const options = ({ format, floor, lines, steps, isDaily }, period) => {
+const options = ({ format, floor, lines, steps, isDaily, isFromTop }, period) => {
   const axis = { stroke: () => color("muted"), ticks: { show: false }, font: `11px ${FONT}` };
   const grid = { stroke: () => color("line"), width: 1 };
   const series = lines.map(([, , name]) => ({
     stroke: () => color(name),
-    fill: () => `${color(name)}14`,
+    ...(!isFromTop && { fill: () => `${color(name)}14` }),
     width: 1.75,
-    points: { show: false, size: 4, fill: () => color(name), filter: isolatedValues },
+    points: { show: false, size: isDaily ? 7 : 4, fill: () => color(name), filter: isolatedValues },
   }));
+  /** @type {uPlot.Range.Function} */
+  const range = (_plot, min, max) =>
+    isFromTop ? [Math.max(1 - Math.max((1 - (min ?? 1)) * 1.15, floor), 0), 1] : [0, Math.max(max * 1.15, floor)];
   return {
     width: 0,
     height: HEIGHT,
@@ -65,14 +76,14 @@ const options = ({ format, floor, lines, steps, isDaily }, period) => {
     cursor: { y: false, drag: { x: false }, sync: { key: "charts" } },
     scales: {
       x: { range: () => [period().start, period().end] },
-      y: { range: (_plot, _min, max) => [0, Math.max(max * 1.15, floor)] },
+      y: { range },
     },
     axes: [
       { ...axis, grid: { show: false }, size: 22, space: 70, values: clockLabels, ...(isDaily && DAY_AXIS) },
       {
         ...axis,
         grid,
-        size: 62,
+        size: isFromTop ? 74 : 62,
         space: 26,
         ...(steps && { incrs: steps }),
         values: (_plot, ticks) => ticks.map(format),
@@ -82,8 +93,8 @@ const options = ({ format, floor, lines, steps, isDaily }, period) => {
   };
 };
 
-/** Draws a dashed line at each change, below the new leader's name. @type {(plot: uPlot, changes: LeaderChange[]) => void} */
-function drawMarks(plot, changes) {
+/** Draws a dashed line at each mark, below its label. @type {(plot: uPlot, marks: Mark[]) => void} */
+function drawMarks(plot, marks) {
   const { ctx, bbox } = plot;
   // uPlot's canvas has the pixels of the device, not those of CSS.
   const pixel = devicePixelRatio;
@@ -96,9 +107,9 @@ function drawMarks(plot, changes) {
   ctx.textAlign = "right";
   ctx.textBaseline = "bottom";
 
-  // The newest change comes first, so that its name is the one that stays where two would overlap.
+  // The newest mark comes first, so that its label is the one that stays where two would overlap.
   let freeUpTo = Number.POSITIVE_INFINITY;
-  for (const { at, to } of changes.toReversed()) {
+  for (const { at, label } of marks.toSorted((a, b) => b.at - a.at)) {
     const x = plot.valToPos(at, "x", true);
     ctx.beginPath();
     ctx.moveTo(x, bbox.top);
@@ -106,7 +117,6 @@ function drawMarks(plot, changes) {
     ctx.stroke();
     if (x > freeUpTo) continue;
 
-    const label = `${visible(to)} leads`;
     ctx.fillText(label, x, bbox.top);
     freeUpTo = x - ctx.measureText(label).width - 8 * pixel;
   }
@@ -133,7 +143,7 @@ export function chart(spec, signal, introduction) {
   const legend = h("div");
   const area = h("div", { role: "img", "aria-label": `Chart: ${spec.title}` });
   /** @type {Period} */
-  let period = { start: Date.now() - 60_000, end: Date.now(), samples: [], leaderChanges: [] };
+  let period = { start: Date.now() - 60_000, end: Date.now(), samples: [], marks: [] };
 
   /** @type {() => uPlot.AlignedData} */
   const columns = () => [
@@ -143,7 +153,7 @@ export function chart(spec, signal, introduction) {
   /** @param {uPlot} plot */
   const describe = (plot) => refresh(legend, legendOf(spec, plot));
   /** @param {uPlot} plot */
-  const mark = (plot) => drawMarks(plot, period.leaderChanges);
+  const mark = (plot) => drawMarks(plot, period.marks);
   const hooks = { setCursor: [describe], setData: [describe], draw: [mark] };
   const plot = new uPlot({ ...options(spec, () => period), hooks }, columns(), area);
 
@@ -159,7 +169,7 @@ export function chart(spec, signal, introduction) {
   const draw = (next) => {
     period = next;
     plot.setData(columns());
-    const marks = next.leaderChanges.map((it) => `; ${visible(it.to)} leads from ${clock(it.at)}`);
+    const marks = next.marks.map((it) => `; ${it.label} from ${clock(it.at)}`);
     area.ariaLabel = `Chart: ${spec.title}${marks.join("")}`;
   };
   return { element: card(spec.title, introduction, legend, area), draw };

@@ -1,4 +1,4 @@
-// Formats numbers, times and keys for people.
+// Formats numbers, times and keys for people. A revision is never formatted, because `--revision` takes only digits.
 
 const whole = new Intl.NumberFormat("en");
 const halfToEven = new Intl.NumberFormat("en", { maximumFractionDigits: 0, roundingMode: "halfEven" });
@@ -13,6 +13,9 @@ export const rate = (value) => `${short.format(value)}/s`;
 /** @param {number} share */
 export const percent = (share) => `${Number((share * 100).toFixed(1))} %`;
 
+/** Rounds down, so that a period with an outage never shows 100 %. @param {number} share */
+export const availability = (share) => `${(Math.floor(share * 1e5 + 1e-6) / 1e3).toFixed(3)} %`;
+
 /** @param {number} seconds */
 export const latency = (seconds) => (seconds < 1 ? `${short.format(seconds * 1000)} ms` : `${short.format(seconds)} s`);
 
@@ -22,8 +25,11 @@ export function measured(seconds) {
   return seconds < 60 ? latency(Number(seconds.toFixed(4))) : duration(seconds);
 }
 
-/** RFC 3339, as `--at` takes it. Without its milliseconds it would be before the last writes. @param {number} milliseconds */
+/** RFC 3339, as `--to` and `--at` take it. @param {number} milliseconds */
 export const time = (milliseconds) => new Date(milliseconds).toISOString();
+
+/** The date and the second in UTC. @param {number} milliseconds */
+export const utc = (milliseconds) => `${time(milliseconds).slice(0, 19).replace("T", " ")} UTC`;
 
 /** The time of day in the browser's zone. @param {number} milliseconds */
 export const clock = (milliseconds) => new Date(milliseconds).toTimeString().slice(0, 8);
@@ -63,6 +69,9 @@ export function duration(seconds) {
 export function visible(text) {
   return text.replace(/(?![\t\u200d])[\p{Cc}\p{Cf}]/gu, (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`);
 }
+
+/** One argument of a command that the user pastes into a shell. @param {string} text */
+export const quoted = (text) => (/^[\w./:,@=-]+$/.test(text) ? text : `'${visible(text).replaceAll("'", "'\\''")}'`);
 
 /** The text of a percent-encoded key. Bytes that are not UTF-8 appear as `\xFF`. @param {string} key */
 export function keyText(key) {

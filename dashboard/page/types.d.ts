@@ -9,7 +9,22 @@ export interface Calls {
   health: Health;
   service: Service;
   account: { document: object; endpoints: string[] };
-  record: { days: PeriodRecord[]; months: PeriodRecord[]; outages: { start: string; seconds: number }[] };
+  record: ServiceRecord;
+  restorable: {
+    has_archive: boolean;
+    timelines: { id: number; start: ArchivedState; end: ArchivedState; checkpoints: number }[];
+    rollbacks: (Pick<Rollback, "undo" | "finish"> & {
+      time: string;
+      from_revision: number;
+      to: ArchivedState | null;
+      is_partial: boolean;
+    })[];
+  };
+  backends: {
+    backends: Backend[];
+    relocation: { to: string; moved: number; remaining: number } | null;
+    warnings: string[];
+  };
   keys: { total: number; remaining: number; next: string | null; entries: Entry[] };
   changes: Changes;
   history: History;
@@ -20,6 +35,9 @@ export interface Calls {
   lease: Lease;
   backups: {
     archive: Archive | null;
+    archiveUrl: string | null;
+    account: string | null;
+    endpoints: string[];
     checkpointAt: number | null;
     checkpointBytes: number;
     journal: string | null;
@@ -33,6 +51,10 @@ export type Session = {
   command?: true;
   /** The page is that of a service, and `endpoint` is its admin API. */
   service?: true;
+  /** The administrator of a service may look only at some accounts. */
+  limited?: boolean;
+  /** The flags with which a command reaches that service, each after a space. */
+  flags?: string;
   /** Added by `meridian dashboard`: where it reaches the member. */
   endpoint?: string;
   user?: string | null;
@@ -46,9 +68,14 @@ export type Overview = Record<
 export type Sample = Record<"at" | "reads" | "writes" | "failed" | "events" | "bytes", number> &
   Record<"readMean" | "readP99" | "writeMean" | "writeP99" | "memory" | "cpu", number | null> &
   Record<"appendP50" | "appendP99" | "tailMean", number | null>;
+export type ServiceRecord = {
+  days: PeriodRecord[];
+  months: PeriodRecord[];
+  outages: { start: string; seconds: number }[];
+};
 /** A day or a month of an account's service record. */
-export type PeriodRecord = RecordPoint & { period: string; availability: number };
-export type RecordPoint = Record<"unavailable_seconds" | "requests" | "errors", number> &
+export type PeriodRecord = RecordPoint & { period: string };
+export type RecordPoint = Record<"availability" | "unavailable_seconds" | "requests" | "errors", number> &
   Record<"received_bytes" | "sent_bytes", number> &
   Record<"read_p99_seconds" | "write_p99_seconds" | "backup_age_seconds", number | null>;
 export type LeaderChange = { at: number; epoch: number; from: string | null; to: string };
@@ -69,12 +96,15 @@ export type Health = {
 };
 export type Finding = Record<"check" | "subject" | "problem" | "remedy", string> & {
   severity: "notice" | "warning" | "critical";
+  /** In the diagnosis of a service: all accounts that have it. */
+  accounts?: string[];
 };
 /** The diagnosis of a service, as crates/admin/openapi.yaml describes it: the fields that the page uses. */
 export type Service = {
   verdict: Health["verdict"];
   findings: Finding[];
   examined_by: string;
+  is_limited?: boolean;
   backend: { journal: string; place: string; archive: string | null; is_encrypted: boolean } | null;
   hosts: Host[];
   accounts: Account[];
@@ -98,7 +128,17 @@ export type Host = Record<"name" | "state" | "region" | "version", string> & {
   /** A host of an earlier release sends neither of these, nor an account's regions. */
   is_observer?: boolean;
   journal_distance_seconds?: number | null;
+  /** A host of an earlier release does not send this either. */
+  memory?: (Record<"room_bytes" | "claimed_bytes", number | null> & { used_bytes: number; is_crowded: boolean }) | null;
 };
+export type Backend = Record<"accounts" | "used_bytes", number> & {
+  name: string;
+  journal: string | null;
+  capacity_bytes: number | null;
+  /** The reasons, by the hosts for which it does not answer. */
+  outages: Record<string, string>;
+};
+export type ArchivedState = { time: string; revision: number };
 export type Account = {
   name: string;
   state: string;
@@ -134,6 +174,7 @@ export type Summary = {
   went_back?: {
     time_ms: number;
     from_revision: number;
+    to?: Point | null;
     partial: boolean;
     undo: string | null;
     finish: string | null;
@@ -219,7 +260,15 @@ export type Archive = {
   proofFailures: number;
   error?: string;
   bytes?: number;
-  timelines?: { id: string; start: Point; end: Point; checkpoints: number }[];
+} & Partial<Restorable>;
+/** What a store can go back to, and when it has. Each list has the newest first. */
+export type Restorable = { timelines: Timeline[]; rollbacks: Rollback[] };
+export type Timeline = { id: string | number; start: Point; end: Point; checkpoints: number };
+export type Rollback = Record<"undo" | "finish", string | null> & {
+  at: number;
+  from: number;
+  to: Point | null;
+  partial: boolean;
 };
 
 /** The parameters in the page's address. */

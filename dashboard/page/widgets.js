@@ -2,7 +2,7 @@
 
 /** @import { Child } from "./dom.js" */
 import { h } from "./dom.js";
-import { keyText } from "./format.js";
+import { bytes, keyText } from "./format.js";
 
 /** @type {(title: string, ...children: Child[]) => HTMLElement} */
 export const card = (title, ...children) => h("section", "card stack", title && h("h2", "", title), ...children);
@@ -30,6 +30,10 @@ export const item = (href, ...children) => h("a", { href, "data-item": true }, .
 
 /** @type {(label: string, value: number, max: number) => HTMLElement} */
 export const bar = (label, value, max) => h("progress", { "aria-label": label, value, max: max || 1 });
+
+/** How many of `max` bytes are taken, as a bar and in words. @type {(label: string, value: number, max: number, isFull: boolean) => HTMLElement} */
+export const gauge = (label, value, max, isFull) =>
+  h("span", isFull ? "gauge warning" : "gauge", bar(label, value, max), `${bytes(value)} of ${bytes(max)}`);
 
 /** @param {unknown} error */
 export function problem(error) {

@@ -12,7 +12,7 @@ const IN_USE = ["billing", "checkout", "ci-runners", "search", "shop"];
 test("the picture of a service is taken", async (t) => {
   t.after(cleanUp);
   const database = await startPostgres();
-  const flags = [`--journal=${database.url}`, `--archive=file://${scratch()}`];
+  const flags = [`--journal=${database.url}`, `--archive=file://${scratch()}`, "--memory-limit=512MiB"];
   const host = await startHost("h1", [...flags, "--region=west"]);
   await startHost("h2", [...flags, "--region=west", "--initial-cluster-state=existing"]);
   await startHost("h3", [...flags, "--region=east", "--initial-cluster-state=existing"]);
@@ -25,7 +25,9 @@ test("the picture of a service is taken", async (t) => {
   }
 
   const { url } = await startTunnel([`--admin=${host.admin}`]);
-  const page = await open(t, url, { viewport: { width: 1280, height: 1010 }, colorScheme: "light" });
+  const page = await open(t, url, { viewport: { width: 1280, height: 1330 }, colorScheme: "light" });
   await see(page, "Show all 1,000");
+  await see(page, "Backends");
+  await see(page, "this month", ".tiles");
   await page.screenshot({ path: "../docs/images/service.png" });
 });

@@ -1,10 +1,10 @@
-// One account of a service: its findings, its use, its document, and the way to its own dashboard.
+// One account of a service: its findings, its use, its backups, its document, and the way to its own dashboard.
 
-/** @import { Account, Context } from "../types.js" */
+/** @import { Account, ArchivedState, Calls, Context, Restorable, Session } from "../types.js" */
 import { address } from "../address.js";
-import { call } from "../api.js";
+import { call, callIfKnown } from "../api.js";
 import { fill, h, refresh } from "../dom.js";
-import { bytes, count, duration, measured, percent, plural, visible } from "../format.js";
+import { bytes, count, duration, measured, percent, plural, quoted, visible } from "../format.js";
 import { poll } from "../poll.js";
 import { yamlLines } from "../values/yaml.js";
 import { examineService, unanswered } from "../verdict.js";
@@ -12,14 +12,14 @@ import { badge, card, note, prose, table, tiles } from "../widgets.js";
 import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
 import { serviceRecord } from "./record.js";
+import { accountCommands, restorable } from "./restorable.js";
 
 const PAUSE_MS = 5000;
+/** Each call lists the account's archive, which costs money in a bucket. */
+const LISTING_PAUSE_MS = 30_000;
 
 /** @type {Record<string, string>} */
 const REGION_TONES = { serving: "ok", no_host: "warning", failed: "critical" };
-
-/** One argument of a command that the user pastes into a shell. @param {string} text */
-const quoted = (text) => (/^[\w./:,@=-]+$/.test(text) ? text : `'${visible(text).replaceAll("'", "'\\''")}'`);
 
 /** @param {Account} account */
 const describe = ({ state, hosts }) => (hosts.length > 0 ? `${state} · on ${visible(hosts.join(", "))}` : state);
@@ -34,7 +34,7 @@ function figures({ use, quota_bytes: quota }) {
   const lag = use.archive_lag_seconds;
   return tiles(
     ["Data", bytes(use.size_bytes), `${percent(use.size_bytes / quota)} of ${bytes(quota)}`],
-    ["Keys", count(use.keys), `at revision ${count(use.revision)}`],
+    ["Keys", count(use.keys), `at revision ${use.revision}`],
     ["Connections", count(use.connections), plural(use.watchers, "watcher")],
     ["Requests", count(use.requests), `${plural(use.errors, "error")} since it was loaded`],
     ["Delayed", count(use.delayed_requests), `for ${duration(use.delay_seconds)} in all`],
@@ -55,7 +55,7 @@ function regionCard({ regions = [] }) {
         (it) => h("span", "", h("strong", "", visible(it.name)), it.has_leader && h("span", "muted", " (leads)")),
       ],
       ["State", (it) => badge(it.state.replace("_", " "), REGION_TONES[it.state])],
-      ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
+      regions.some((it) => it.hosts.length > 0) && ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
       ["To the journal", (it) => measured(it.journal_distance_seconds), "number"],
       ["Lag", (it) => measured(it.lag_seconds), "number"],
     ]),
@@ -76,6 +76,36 @@ function commandCard(name, endpoints, admin) {
     admin.startsWith("https:") &&
       h("p", "muted", ...prose("Give the first command the same `--admin-cert` and related flags as this one.")),
   );
+}
+
+/** Gives the admin API's answer the form of a member's. @type {(backups: Calls["restorable"]) => Restorable} */
+function asRestorable({ timelines, rollbacks }) {
+  const point = (/** @type {ArchivedState} */ { time, revision }) => ({ at: Date.parse(time), revision });
+  return {
+    timelines: timelines.map((it) => ({ ...it, start: point(it.start), end: point(it.end) })),
+    rollbacks: rollbacks.map(({ time, from_revision: from, to, is_partial: partial, undo, finish }) => ({
+      at: Date.parse(time),
+      from,
+      to: to && point(to),
+      partial,
+      undo,
+      finish,
+    })),
+  };
+}
+
+/** Stays hidden without an archive, and if the host's release cannot list it. @type {(name: string, session: Session, signal: AbortSignal) => HTMLElement[]} */
+function backupCards(name, session, signal) {
+  const { element, update } = restorable(
+    accountCommands(name, session.flags ?? "", session.limited ? "tenant" : "operator"),
+  );
+  element.hidden = true;
+  const errors = poll(signal, LISTING_PAUSE_MS, async () => {
+    const backups = await callIfKnown("restorable", { account: name });
+    element.hidden = !backups?.has_archive;
+    if (backups) update(asRestorable(backups));
+  });
+  return [errors, element];
 }
 
 /** @param {Context} context */
@@ -105,5 +135,6 @@ export function account({ root, query, session, signal }) {
     h("a", { href: address("overview") }, "Service"),
     h("a", { href: address("account", { name }) }, visible(name)),
   );
-  fill(root, path, verdictCard.element, numbers, serviceRecord(name, signal), errors, declared);
+  const backups = backupCards(name, session, signal);
+  fill(root, path, verdictCard.element, numbers, ...backups, serviceRecord(name, signal), errors, declared);
 }

@@ -6,6 +6,7 @@ import { h, refresh } from "../dom.js";
 import { bytes, count, percent, plural, visible } from "../format.js";
 import { VERDICTS } from "../verdict.js";
 import { badge, button, card, choice, item, table } from "../widgets.js";
+import { backupLag, describeLag } from "./backup-state.js";
 
 /** The rows that are shown unless the user asks for all. Laying out thousands would make typing slow. */
 const FIRST_ROWS = 100;
@@ -17,6 +18,7 @@ const ORDERS = {
   size: (it) => it.use?.size_bytes ?? -1,
   requests: (it) => it.use?.requests ?? -1,
   delay: (it) => it.use?.delay_seconds ?? -1,
+  "backup age": (it) => backupLag(it) ?? -1,
 };
 
 /** Whether each word is in the name, the state, the verdict, a host or a region. @type {(account: Account, words: string[]) => boolean} */
@@ -36,14 +38,22 @@ function regionNames({ regions = [] }) {
   return visible(names.join(", ")) || "–";
 }
 
-/** @type {(accounts: Account[], ifEmpty: string) => HTMLElement} */
-const rows = (accounts, ifEmpty) =>
+/** @type {(account: Account, atRisk: Set<string>) => HTMLElement | string} */
+function backupOf(account, atRisk) {
+  const lag = backupLag(account);
+  if (atRisk.has(account.name)) return badge(lag !== null && lag >= 1 ? describeLag(lag) : "at risk", "warning");
+  return lag === null ? "–" : describeLag(lag);
+}
+
+/** @type {(accounts: Account[], atRisk: Set<string>, ifEmpty: string) => HTMLElement} */
+const rows = (accounts, atRisk, ifEmpty) =>
   table(accounts, ifEmpty, [
     ["Name", ({ name }) => item(address("account", { name }), name)],
     ["Verdict", (it) => badge(it.verdict, VERDICTS[it.verdict].tone)],
     ["State", (it) => it.state],
     accounts.some((it) => it.regions?.length) && ["Regions", regionNames],
-    ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
+    accounts.some((it) => it.hosts.length > 0) && ["Hosts", (it) => visible(it.hosts.join(", ")) || "–"],
+    accounts.some((it) => backupLag(it) !== null || atRisk.has(it.name)) && ["Backup", (it) => backupOf(it, atRisk)],
     ["Size", ifLoaded((use) => bytes(use.size_bytes)), "number"],
     ["Of its quota", ifLoaded((use, it) => percent(use.size_bytes / it.quota_bytes)), "number"],
     ["Keys", ifLoaded((use) => count(use.keys)), "number"],
@@ -56,6 +66,8 @@ const rows = (accounts, ifEmpty) =>
 export function accountTable(filter) {
   /** @type {Account[]} */
   let accounts = [];
+  /** @type {Set<string>} */
+  let atRisk = new Set();
   let order = "problems";
   let limit = FIRST_ROWS;
 
@@ -84,7 +96,7 @@ export function accountTable(filter) {
 
     const focused = body.querySelector("a:focus")?.textContent;
     const ifEmpty = accounts.length > 0 ? "No account matches." : "There are no accounts yet.";
-    refresh(body, rows(found.slice(0, limit), ifEmpty));
+    refresh(body, rows(found.slice(0, limit), atRisk, ifEmpty));
     if (focused)
       [...body.querySelectorAll("a")].find((it) => it.textContent === focused)?.focus({ preventScroll: true });
 
@@ -109,9 +121,10 @@ export function accountTable(filter) {
     },
   );
 
-  /** @param {Account[]} all */
-  const update = (all) => {
+  /** @type {(all: Account[], withBackupAtRisk: Set<string>) => void} */
+  const update = (all, withBackupAtRisk) => {
     accounts = all;
+    atRisk = withBackupAtRisk;
     render();
   };
   return { element: card("", h("div", "row spread", status, h("div", "row", orders, find)), body, more), update };

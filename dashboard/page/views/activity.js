@@ -105,6 +105,8 @@ export function activity(signal, journalNow) {
   let samples = [];
   /** @type {Overview | undefined} */
   let now;
+  /** @type {number | undefined} */
+  let wentBackAt;
   let minutes = 15;
 
   const draw = () => {
@@ -113,8 +115,9 @@ export function activity(signal, journalNow) {
     const end = now.at;
     const oldest = Math.min(samples[0]?.at ?? end, end - MINUTE_MS);
     const start = Math.max(end - minutes * MINUTE_MS, oldest);
-    const leaderChanges = now.leaderChanges.filter((it) => it.at >= start);
-    const period = { start, end, samples: samplesFrom(samples, start), leaderChanges };
+    const events = now.leaderChanges.map((it) => ({ at: it.at, label: `${visible(it.to)} leads` }));
+    if (wentBackAt) events.push({ at: wentBackAt, label: "rolled back" });
+    const period = { start, end, samples: samplesFrom(samples, start), marks: events.filter((it) => it.at >= start) };
     for (const each of [journal, ...others]) each.draw(period);
   };
 
@@ -142,5 +145,9 @@ export function activity(signal, journalNow) {
 
   /** A standalone member always leads, so it needs no list. @param {boolean} isStandalone */
   const hideLeaders = (isStandalone) => leaders.toggleAttribute("hidden", isStandalone);
-  return { element, extend, hideLeaders, newest: () => samples.at(-1)?.at ?? 0 };
+  /** @param {number | undefined} at */
+  const markRollback = (at) => {
+    wentBackAt = at;
+  };
+  return { element, extend, hideLeaders, markRollback, newest: () => samples.at(-1)?.at ?? 0 };
 }

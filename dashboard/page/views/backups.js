@@ -1,10 +1,12 @@
-// The periods that can be restored, the newest checkpoint and the state of encryption.
+// The periods that can be restored, the rollbacks, the newest checkpoint and the state of encryption.
 
-/** @import { Archive, Context } from "../types.js" */
+/** @import { Archive, Calls, Context, Session } from "../types.js" */
+/** @import { Commands } from "./restorable.js" */
 import { call } from "../api.js";
 import { fill, h } from "../dom.js";
-import { bytes, count, duration, moment, time } from "../format.js";
-import { card, heading, note, problem, table, tiles } from "../widgets.js";
+import { bytes, count, duration, moment } from "../format.js";
+import { card, heading, note, problem, tiles } from "../widgets.js";
+import { accountCommands, restorable, serverCommands } from "./restorable.js";
 
 /** @type {(archive: Archive) => [string, string, string]} */
 function proofTile({ provedAt, proofInterval, proofFailures }) {
@@ -14,20 +16,18 @@ function proofTile({ provedAt, proofInterval, proofFailures }) {
   return ["Last restore test", provedAt === null ? "Not yet" : moment(provedAt), schedule + failed];
 }
 
-/** @param {Archive} archive */
-function archiveCards(archive) {
-  const { lag, failures, error, bytes: size, timelines = [] } = archive;
-  const periods = table(timelines, "The first checkpoint is not archived yet.", [
-    ["Timeline", (it) => `Timeline ${it.id}`],
-    ["From", (it) => time(it.start.at)],
-    ["To", (it) => time(it.end.at)],
-    ["Revisions", (it) => `${count(it.start.revision)} to ${count(it.end.revision)}`, "number"],
-    ["Checkpoints", (it) => count(it.checkpoints), "number"],
-  ]);
-  const restore = [
-    note("The times are in UTC, as --at takes them. To restore a moment of these periods into a new directory:"),
-    h("pre", "", "meridian restore ARCHIVE-URL --at TIME --data-dir NEW-DIRECTORY"),
-  ];
+/** @type {(backups: Calls["backups"], session: Session) => Commands} */
+function commandsOf({ account, archiveUrl, endpoints, encryption }, session) {
+  if (account) return accountCommands(account, "", "tenant");
+  const reached = session.endpoint ? [session.endpoint] : endpoints;
+  return serverCommands(archiveUrl ?? "ARCHIVE-URL", reached, encryption.length > 0);
+}
+
+/** @type {(archive: Archive, commands: Commands) => HTMLElement[]} */
+function archiveCards(archive, commands) {
+  const { lag, failures, error, bytes: size, timelines = [], rollbacks = [] } = archive;
+  const periods = restorable(commands);
+  periods.update({ timelines, rollbacks });
   return [
     tiles(
       lag === null
@@ -37,18 +37,19 @@ function archiveCards(archive) {
       ["Archive size", size === undefined ? "–" : bytes(size), "all timelines"],
       ["Failures", count(failures), "since this member's start"],
     ),
-    error ? problem(`The archive cannot be listed: ${error}`) : card("Restorable periods", periods, ...restore),
+    error ? problem(`The archive cannot be listed: ${error}`) : periods.element,
   ];
 }
 
 /** @param {Context} context */
-export async function backups({ root }) {
+export async function backups({ root, session }) {
   fill(root, heading("Backups"));
-  const { archive, checkpointAt, checkpointBytes, journal, encryption } = await call("backups");
+  const found = await call("backups");
+  const { archive, checkpointAt, checkpointBytes, journal, encryption } = found;
   const missing = "This member keeps no archive. Start it with --archive URL to be able to restore any moment.";
   const checkpoint = checkpointAt ? `${bytes(checkpointBytes)}, written at ${moment(checkpointAt)}` : "None yet.";
   root.append(
-    ...(archive ? archiveCards(archive) : [h("p", "notice warning", missing)]),
+    ...(archive ? archiveCards(archive, commandsOf(found, session)) : [h("p", "notice warning", missing)]),
     h(
       "div",
       "charts",

@@ -4,7 +4,7 @@
 import { address, folderOf } from "../address.js";
 import { call } from "../api.js";
 import { fill, h } from "../dom.js";
-import { count, keyText, moment, plural, visible } from "../format.js";
+import { keyText, moment, plural, visible } from "../format.js";
 import { badge, button, card, choice, crumbs, heading, item, keyName, note, problem, table } from "../widgets.js";
 import { action, authors, when } from "./authors.js";
 import { scope } from "./scope.js";
@@ -119,7 +119,7 @@ const noiseLine = (query, { leases, events, housekeeping }) => {
 const ending = (query, { compacted }) => {
   if (compacted) {
     const at = compacted.at === null ? "" : ` (${moment(compacted.at)})`;
-    return note(`The history before revision ${count(compacted.revision)}${at} is compacted.`);
+    return note(`The history before revision ${compacted.revision}${at} is compacted.`);
   }
   const whole = h("a", { href: address("changes", { ...query, period: "all" }) }, "Show the whole history");
   return query.period !== "all" && h("p", "muted", "That is all in this period. ", whole);
@@ -203,9 +203,9 @@ export async function changes(context) {
       ["Change", (group) => changeCell(query, group)],
       ["By", (group) => authors(group.authors)],
       ["Time", timeCell, "number"],
-      ["Revision", (group) => count(group.newest.revision), "number muted"],
+      ["Revision", (group) => String(group.newest.revision), "number muted"],
     ]);
-    const searched = page.next && note(`Searched back to revision ${count(page.next.before)}; the counts end there.`);
+    const searched = page.next && note(`Searched back to revision ${page.next.before}; the counts end there.`);
     fill(
       list,
       noiseLine(query, loaded.hidden),

@@ -17,13 +17,13 @@ function progress({ step, done_bytes: done, total_bytes: total, obstacle }) {
 /** Nothing while there are none. @param {(OwnDuty & Partial<Omit<Duty, "seconds">>)[]} duties */
 export function dutyCard(duties = []) {
   if (duties.length === 0) return null;
-  const isOfService = duties.some((it) => it.host);
+  const isOfService = duties.some((it) => it.host !== undefined);
   return card(
     "Jobs",
     table(duties.slice(0, MAX_ROWS), "", [
       isOfService && ["Account", (it) => h("strong", "", visible(it.account ?? "the catalogue"))],
       ["Job", (it) => visible(it.task.replace("_", " "))],
-      isOfService && ["Host", (it) => visible(it.host ?? "")],
+      duties.some((it) => it.host) && ["Host", (it) => visible(it.host ?? "")],
       ["State", (it) => (it.overdue ? badge("overdue", "warning") : badge("running", "ok"))],
       ["Progress", progress],
       ["Since", (it) => (it.seconds === null ? "–" : duration(it.seconds)), "number"],

@@ -27,7 +27,7 @@ function memberCard(members) {
       ["ID", (it) => h("code", "", it.id)],
       ["Version", (it) => visible(it.version ?? "–")],
       ["Client URLs", (it) => visible(it.urls.join(" ")) || "–"],
-      ["Revision", (it) => (it.revision === null ? "–" : count(it.revision)), "number"],
+      ["Revision", (it) => (it.revision === null ? "–" : String(it.revision)), "number"],
       ["Entries behind", (it) => (it.lag === null ? "–" : count(it.lag)), "number"],
     ]),
   );

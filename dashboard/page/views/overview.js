@@ -6,12 +6,13 @@ import { fill, h, refresh } from "../dom.js";
 import { bytes, count, duration, latency, moment, percent, plural, visible } from "../format.js";
 import { poll } from "../poll.js";
 import { onVerdict } from "../verdict.js";
-import { badge, card, note, tiles } from "../widgets.js";
+import { badge, tiles } from "../widgets.js";
 import { activity } from "./activity.js";
 import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
 import { jobCard } from "./jobs.js";
 import { memberCards } from "./members.js";
+import { rollbackCard } from "./rollbacks.js";
 
 /** @param {Health} health */
 const leaderOf = ({ members, summary }) => members.find((it) => it.id === summary.leader_id);
@@ -52,7 +53,7 @@ function backupTile(now, health) {
   const { backup } = health.summary;
   if (!backup) return [title, "None", "no --archive"];
   if (backup.proven_ms === 0) return [title, "Not yet", "no restore has been tried"];
-  return [title, `${age(now, backup.proven_ms)} ago`, `at revision ${count(backup.proven_revision)}`];
+  return [title, `${age(now, backup.proven_ms)} ago`, `at revision ${backup.proven_revision}`];
 }
 
 /** How long ago `since` was, in its largest unit. @type {(now: Overview, since: number) => string} */
@@ -67,7 +68,7 @@ function figures(now, health) {
   return tiles(
     ["Keys", count(now.keys), plural(now.leases, "lease")],
     ["Data", bytes(now.bytes), now.quota ? `${percent(now.bytes / now.quota)} of ${bytes(now.quota)}` : "no quota"],
-    ["Revision", count(now.revision), now.compacted > 0 ? `compacted at ${count(now.compacted)}` : "never compacted"],
+    ["Revision", String(now.revision), now.compacted > 0 ? `compacted at ${now.compacted}` : "never compacted"],
     ["Watches", count(now.watches), `on ${plural(now.streams, "stream")}`],
     since ? ["Uptime", age(now, since), `since ${moment(since)}`] : ["Uptime", "–", ""],
     backupTile(now, health),
@@ -77,16 +78,8 @@ function figures(now, health) {
 /** Says when the store last went back, and how to undo that. @param {Health} health */
 function wentBackCard({ summary }) {
   if (!summary.went_back) return null;
-  const { time_ms: at, from_revision: from, partial, undo, finish } = summary.went_back;
-  const text = `${partial ? "Some keys" : "The store"} went back at ${moment(at)}, from revision ${from}.`;
-  /** @type {(words: string, command: string | null) => Node[]} */
-  const offer = (words, command) => (command ? [note(words), h("pre", "", visible(command))] : []);
-  return card(
-    "Went back",
-    note(text),
-    ...offer("Not all keys are written. If that was interrupted, finish it with:", finish),
-    ...offer("To undo it:", undo),
-  );
+  const { time_ms: at, from_revision: from, to = null, partial, undo, finish } = summary.went_back;
+  return rollbackCard([{ at, from, to, partial, undo, finish }]);
 }
 
 /** @param {Context} context */
@@ -114,6 +107,7 @@ export function overview({ root, signal }) {
     refresh(duties, dutyCard(health?.summary.backup?.jobs));
     refresh(journalNow, health && describeJournal(health));
     refresh(members, health && memberCards(health));
+    if (health) charts.markRollback(health.summary.went_back?.time_ms);
     if (health) charts.hideLeaders(health.summary.journal.backend === "file");
     showFigures();
   });

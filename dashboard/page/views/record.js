@@ -1,21 +1,28 @@
-// The service record of an account: charts of its days, and tables of its months and outages.
+// The service record of an account or of all together: charts of its days, and tables of its months and outages.
 
 /** @import { Chart } from "../chart.js" */
-/** @import { Calls } from "../types.js" */
-import { call } from "../api.js";
-import { chart } from "../chart.js";
+/** @import { ServiceRecord } from "../types.js" */
+import { call, callIfKnown } from "../api.js";
+import { chart, DAY_MS } from "../chart.js";
 import { h, refresh } from "../dom.js";
-import { bytes, count, duration, latency, measured } from "../format.js";
+import { availability, bytes, count, duration, latency, measured } from "../format.js";
 import { poll } from "../poll.js";
 import { card, table } from "../widgets.js";
 
 const PAUSE_MS = 10_000;
-const DAY_MS = 86_400_000;
+/** The host adds up the records of all accounts for each call. */
+const TOTAL_PAUSE_MS = 60_000;
 const DAYS = 35;
 
-/** @type {Chart[]} */
-const CHARTS = [
-  { title: "Outages by day", format: duration, floor: 4, lines: [["unavailable_seconds", "unavailable", "critical"]] },
+/** The charts of the whole service, with which those of an account begin. @type {Chart[]} */
+const MAIN_CHARTS = [
+  {
+    title: "Availability by day",
+    format: availability,
+    floor: 0.001,
+    isFromTop: true,
+    lines: [["availability", "available", "second"]],
+  },
   {
     title: "99 % of requests completed within",
     format: latency,
@@ -25,6 +32,13 @@ const CHARTS = [
       ["write_p99_seconds", "writes", "accent"],
     ],
   },
+  { title: "Age of the backup", format: latency, floor: 2, lines: [["backup_age_seconds", "at most", "third"]] },
+];
+
+/** @type {Chart[]} */
+const ACCOUNT_CHARTS = [
+  ...MAIN_CHARTS,
+  { title: "Outages by day", format: duration, floor: 4, lines: [["unavailable_seconds", "unavailable", "critical"]] },
   {
     title: "Requests by day",
     format: count,
@@ -43,13 +57,9 @@ const CHARTS = [
       ["sent_bytes", "sent", "second"],
     ],
   },
-  { title: "Age of the backup", format: latency, floor: 2, lines: [["backup_age_seconds", "at most", "third"]] },
 ];
 
-/** Rounds down, so that a month with an outage never shows 100 %. @param {number} share */
-const availability = (share) => `${(Math.floor(share * 1e5) / 1e3).toFixed(3)} %`;
-
-/** @param {Calls["record"]} record */
+/** @param {ServiceRecord} record */
 const tables = ({ months, outages }) => [
   card(
     "Service by month",
@@ -74,18 +84,48 @@ const tables = ({ months, outages }) => [
     ),
 ];
 
+/** @type {(specs: Chart[], signal: AbortSignal) => { element: HTMLElement, draw: (record: ServiceRecord) => void }} */
+function dailyCharts(specs, signal) {
+  const charts = specs.map((spec) => chart({ ...spec, isDaily: true }, signal));
+  /** @param {ServiceRecord} record */
+  const draw = ({ days }) => {
+    const samples = days.toReversed().map((day) => ({ ...day, at: Date.parse(day.period) }));
+    const last = samples.at(-1)?.at ?? Date.now();
+    const period = { start: last - DAYS * DAY_MS, end: last + DAY_MS, samples, marks: [] };
+    for (const it of charts) it.draw(period);
+  };
+  return { element: h("div", "charts", ...charts.map((it) => it.element)), draw };
+}
+
 /** @type {(name: string, signal: AbortSignal) => HTMLElement} */
 export function serviceRecord(name, signal) {
-  const charts = CHARTS.map((spec) => chart({ ...spec, isDaily: true }, signal));
+  const charts = dailyCharts(ACCOUNT_CHARTS, signal);
   const lists = h("div");
 
   const errors = poll(signal, PAUSE_MS, async () => {
     const record = await call("record", { account: name });
-    const samples = record.days.toReversed().map((day) => ({ ...day, at: Date.parse(day.period) }));
-    const last = samples.at(-1)?.at ?? Date.now();
-    const period = { start: last - DAYS * DAY_MS, end: last + DAY_MS, samples, leaderChanges: [] };
-    for (const it of charts) it.draw(period);
+    if (signal.aborted) return;
+    charts.draw(record);
     refresh(lists, h("div", "stack", ...tables(record)));
   });
-  return h("div", "stack", errors, lists, h("div", "charts", ...charts.map((it) => it.element)));
+  return h("div", "stack", errors, charts.element, lists);
+}
+
+/**
+ * The charts of all accounts together. They are left out if the host's release does not add them up.
+ * @param {AbortSignal} signal
+ * @param {(record: ServiceRecord | null) => void} listener gets each answer
+ */
+export function totalRecord(signal, listener) {
+  const charts = dailyCharts(MAIN_CHARTS, signal);
+  const element = h("div", "stack", charts.element);
+
+  const errors = poll(signal, TOTAL_PAUSE_MS, async () => {
+    const record = await callIfKnown("record");
+    if (signal.aborted) return;
+    element.hidden = !record;
+    if (record) charts.draw(record);
+    listener(record);
+  });
+  return [errors, element];
 }

@@ -1,19 +1,26 @@
-// A service: the verdict with its findings, figures, hosts and accounts.
+// A service: the verdict with its findings, figures, charts, hosts, backends and accounts. A limited administrator gets
+// only the verdict, the figures and the accounts.
 
-/** @import { Context, Host, Service, Use } from "../types.js" */
+/** @import { Context, Host, Service, ServiceRecord, Use } from "../types.js" */
 import { fill, h, refresh } from "../dom.js";
-import { bytes, count, measured, plural, visible } from "../format.js";
+import { availability, bytes, count, measured, plural, visible } from "../format.js";
 import { onVerdict } from "../verdict.js";
-import { badge, card, table, tiles } from "../widgets.js";
+import { badge, card, gauge, table, tiles } from "../widgets.js";
 import { accountTable } from "./accounts.js";
+import { backendList } from "./backends.js";
+import { accountsAtRisk, backupTile } from "./backup-state.js";
 import { dutyCard } from "./duties.js";
 import { healthCard } from "./findings.js";
+import { totalRecord } from "./record.js";
+
+/** @typedef {[title: string, figure: string, remark: string]} Tile */
 
 /** @type {Record<string, string>} */
 const HOST_TONES = { up: "ok", suspected: "warning", down: "warning", silent: "critical" };
 
 /** @param {Service} service */
-function describe({ examined_by: host, backend }) {
+function describe({ examined_by: host, backend, is_limited: isLimited }) {
+  if (isLimited) return "your accounts";
   const parts = [`examined by ${visible(host)}`];
   if (backend) {
     parts.push(`${visible(backend.journal)} journal`, backend.archive ? "archived" : "no archive");
@@ -22,34 +29,37 @@ function describe({ examined_by: host, backend }) {
   return parts.join(" · ");
 }
 
-/** @param {Service} service */
-function figures({ hosts, accounts }) {
+/** @type {(service: Service, record: ServiceRecord | null) => HTMLElement} */
+function figures(service, record) {
+  const { hosts, accounts } = service;
   const loaded = accounts.flatMap((it) => it.use ?? []);
   /** @param {(use: Use) => number} figure */
   const sum = (figure) => loaded.reduce((total, use) => total + figure(use), 0);
-  const up = hosts.filter((it) => it.loaded !== null);
+  const keys = sum((it) => it.keys);
+  const watchers = sum((it) => it.watchers);
+  const answering = hosts.filter((it) => it.loaded !== null);
   const troubled = accounts.filter((it) => it.verdict !== "healthy");
-  return tiles(
-    ["Hosts", count(hosts.length), `${count(up.length)} answering`],
+  const month = record?.months[0];
+
+  /** @type {(Tile | false | undefined)[]} */
+  const all = [
+    month && ["Available", availability(month.availability), "this month"],
+    backupTile(service),
+    !service.is_limited && ["Hosts", count(hosts.length), `${count(answering.length)} answering`],
     ["Accounts", count(accounts.length), `${count(loaded.length)} loaded`],
     ["With problems", count(troubled.length), `of ${plural(accounts.length, "account")}`],
-    [
-      "Data",
-      bytes(sum((it) => it.size_bytes)),
-      `${plural(
-        sum((it) => it.keys),
-        "key",
-      )} loaded`,
-    ],
-    [
-      "Connections",
-      count(sum((it) => it.connections)),
-      plural(
-        sum((it) => it.watchers),
-        "watcher",
-      ),
-    ],
-  );
+    ["Data", bytes(sum((it) => it.size_bytes)), `${plural(keys, "key")} loaded`],
+    ["Connections", count(sum((it) => it.connections)), plural(watchers, "watcher")],
+  ];
+  return tiles(...all.flatMap((it) => (it ? [it] : [])));
+}
+
+/** What the accounts take, or have reserved if that is more. @param {Host} host */
+function memoryOf({ name, memory }) {
+  if (!memory) return "–";
+  const { used_bytes: used, claimed_bytes: claimed, room_bytes: room } = memory;
+  if (room === null) return `${bytes(used)}, no limit`;
+  return gauge(`Memory of ${visible(name)}`, Math.max(used, claimed ?? 0), room, memory.is_crowded);
 }
 
 /** @param {Host[]} hosts */
@@ -62,9 +72,10 @@ function hostCard(hosts) {
     table(sorted, "No host has registered yet.", [
       ["Name", (it) => h("strong", "", visible(it.name))],
       ["State", (it) => h("span", "", badge(it.state, HOST_TONES[it.state]), it.is_observer && " observer")],
-      ["Region", (it) => visible(it.region) || "–"],
+      hasRegions && ["Region", (it) => visible(it.region) || "–"],
       ["Version", (it) => visible(it.version)],
       ["Client URLs", (it) => visible(it.client_urls.join(" ")) || "–"],
+      hosts.some((it) => it.memory) && ["Memory for accounts", memoryOf],
       hasRegions && ["To the journal", (it) => measured(it.journal_distance_seconds), "number"],
       ["Accounts", (it) => count(it.placed), "number"],
       ["Loaded", (it) => (it.loaded === null ? "–" : count(it.loaded)), "number"],
@@ -74,18 +85,34 @@ function hostCard(hosts) {
 }
 
 /** @param {Context} context */
-export function service({ root, query, signal }) {
+export function service({ root, query, session, signal }) {
+  /** @type {Service | undefined} */
+  let found;
+  /** @type {ServiceRecord | null} */
+  let record = null;
+
   const verdictCard = healthCard();
   const numbers = h("div");
   const hosts = h("div");
+  const duties = h("div");
   const accounts = accountTable(query.find ?? "");
-  fill(root, verdictCard.element, numbers, hosts, accounts.element);
+  const showFigures = () => found && refresh(numbers, figures(found, record));
+  /** @param {ServiceRecord | null} next */
+  const takeRecord = (next) => {
+    record = next;
+    showFigures();
+  };
+
+  const ofOperator = session.limited ? [] : [...totalRecord(signal, takeRecord), hosts, ...backendList(signal)];
+  fill(root, verdictCard.element, numbers, ...ofOperator, duties, accounts.element);
 
   onVerdict(signal, (verdict) => {
     verdictCard.update(verdict, verdict.service ? describe(verdict.service) : null);
     if (!verdict.service) return;
-    refresh(numbers, figures(verdict.service));
-    refresh(hosts, h("div", "stack", hostCard(verdict.service.hosts), dutyCard(verdict.service.jobs)));
-    accounts.update(verdict.service.accounts);
+    found = verdict.service;
+    showFigures();
+    refresh(hosts, hostCard(found.hosts));
+    refresh(duties, dutyCard(found.jobs));
+    accounts.update(found.accounts, accountsAtRisk(found));
   });
 }

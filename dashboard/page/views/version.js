@@ -5,7 +5,7 @@
 import { address } from "../address.js";
 import { call } from "../api.js";
 import { fill, h } from "../dom.js";
-import { bytes, count, keyText, visible } from "../format.js";
+import { bytes, keyText, visible } from "../format.js";
 import { asText } from "../values/bytes.js";
 import { decode } from "../values/decode.js";
 import { copyText, saveFile } from "../values/export.js";
@@ -101,7 +101,7 @@ export function versionHeader(version, side) {
   const facts = h(
     "div",
     "row",
-    h("strong", "", `${sign}Revision ${count(change.revision)}`),
+    h("strong", "", `${sign}Revision ${change.revision}`),
     action(change),
     when(change.at),
     authors([change.author]),
@@ -110,7 +110,7 @@ export function versionHeader(version, side) {
     "div",
     "row",
     !change.deleted && badge(format),
-    !change.deleted && h("span", "muted", `${bytes(change.bytes)}, created at revision ${count(change.created)}`),
+    !change.deleted && h("span", "muted", `${bytes(change.bytes)}, created at revision ${change.created}`),
     change.lease && h("a", { href: address("leases", { id: change.lease }) }, `lease ${change.lease}`),
   );
 

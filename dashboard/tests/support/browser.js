@@ -84,3 +84,25 @@ export async function checkAppearance(page, name) {
     [],
   );
 }
+
+/** As `checkAppearance`: in the light theme, the dark one, and the width of a phone. @type {(page: Page, name: string) => Promise<void>} */
+export async function checkAllAppearances(page, name) {
+  const wide = page.viewportSize() ?? { width: 1280, height: 800 };
+  await checkAppearance(page, `${name}-light`);
+  await page.locator("#theme").click();
+  await checkAppearance(page, `${name}-dark`);
+  await page.locator("#theme").click();
+
+  await page.setViewportSize({ width: 390, height: 800 });
+  await page.waitForFunction(() => [...document.querySelectorAll("canvas")].every((it) => it.clientWidth < innerWidth));
+  await checkAppearance(page, `${name}-narrow`);
+  await page.setViewportSize(wide);
+}
+
+/** The command on the page that has `words`. @type {(page: Page, words: string) => Promise<string>} */
+export const commandWith = (page, words) => page.locator("pre").filter({ hasText: words }).first().innerText();
+
+/** Enters a whole second into the field of the restorable periods. @type {(page: Page, at: number) => Promise<void>} */
+export const chooseMoment = (page, at) =>
+  // The browser writes a whole minute without its seconds, and Playwright insists on that form.
+  page.getByLabel("Moment, in UTC").fill(new Date(at).toISOString().slice(0, 19).replace(/:00$/, ""));

@@ -1,7 +1,7 @@
 // Starts Meridian on loopback and writes to it as a client would.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
@@ -9,6 +9,7 @@ import { connect } from "node:http2";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { setTimeout } from "node:timers/promises";
+import { promisify } from "node:util";
 
 export const TIMEOUT_MS = 120_000;
 
@@ -75,6 +76,19 @@ export async function meridian(args, ready) {
   });
   await eventually(() => log.includes(ready) || assert.equal(child.exitCode, null, log));
   return { pid: child.pid, kill, exited };
+}
+
+/** Runs a command of the page in a shell, as a user who has pasted it would. Returns its output. @param {string} command */
+export async function paste(command, cwd = scratch()) {
+  const line = command.replace(/^meridian /, '"$0" ');
+  return (await promisify(execFile)("sh", ["-c", line, process.env.MERIDIAN ?? "meridian"], { cwd })).stdout;
+}
+
+/** Returns a whole second that lies after all that has happened, and before all that will. */
+export async function passSecond() {
+  const second = Math.floor(Date.now() / 1000) * 1000 + 1000;
+  await eventually(() => Date.now() > second);
+  return second;
 }
 
 /** @param {string | Buffer} data */

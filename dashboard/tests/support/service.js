@@ -11,15 +11,16 @@ import { base64, eventually, freeUrl, meridian, scratch, TIMEOUT_MS } from "./se
 /**
  * @param {string} name
  * @param {string[]} flags
+ * @param {string[]} moreAdminUrls
  */
-export async function startHost(name, flags = []) {
+export async function startHost(name, flags = [], moreAdminUrls = []) {
   const [clients, peers, admin] = [await freeUrl("https"), await freeUrl("https"), await freeUrl()];
   const urls = [
     `--listen-client-urls=${clients}`,
     `--advertise-client-urls=${clients}`,
     `--listen-peer-urls=${peers}`,
     `--initial-advertise-peer-urls=${peers}`,
-    `--listen-admin-urls=${admin}`,
+    `--listen-admin-urls=${[admin, ...moreAdminUrls].join(",")}`,
   ];
   const args = ["host", `--name=${name}`, `--data-dir=${scratch()}/data`, ...urls, ...flags];
   const { kill } = await meridian(args, "ready to serve");
@@ -49,5 +50,5 @@ export async function startHost(name, flags = []) {
     };
   }
 
-  return { admin, kill, apply, client };
+  return { admin, kill, account, apply, client };
 }
