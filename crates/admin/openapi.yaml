@@ -590,7 +590,7 @@ components:
       type: ["number","null"]
     Document:
       additionalProperties: false
-      description: "What an operator declares. In an answer, every field is filled in, except clients.of, clients.passwords, memory, backend and protected if they are not set, and clients.unrestricted."
+      description: "What an operator declares. In an answer, every field is filled in, except clients.of, clients.passwords, memory, backend, protected and limited_ca if they are not set, and clients.unrestricted."
       properties:
         backend:
           description: "The backend in which it is to be. Without one, it stays where it is, and a new account goes where there is room."
@@ -630,6 +630,9 @@ components:
           maximum: 9
           minimum: 1
           type: "integer"
+        limited_ca:
+          description: "A CA that this document adds counts as declared by a limited administrator."
+          type: "boolean"
         memory:
           description: "From 1MiB. By default a quarter of a host."
           type: ["string","null"]
@@ -937,33 +940,6 @@ components:
       description: "How much later than the leader a write is there. Null if it is not known."
       format: "double"
       type: ["number","null"]
-    LastRollback:
-      description: "The last time that an account went back."
-      properties:
-        went_back:
-          description: "Null if it has not, or if its archive can no longer undo that."
-          properties:
-            finish:
-              description: "The command that writes the keys that are not back yet, if there are any."
-              type: ["string","null"]
-            from_revision:
-              description: "The revision that it has left."
-              format: "int64"
-              type: "integer"
-            partial:
-              description: "Only some keys went back."
-              type: "boolean"
-            time:
-              description: "When the store went back."
-              format: "date-time"
-              type: "string"
-            undo:
-              description: "The command that undoes it; null if the caller may not see it."
-              type: ["string","null"]
-          required: ["time","from_revision","partial","undo","finish"]
-          type: ["object","null"]
-      required: ["went_back"]
-      type: "object"
     Moment:
       additionalProperties: false
       description: "Chooses a state in an account's archive. With neither a time nor a revision it is the latest."
@@ -1656,26 +1632,6 @@ paths:
         default:
           $ref: "#/components/responses/Error"
       summary: "Issue a client certificate with a new key"
-  "/v1/accounts/{name}/last-rollback":
-    get:
-      description: "It lists the account's archive, and does not load the account."
-      operationId: "showLastRollback"
-      responses:
-        "200":
-          content:
-            "application/json":
-              schema:
-                $ref: "#/components/schemas/LastRollback"
-          description: "The last rollback or restore."
-        default:
-          $ref: "#/components/responses/Error"
-      summary: "When an account last went back, and how to undo that"
-    parameters:
-      - in: "path"
-        name: "name"
-        required: true
-        schema:
-          $ref: "#/components/schemas/Name"
   "/v1/accounts/{name}/progress":
     get:
       description: "For a branch, the name is that of the new account, which need not exist yet."

@@ -1,8 +1,8 @@
 //! Removes the hosts from a diagnosis, for an administrator whose rights cover only some accounts.
 
-use wire::doctor;
+use wire::doctor::{self, Finding, SubjectKind};
 
-use crate::report::{Diagnosis, Finding};
+use crate::report::Diagnosis;
 
 const OF_THE_SERVICE: &str = "The service has a problem that concerns this account.";
 const ASK_THE_OPERATOR: &str = "The operator of the service sees the details and the remedy.";
@@ -56,24 +56,30 @@ impl Diagnosis {
 
 /// Only a finding that the tenant causes keeps its words. Any other may quote an error of a host's
 /// disk, database, archive or network.
-fn general(finding: Finding) -> Finding {
-    let Finding { mut common, accounts, caused_by_tenant, .. } = finding;
-    if !caused_by_tenant {
-        common.problem = general_problem(&common);
-        common.remedy = ASK_THE_OPERATOR.to_owned();
+fn general(mut finding: Finding) -> Finding {
+    if !finding.caused_by_tenant {
+        finding.problem = general_problem(&finding);
+        finding.remedy = ASK_THE_OPERATOR.to_owned();
     }
-    if !caused_by_tenant || accounts.is_empty() {
-        common.subject = match &accounts[..] {
+    if !finding.caused_by_tenant || finding.accounts.is_empty() {
+        finding.subject = match &finding.accounts[..] {
             [] => "service".to_owned(),
             [only] => format!("account {only}"),
             several => format!("{} accounts", several.len()),
         };
     }
-    Finding { common, hosts: Vec::new(), accounts, caused_by_tenant }
+
+    // A member is named after its host, and a file is a host's.
+    if finding.subject_kind() != SubjectKind::Client || !finding.caused_by_tenant {
+        finding.set_subject_kind(SubjectKind::Other);
+        finding.subject_name.clear();
+    }
+    finding.hosts.clear();
+    finding
 }
 
 /// The sentence that the clients of an account get for this check, if a member has such a check.
-fn general_problem(finding: &doctor::Finding) -> String {
+fn general_problem(finding: &Finding) -> String {
     let alone = doctor::Diagnosis { findings: vec![finding.clone()], ..Default::default() };
     let problem = diagnosis::redacted(alone).findings.pop().map(|it| it.problem);
     problem.filter(|it| !it.is_empty()).unwrap_or_else(|| OF_THE_SERVICE.to_owned())
@@ -81,8 +87,7 @@ fn general_problem(finding: &doctor::Finding) -> String {
 
 /// A finding that the tenant causes may say on which host it was seen.
 fn without_host_name(mut finding: Finding, host: &str) -> Finding {
-    let common = &mut finding.common;
-    for text in [&mut common.subject, &mut common.problem] {
+    for text in [&mut finding.subject, &mut finding.problem] {
         *text = replace_word(text, &format!("host {host}"), "a host");
         *text = replace_word(text, &format!("Host {host}"), "A host");
     }
@@ -116,7 +121,7 @@ mod tests {
         let finding = |check: &str, subject: &str, problem: &str, is_tenants: bool| {
             json!({"severity": "critical", "check": check, "subject": subject, "problem": problem,
                 "remedy": "Mend it.", "hosts": ["node1"], "accounts": ["shop"],
-                "caused_by_tenant": is_tenants})
+                "subject_kind": "member", "subject_name": "node1", "caused_by_tenant": is_tenants})
         };
         let whole = json!({
             "verdict": "critical", "examined_by": "node1", "ready": true,
@@ -131,7 +136,7 @@ mod tests {
         });
 
         let limited = serde_json::from_value::<Diagnosis>(whole).unwrap().without_hosts();
-        let problems = Vec::from_iter(limited.findings.iter().map(|it| &it.common.problem));
+        let problems = Vec::from_iter(limited.findings.iter().map(|it| &it.problem));
         assert_eq!(problems, ["It is full on a host.", OF_THE_SERVICE]);
         let text = serde_json::to_string(&limited).unwrap();
         assert!(!text.contains("node") && !text.contains("/srv"), "{text}");

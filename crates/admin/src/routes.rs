@@ -148,10 +148,6 @@ static ROUTES: &[Route] = &[
         operation("showProgress", "The rollback, branch or restore that writes to an account")
             .details("For a branch, the name is that of the new account, which need not exist yet.")
             .gives::<history::model::Progress>("The job is null if there is none.")),
-    route!(GET "/v1/accounts/{name}/last-rollback", Account, history::last_rollback, [],
-        operation("showLastRollback", "When an account last went back, and how to undo that")
-            .details("It lists the account's archive, and does not load the account.")
-            .gives::<history::model::LastRollback>("The last rollback or restore.")),
     route!(GET "/v1/record", Service, service_record::of_service, [],
         operation("showTotalRecord", "The service records of all accounts, added up")
             .details("The seconds are sums over the accounts, so the availability is their mean. \

@@ -8,9 +8,9 @@ use diagnosis::{Asker, DetailJson, JobJson, Verdict};
 use grpc::Status;
 use serde::Serialize;
 use serde_json::Value;
-use wire::doctor::{Detail, Diagnosis, Finding, Member, Standing, Summary};
 use services::RollbackLog;
 use state::Revision;
+use wire::doctor::{Detail, Diagnosis, Finding, Member, Standing, Summary};
 
 use super::backups::Point;
 use super::call::to_json;

@@ -104,18 +104,6 @@ impl OpenError {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cause_is_kept_whole_whatever_it_contains() {
-        let error = OpenError::damaged_with_remedy("/a; b is damaged".to_owned(), "replace it");
-        assert_eq!(error.to_string(), "/a; b is damaged; replace it");
-        assert_eq!(error.into_cause(), "/a; b is damaged");
-    }
-}
-
 impl OpenError {
     /// True if stored bytes are damaged, so that another attempt fails too.
     #[must_use]
@@ -126,5 +114,17 @@ impl OpenError {
                 | Self::Checkpoint(_)
                 | Self::DamagedEntry { .. }
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_kept_whole_whatever_it_contains() {
+        let error = OpenError::damaged_with_remedy("/a; b is damaged".to_owned(), "replace it");
+        assert_eq!(error.to_string(), "/a; b is damaged; replace it");
+        assert_eq!(error.into_cause(), "/a; b is damaged");
     }
 }

@@ -2,6 +2,7 @@
 
 use backup::{Point, Timeline, timestamp};
 use config::grants::Access;
+use diagnosis::WentBackJson;
 use host::life::history::restorable::{self, LISTING_TIMEOUT, Listing};
 use host::life::records::find;
 use serde::{Deserialize, Serialize};
@@ -17,13 +18,23 @@ use crate::request::Request;
 /// What the archive has of an account.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub(crate) struct Backups {
+pub struct Backups {
     /// False if the service has no archive. The lists are then empty.
     has_archive: bool,
     /// The periods that can be restored, the newest first.
     timelines: Vec<RestorablePeriod>,
     /// The rollbacks and restores that the archive can still undo, the newest first.
     rollbacks: Vec<RollbackView>,
+}
+
+impl Backups {
+    /// The last time that the account went back, if the archive can still undo that.
+    #[must_use]
+    pub fn last_rollback(self) -> Option<WentBackJson> {
+        let RollbackView { time, from_revision, is_partial, undo, finish, .. } =
+            self.rollbacks.into_iter().next()?;
+        Some(WentBackJson { time, from_revision, partial: is_partial, undo, finish })
+    }
 }
 
 /// The part of a timeline that can be restored.

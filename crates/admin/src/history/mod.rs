@@ -8,15 +8,14 @@
 pub(crate) mod backups;
 mod branch;
 mod common;
-mod last_rollback;
 pub mod model;
 mod progress;
 mod restore;
 mod rollback;
 mod snapshot;
 
+pub use self::backups::Backups;
 pub(crate) use self::branch::branch;
-pub(crate) use self::last_rollback::last_rollback;
 pub(crate) use self::progress::progress;
 pub(crate) use self::restore::restore;
 pub(crate) use self::rollback::rollback;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use backup::{Selection, Target, timestamp};
-use diagnosis::WentBackJson;
 use recovery::Difference;
 use serde::{Deserialize, Serialize};
 use state::Timestamp;
@@ -13,14 +12,6 @@ pub use host::life::jobs::{Job, Progress, Step};
 
 /// How long a caller waits for one of these requests. The work grows with the account's data.
 pub const TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The last time that an account went back.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct LastRollback {
-    /// Null if it has not, or if its archive can no longer undo that.
-    pub went_back: Option<WentBackJson>,
-}
 
 /// Chooses a state in an account's archive. With neither a time nor a revision it is the latest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

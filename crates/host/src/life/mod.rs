@@ -27,4 +27,3 @@ mod upkeep;
 
 pub use self::context::{CATALOGUE_TIMEOUT, Hosts, Life};
 pub use self::error::LifeError;
-pub use self::upkeep::backups::{ArchiveUnavailable, last_way_back};

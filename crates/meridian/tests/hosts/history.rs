@@ -469,8 +469,8 @@ async fn a_prefix_of_an_account_goes_back_and_a_dry_run_makes_no_branch() {
     assert_eq!(get(&mut client, "other").await.unwrap(), "stays");
     let undo = client.diagnose().await.summary.unwrap().went_back.unwrap().undo;
     assert_eq!(undo, format!("meridian account rollback shop --revision {last} --prefix k"));
-    let told = host.call("GET", "/v1/accounts/shop/last-rollback", Value::Null).await;
-    assert_eq!(told["went_back"]["undo"], undo);
+    let told = host.call("GET", "/v1/accounts/shop/backups", Value::Null).await;
+    assert_eq!(told["rollbacks"][0]["undo"], undo);
     super::commands::says(&host, "account show shop", &undo);
 
     let planned = post(&host, "shop/branch?dry_run=true", json!({ "name": "copy" })).await;

@@ -7,7 +7,6 @@ use account::Account;
 use backup::{Catalog, Point, Retention, Store};
 use server::hosted::StoreName;
 use state::Timestamp;
-use wire::doctor::WentBack;
 
 use crate::accounts::tenant::keys_of;
 use crate::life::context::Life;
@@ -64,34 +63,14 @@ impl Backups {
         backup::until_test(self.tested_at().unwrap_or(created), interval, now())
     }
 
-    async fn last_way_back(&self) -> Option<WentBack> {
-        let revision = self.catalog.highest_revision()?;
-        let name = Some(self.account.name().as_str());
-        diagnosis::last_way_back(&self.store, &self.catalog, revision, name).await
-    }
-
     /// The last rollback, if it was one of some keys and has not written all of them.
     pub(super) async fn unfinished_rollback(&self) -> Option<Interruption> {
-        let last = self.last_way_back().await?;
+        let revision = self.catalog.highest_revision()?;
+        let name = Some(self.account.name().as_str());
+        let last = diagnosis::last_way_back(&self.store, &self.catalog, revision, name).await?;
         let is_unfinished = !last.finish.is_empty();
         is_unfinished.then_some(Interruption::Rollback { finish: last.finish, undo: last.undo })
     }
-}
-
-/// The archive of an account cannot be listed.
-#[derive(Debug)]
-pub struct ArchiveUnavailable;
-
-/// The last rollback or restore of an account, if its archive can undo that. It lists the archive.
-///
-/// # Errors
-/// If there is no archive, or it does not answer.
-pub async fn last_way_back(
-    life: &Life,
-    account: Arc<Account>,
-) -> Result<Option<WentBack>, ArchiveUnavailable> {
-    let backups = Backups::list(life, account).await.ok_or(ArchiveUnavailable)?;
-    Ok(backups.last_way_back().await)
 }
 
 fn now() -> Timestamp {

@@ -206,7 +206,7 @@ pub(in crate::commands) fn restore(
     let query = if run == Run::Preview { "?dry_run=true" } else { "" };
     let request = Request::post(format!("/v1/accounts/{name}/restore{query}")).json(body);
     let leaves = job::Leaves::Filling.unless(run == Run::Preview);
-    Ok(job::run(admin, name, request, leaves, console.err)?)
+    job::run(admin, name, request, leaves, console.err)
 }
 
 pub(in crate::commands) fn report(answer: &Restore, console: &mut Console<'_>) {

@@ -1,7 +1,7 @@
 //! `meridian account show`: the state, use and settings of one account.
 
 use account::Name;
-use admin::history::model::LastRollback;
+use admin::history::Backups;
 use admin::model::{
     AccountState, AccountView, MemoryUse, RegionView, ResidentReport, ResidentState, StoreReport,
 };
@@ -105,8 +105,8 @@ fn findings(admin: &AdminClient, name: &Name) -> Result<Vec<Finding>, String> {
 }
 
 fn went_back(admin: &AdminClient, name: &Name) -> Result<Option<WentBackJson>, ClientError> {
-    match admin.call(Request::get(format!("/v1/accounts/{name}/last-rollback"))) {
-        Ok(LastRollback { went_back }) => Ok(went_back.map(|it| it.with_flags(admin.flags()))),
+    match admin.call::<Backups>(Request::get(format!("/v1/accounts/{name}/backups"))) {
+        Ok(backups) => Ok(backups.last_rollback().map(|it| it.with_flags(admin.flags()))),
         // A host of an earlier release lacks the route.
         Err(ClientError::Refused(error)) if error.code == Code::NotFound => Ok(None),
         Err(error) => Err(error),
