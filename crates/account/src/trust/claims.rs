@@ -25,15 +25,20 @@ pub(super) struct Claim {
     pub(super) since: i64,
     /// The steps from the certificate up to the CA. It is 0 for a pin.
     pub(super) distance: usize,
-    /// True if it gets only a client that names its account, and keeps none from a nearer claim.
-    pub(super) needs_name: bool,
+    /// A limited administrator has declared the CA.
+    pub(super) is_limited: bool,
 }
 
 impl Claim {
+    /// True if it gets only a client that names its account, and keeps none from a nearer claim.
+    const fn needs_name(self) -> bool {
+        self.is_limited && self.distance > 1
+    }
+
     /// True if this claim may win over a further one. Two of unknown age do not decide anything.
     fn precedes(self, other: Self) -> bool {
         let is_older = self.since <= other.since && other.since > 0;
-        self.account == other.account || other.needs_name || is_older
+        self.account == other.account || other.needs_name() || is_older
     }
 }
 
@@ -77,26 +82,31 @@ pub(super) fn choose(claims: Vec<Claim>, known_within: impl Fn(usize) -> Knowing
 
     match further.iter().find(|other| !nearest.precedes(**other)) {
         Some(other) => Choice::Contested { nearest: nearest.account, other: other.account },
-        None if nearest.needs_name => Choice::OnlyByName(nearest.account),
+        None if nearest.needs_name() => Choice::OnlyByName(nearest.account),
         None => Choice::Owner(nearest.account),
     }
 }
 
 /// The account that keeps a client out of `named`, which that client has asked for.
-pub(super) fn rival(claims: &[Claim], knowing: Knowing, named: AccountId) -> Option<AccountId> {
+pub(super) fn rival(claims: &[Claim], mut knowing: Knowing, named: AccountId) -> Option<AccountId> {
     let at = claims.iter().position(|it| it.account == named)?;
+
+    // What a tenant has declared since keeps no client from an account that it names.
+    for later in claims.iter().filter(|it| it.is_limited && it.since > claims[at].since) {
+        knowing.remove(&later.account);
+    }
     if let Some(settled) = settled(claims, &binding(knowing, claims, Some(named))) {
         return settled.iter().all(|it| it.account != named).then(|| settled[0].account);
     }
 
-    let is_rival = |nearer: &&Claim| !nearer.needs_name && nearer.since <= claims[at].since;
+    let is_rival = |nearer: &&Claim| !nearer.needs_name() && nearer.since <= claims[at].since;
     claims[..at].iter().find(is_rival).map(|it| it.account)
 }
 
 /// Leaves out the accounts whose claim needs their name, unless that is `named`. A client that has
 /// once asked for such an account must not be kept from its own.
 fn binding(mut knowing: Knowing, claims: &[Claim], named: Option<AccountId>) -> Knowing {
-    for claim in claims.iter().filter(|it| it.needs_name && Some(it.account) != named) {
+    for claim in claims.iter().filter(|it| it.needs_name() && Some(it.account) != named) {
         knowing.remove(&claim.account);
     }
     knowing

@@ -120,8 +120,8 @@ pub enum Refusal {
     /// The client has named no account, and this one's claim on it needs the name.
     #[error(
         "no account declares the issuer ({issuer}) of its certificate ({subject}), and {account} \
-         trusts a CA above that only for clients that name it. Declare the issuer in the account \
-         that this client belongs to, or have the client name that account"
+         trusts a CA above that only for clients that name it. Have the client name its account, \
+         or declare its issuer or its certificate there"
     )]
     OnlyByName {
         /// The account that trusts the CA above.
@@ -347,7 +347,7 @@ impl Index {
         let pin_of = |account: AccountId| {
             let Entry { account: record, trust } = &self.entries[&account];
             let since = record.trusted_since.of_certificate(&encoded[0]);
-            let claim = Claim { account, since, distance: 0, needs_name: false };
+            let claim = Claim { account, since, distance: 0, is_limited: false };
             trust.pinned.contains(&encoded[0]).then_some(claim)
         };
         let mut claims = Vec::from_iter(self.filed(&Clue::Whole(&encoded[0])).filter_map(pin_of));
@@ -366,7 +366,7 @@ impl Index {
                     account,
                     since: revisions[0].max(revisions[1]),
                     distance: nth + 1,
-                    needs_name: nth > 0 && revisions.iter().any(|it| ages.is_limited(*it)),
+                    is_limited: revisions.iter().any(|it| ages.is_limited(*it)),
                 })
             };
 

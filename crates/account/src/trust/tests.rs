@@ -436,6 +436,14 @@ fn the_root_of_a_limited_administrator_neither_gets_nor_locks_out_a_client_that_
     assert_eq!(mistaken.find(&deep("x"), now(), Narrow), Ok(bank.id));
     assert_eq!(mistaken.open("bank", &deep("x"), now(), Narrow), Ok(bank.id));
 
+    // A tenant declares the issuer below an older root, and the root's client asks for it once.
+    let older = declare(&account("older", Clients::default()), trusting(&root, &[]), 1, false);
+    let later = declare(&account("later", Clients::default()), trusting(&issuing, &[]), 2, true);
+    let later = index([&older, &later]).with_client(later.id, &deep("x"), now()).unwrap();
+    assert_eq!(index([&older, &later]).open("older", &deep("x"), now(), Narrow), Ok(older.id));
+    let older = index([&older, &later]).with_client(older.id, &deep("x"), now()).unwrap();
+    assert_ne!(index([&older, &later]).find(&deep("x"), now(), Narrow), Ok(later.id));
+
     // The bank is erased. The operator's later change endorses nothing that the tenant declared.
     let team = declare(&team, trusting(&root, &["x"]), 3, false);
     assert_eq!(index([&team]).find(&deep("x"), now(), Narrow), only_by_name(&team, "x"));
