@@ -137,7 +137,8 @@ mod tests {
 
         let limited = serde_json::from_value::<Diagnosis>(whole).unwrap().without_hosts();
         let problems = Vec::from_iter(limited.findings.iter().map(|it| &it.problem));
-        assert_eq!(problems, ["It is full on a host.", OF_THE_SERVICE]);
+        let general = "An account has stopped, could not be loaded, or has no store.";
+        assert_eq!(problems, ["It is full on a host.", general]);
         let text = serde_json::to_string(&limited).unwrap();
         assert!(!text.contains("node") && !text.contains("/srv"), "{text}");
     }

@@ -8,7 +8,7 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, ValueHint};
 use config::{FlagHelp, Placeholder};
 
-use self::Group::{Backups, Migration, Other, Running, Service, Stopped};
+use self::Group::{Backups, Migration, Other, Running, Service};
 use crate::commands::contract::{Job, Purpose, Sources, Subcommand, UsageError, parse_switch};
 use crate::commands::output::OutputFlags;
 use crate::commands::remote_flags::RemoteFlags;
@@ -28,10 +28,10 @@ pub(super) const COMMANDS: &[Entry] = &[
     Entry::new::<rollback::RollbackFlags>("rollback", Backups),
     Entry::new::<restore::RestoreFlags>("restore", Backups),
     Entry::new::<drill::DrillFlags>("drill", Backups),
-    Entry::new::<recover::RecoverFlags>("recover", Stopped).with_server_flags(),
-    Entry::new::<check::CheckFlags>("check", Stopped),
-    Entry::new::<salvage::SalvageFlags>("salvage", Stopped),
-    Entry::new::<repair::RepairFlags>("repair", Stopped).with_server_flags(),
+    Entry::new::<recover::RecoverFlags>("recover", Backups).with_server_flags(),
+    Entry::new::<check::CheckFlags>("check", Backups),
+    Entry::new::<salvage::SalvageFlags>("salvage", Backups),
+    Entry::new::<repair::RepairFlags>("repair", Backups).with_server_flags(),
     Entry::new::<import::ImportFlags>("import", Migration),
     Entry::new::<moves::MoveFlags>("move", Migration),
     Entry::new::<revert::RevertFlags>("revert", Migration),
@@ -51,7 +51,6 @@ pub(super) const COMMANDS: &[Entry] = &[
 pub(super) enum Group {
     Running,
     Backups,
-    Stopped,
     Migration,
     Service,
     /// Listed by name alone, so that the help fits a screen.
@@ -62,8 +61,7 @@ impl Group {
     pub(super) fn heading(self) -> &'static str {
         match self {
             Running => "Look at a running cluster",
-            Backups => "Use backups",
-            Stopped => "Examine and repair a stopped member",
+            Backups => "Use backups, and recover",
             Migration => "Move in and out",
             Service => "Serve many stores",
             Other => "Also",

@@ -224,15 +224,18 @@ async fn the_holder_of_a_lock_loses_its_lease_and_the_term_does_not_fall() {
     let mut client = site.server.client().await;
     grant(&mut client, 1, 600).await;
     grant(&mut client, 2, 600).await;
-    let good = put(&mut client, "kept/2", "", 2).await;
+    grant(&mut client, 3, 600).await;
+    put(&mut client, "no-lock", "", 3).await;
+    let good = put(&mut client, "old-lock/2", "", 2).await;
     put(&mut client, "lock/1", "", 1).await;
     let before = header(&site.server).await;
 
     assert_says(&rollback(&site.server, &format!("--revision={good} --yes")), 0, &["locks"]);
     site.server.says(&[READY]);
     let mut client = site.server.client().await;
-    assert!(!has_lease(&mut client, 1).await && has_lease(&mut client, 2).await);
-    assert_eq!(site.contents().await.0, ["kept/2="]);
+    assert!(!has_lease(&mut client, 1).await && !has_lease(&mut client, 2).await);
+    assert!(has_lease(&mut client, 3).await);
+    assert_eq!(site.contents().await.0, ["no-lock="]);
     assert!(header(&site.server).await.raft_term > before.raft_term);
 }
 
