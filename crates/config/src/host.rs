@@ -64,6 +64,15 @@ pub struct HostSettings {
     pub forgets_archive: bool,
 }
 
+impl HostSettings {
+    /// The address of the admin API for a command. One with TLS needs certificates, so it comes
+    /// last.
+    #[must_use]
+    pub fn plainest_admin_url(&self) -> Option<&crate::Url> {
+        self.listen_admin_urls.iter().map(|it| &it.url).min_by_key(|url| url.scheme().is_secure())
+    }
+}
+
 /// Completes the command-line `flags` from `env`, and validates the result.
 pub(crate) fn load(
     mut flags: Flags,

@@ -247,8 +247,8 @@ checks! {
         "Move its folder to another volume, and change `--archive`."
     ArchiveLag "archive-lag"
         "The archive is behind, so new writes have no backup and the journal is not trimmed."
-        "[Fix the archive](../operate/incidents.md#the-archive-is-failing). The member catches up by \
-         itself."
+        "[Fix the archive](../operate/incidents.md#the-archive-is-failing). The member catches up \
+         by itself."
     ArchiveProof "archive-proof"
         "The backup could not be restored as a test."
         "If the archive was unavailable, wait for the next attempt. Otherwise run `meridian backup \

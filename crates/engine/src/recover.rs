@@ -27,7 +27,7 @@ use futures::future::{OptionFuture, join};
 use journal::remote::EntryId;
 use journal::{Journal, JournalError, Objects, Record, Slot};
 use state::{Command, Entry, Epoch, Level, MemberId, State, Superseded};
-use storage::checkpoint::{self, Written, base, repaired, salvaged};
+use storage::checkpoint::{self, Written, base, preserved, repaired, salvaged};
 use storage::damage::{Copies, spare};
 use storage::entries::{check_origin, check_stored, decode, object_names, read, tail};
 use storage::values::{DAMAGED, ValueFolder, fetch_awaited};
@@ -126,7 +126,7 @@ pub(crate) async fn recover_member(
     let (listed, mut result) = match folder.filter(|folder| has_files(folder)) {
         Some(folder) => {
             let listed = listing.await.transpose()?.unwrap_or_default();
-            clear_unusable(journal, folder, objects, &listed).await?;
+            clear_unusable(journal, folder, objects, &listed, &options.encryption).await?;
             (listed, attempt().await)
         }
         None => {
@@ -202,10 +202,14 @@ async fn clear_unusable(
     folder: &DiskPath,
     objects: Option<&dyn Objects>,
     listed: &[String],
+    encryption: &Encryption,
 ) -> Result<(), OpenError> {
     // A repair is looked for first. This member's files may hold the history that it has ended, and
     // would then fail the comparison with the journal for ever.
     if let Some(first) = repaired::last_among(listed) {
+        if repaired::entered(folder) < first {
+            preserved::rescue(journal, folder, encryption).await?;
+        }
         repaired::obey(folder, first)?;
     }
 

@@ -30,7 +30,7 @@ impl Program for HostProgram {
     }
 
     fn way_back(&self) -> String {
-        server::start::way_back(&self.0.member, Some(&self.0.service))
+        server::start::way_back(&self.0.member, Some(&self.0))
     }
 
     fn announce(&self, terminals: &Terminals) {

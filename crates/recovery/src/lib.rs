@@ -12,7 +12,8 @@
 //! part of the keys back by ordinary writes, and so installs nothing.
 //!
 //! [`sources`] reads the states that a restore begins with, and [`drill`] rehearses one. If several
-//! states of a store are left, [`remains`] makes one of them the source, and [`proposal`] says which.
+//! states of a store are left, [`remains`] makes one of them the source, and [`proposal`] says
+//! which.
 
 mod access;
 mod difference;

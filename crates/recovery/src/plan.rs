@@ -192,7 +192,8 @@ pub fn plan(
         let ended = sessions::end(state, last, revision, change);
         if ended > 0 {
             warnings.push(format!(
-                "{} will be ended, so that the holders of locks and elections read their keys again",
+                "{} will be ended, so that the holders of locks and elections read their keys \
+                 again",
                 counted(ended, "lease")
             ));
         }

@@ -12,6 +12,8 @@ use crate::remains::{Candidate, Origin};
 pub struct Facts {
     /// The journal is in a database or a bucket.
     pub is_shared: bool,
+    /// The store has more members than this one.
+    pub has_other_members: bool,
     /// The state of the journal.
     pub journal: Journal,
     /// The state of the data directory, if the journal is not in it.
@@ -56,6 +58,8 @@ pub enum Journal {
 pub enum Member {
     /// Nothing that the journal lacks.
     Covered,
+    /// A saved state from before the last recovery, which a start gives up.
+    Former,
     /// Entries that the journal lacks, and the state after the last of them.
     Saved,
     /// It has applied such entries, and stopped without saving its last state.
@@ -109,6 +113,8 @@ pub enum Doubt {
     UnreadableJournal,
     /// The journal and the data directory are of different stores.
     OtherStore,
+    /// This member has not saved the entries that the journal lacks, and another may have.
+    OtherMember,
     /// The archive's latest writes may be those of a drill or a stranger.
     OtherWriter,
 }
@@ -118,7 +124,7 @@ impl Facts {
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         matches!(self.journal, Journal::Intact(_))
-            && self.member == Member::Covered
+            && matches!(self.member, Member::Covered | Member::Former)
             && !matches!(self.archive, Archive::Ahead | Archive::AheadByOther)
     }
 
@@ -147,6 +153,7 @@ impl Facts {
 
         let archived = self.candidate(Origin::Archive).map(|it| it.extent.revision);
         let lossless = self.lossless();
+        let may_be_elsewhere = self.member == Member::Unsaved && self.has_other_members;
         match self.journal {
             Journal::OfOtherStore { is_successor, .. } => {
                 let is_same = is_successor || self.candidate(Origin::Member).is_some();
@@ -164,6 +171,9 @@ impl Facts {
                 Some(archived) if archived >= newest => Proposal::Start,
                 Some(_) => Proposal::Choose(Doubt::Fork),
             },
+            _ if may_be_elsewhere && lossless.is_some_and(|it| it != Origin::Archive) => {
+                Proposal::Choose(Doubt::OtherMember)
+            }
             _ => lossless.map_or(Proposal::Choose(Doubt::Fork), Proposal::Keep),
         }
     }
@@ -207,7 +217,7 @@ mod tests {
             Candidate { origin, extent: Extent { revision, clock: Timestamp(0) }, keys: 1, losses }
         };
         let candidates = states.split_whitespace().map(candidate).collect();
-        Facts { is_shared, journal, member, archive, candidates }
+        Facts { is_shared, has_other_members: false, journal, member, archive, candidates }
     }
 
     fn intact() -> Journal {
@@ -274,6 +284,24 @@ mod tests {
             let facts = facts(true, journal, member, archive, states);
             assert_eq!(facts.propose(None), expected, "{facts:?}");
         }
+    }
+
+    #[test]
+    fn a_member_that_has_not_saved_its_state_gives_up_nothing_that_another_may_have() {
+        let of = |member, archive, states| Facts {
+            has_other_members: true,
+            ..facts(true, intact(), member, archive, states)
+        };
+        let unsaved = of(Member::Unsaved, Archive::NotGiven, "j5 m2!");
+        assert_eq!(unsaved.propose(None), Choose(Doubt::OtherMember));
+        assert_eq!(
+            of(Member::Saved, Archive::NotGiven, "j5! m9").propose(None),
+            Keep(Origin::Member)
+        );
+        assert_eq!(
+            of(Member::Unsaved, Archive::Ahead, "j5! a9").propose(None),
+            Keep(Origin::Archive)
+        );
     }
 
     #[test]

@@ -109,6 +109,13 @@ impl Remains {
         extents.max().map(|(_, origin)| origin)
     }
 
+    /// True if the archive's state has other users, roles or authentication than the journal's.
+    #[must_use]
+    pub fn differ_in_access(&self) -> bool {
+        let both = self.journal.as_ref().zip(self.archive.as_ref().map(State::checkpoint));
+        both.is_some_and(|(own, other)| Rest::between(own, &other, other.auth()).changes_access())
+    }
+
     /// All states, each with what keeping it would lose. Reads values, so it may block for long.
     #[must_use]
     pub fn candidates(&self) -> Vec<Candidate> {

@@ -15,13 +15,14 @@ use offline::restore::StoreError;
 use offline::timeline::{Begun, OpenStore, SharedStore};
 use state::{Revision, Slot, State};
 use storage::DiskPath;
+use storage::checkpoint::preserved::holds;
 use storage::checkpoint::{self, repaired};
 
 use crate::difference::Difference;
 use crate::install::{Installed, install};
 use crate::plan::{Plan, Present, Revisions, plan};
 use crate::remains::{Origin, Remains, common};
-use crate::sources::member::{applied_state, holds};
+use crate::sources::member::applied_state;
 use crate::targets::Cluster;
 
 /// The temporary folder for the database's state, among the member's checkpoints.
@@ -139,7 +140,9 @@ impl Repair {
         let is_repaired = member.as_ref().is_some_and(|state| Some(state.revision()) < last_repair);
 
         let is_in_database = match last {
-            Some(last) => holds(&*store.journal, last).await?,
+            Some(last) => {
+                holds(&*store.journal, last).await.map_err(|it| StoreError(it.to_string()))?
+            }
             None => None,
         };
         let is_journal_behind = is_in_database == Some(false) && !is_repaired;

@@ -1,7 +1,7 @@
 //! Tells which clients a whole rollback may leave with what they knew before.
 //!
-//! A rollback ends every watch as compacted, and a client should read its keys again then. Some only
-//! begin a new watch. The store cannot tell the two apart, but both see ordinary writes.
+//! A rollback ends every watch as compacted, and a client should read its keys again then. Some
+//! only begin a new watch. The store cannot tell the two apart, but both see ordinary writes.
 
 use basics::shell_word;
 use state::View;

@@ -38,6 +38,8 @@ pub(crate) struct Applier {
     hub: Hub,
     observer: Arc<dyn Observer>,
     pub(super) checkpointer: Checkpointer,
+    /// Authentication was on when a checkpoint was last considered.
+    had_authentication: bool,
     pub(super) mover: Mover,
     scrubber: Scrubber,
     /// For the records that only slow readers still need, if the store has a budget.
@@ -70,6 +72,7 @@ impl Applier {
     ) -> Self {
         Self {
             retained: shared.options.budget.as_ref().map(|it| it.empty_charge(Purpose::Call)),
+            had_authentication: state.auth().is_enabled(),
             state,
             shared,
             hub,
@@ -287,6 +290,13 @@ impl Applier {
         // checkpoint would skip the rest.
         if self.state.undecided().is_some() || self.state.superseded().is_some() {
             return;
+        }
+
+        // If a shared journal goes back, only a checkpoint still shows that authentication was on.
+        let has_authentication = self.state.auth().is_enabled();
+        let is_new = !std::mem::replace(&mut self.had_authentication, has_authentication);
+        if has_authentication && is_new && !self.state.cluster().members().is_empty() {
+            self.checkpointer.make_shared_due();
         }
 
         let lacks_shared = &self.shared.lacks_shared_checkpoint;

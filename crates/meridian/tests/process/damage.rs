@@ -453,6 +453,6 @@ async fn recover_gives_up_no_value_that_the_archive_has() {
     site.damage(0);
 
     let archive = format!("--archive=file://{}", site.path("archive").display());
-    assert_says(&recover(&site, &format!("{archive} --yes")), 0, &["Lost: nothing."]);
+    assert_says(&recover(&site, &format!("{archive} --yes")), 0, &["from the archive"]);
     assert_eq!(get(&site.start(true), "/k/0").await.kvs[0].value, value(0));
 }

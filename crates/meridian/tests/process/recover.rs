@@ -8,7 +8,8 @@ use std::process::Command;
 use super::rollback::{Site, assert_says, program};
 use super::running::{free_address, meridian, run};
 use super::terminal::open_terminal;
-use crate::support::eventually;
+use crate::auth::support as auth;
+use crate::support::{eventually, everything};
 
 fn archive_flag(dir: &Path) -> String {
     format!("--archive=file://{}/archive", dir.display())
@@ -85,7 +86,11 @@ async fn the_command_in_a_refusal_brings_a_lost_directory_back_once_it_is_confir
 async fn an_old_copy_is_replaced_and_kept_aside() {
     let site = with_old_copy().await.restart("TERM", |dir| {
         copy(dir, "old", "data");
-        assert_says(&recover(dir, "--yes"), 0, &["Lost: nothing.", "keep the old files in"]);
+        assert_says(
+            &recover(dir, "--yes"),
+            0,
+            &["Lost: whatever was written after", "keep the old files in"],
+        );
         assert!(dir.join("data.old/identity").exists());
     });
     assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
@@ -146,4 +151,35 @@ async fn a_damaged_journal_goes_on_with_the_archive_or_with_what_can_still_be_re
         assert_says(&recover(dir, "--yes"), 0, &["revision 3 from the data directory"]);
     });
     assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_copy_that_is_kept_gets_the_authentication_of_its_archive() {
+    let site = with_old_copy().await;
+    let mut client = site.server.client().await;
+    auth::add_user(&mut client, "root", &["root"]).await;
+    auth::enable(&mut client).await;
+
+    let site = site.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        let dry_run = recover(dir, "--dry-run");
+        assert_says(&dry_run, 0, &["from the archive", "whatever was written after"]);
+        assert_says(&recover(dir, "--keep=journal --yes"), 0, &["authentication stays on"]);
+    });
+    let mut stranger = site.server.client().await;
+    assert!(
+        stranger.range(everything()).await.unwrap_err().message().contains("user name is empty")
+    );
+    let mut root = auth::login(&stranger, "root").await;
+    assert_eq!(root.range(everything()).await.unwrap().count, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_other_files_is_not_moved_aside() {
+    with_old_copy().await.restart("TERM", |dir| {
+        fs::create_dir(dir.join("home")).unwrap();
+        fs::write(dir.join("home/notes"), "mine").unwrap();
+        let home = format!("recover --data-dir {}/home {} --yes", dir.display(), archive_flag(dir));
+        assert_says(&program(&home), 1, &["has files and none of a store"]);
+    });
 }

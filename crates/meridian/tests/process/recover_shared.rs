@@ -7,7 +7,8 @@ use super::rollback::{assert_says, program};
 use super::running::Process;
 use super::site::{Site, keys};
 use super::terminal::open_terminal;
-use crate::support::{eventually, finds};
+use crate::auth::support as auth;
+use crate::support::{eventually, everything, finds};
 
 fn stop(member: Process) {
     member.signal("TERM");
@@ -98,4 +99,47 @@ async fn on_a_terminal_a_cluster_is_replaced_only_after_a_yes() {
     assert!(!replaces("y"));
     assert_eq!(keys(&member).await, 1);
     assert!(replaces("yes"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saved_state_outlives_a_recovery_from_an_older_one() {
+    let site = Site::new().await;
+    stop_during_outage(&site).await;
+    let copy = Command::new("cp").arg("-a").args([site.dir("a"), site.dir("old")]).status();
+    assert!(copy.unwrap().success());
+    let member = site.member("a").serve();
+    member.client().await.put("later", "value").await;
+    site.bucket.set_silent(true);
+    finds(member.address, "critical database").await;
+    stop(member);
+    site.bucket.set_silent(false);
+
+    site.bucket.tamper("log/", |_, _| false);
+    assert_says(&site.member("old").recover("--yes --keep=member"), 0, &["Recovered."]);
+    assert_says(&site.member("a").recover("--yes"), 0, &["from before the last recovery"]);
+    assert_eq!(keys(&site.member("a").serve()).await, 1);
+
+    let kept = std::fs::read_dir(site.dir("a").join("checkpoints/lost")).unwrap();
+    let file = kept.map(|it| it.unwrap().path()).min().unwrap();
+    let restore = format!("restore {} --dry-run", file.display());
+    let restore = format!("{restore} --data-dir {}", site.dir("new").display());
+    assert_says(&program(&restore), 0, &["2         0         0  (all keys)"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_killed_still_knows_that_authentication_was_on() {
+    let site = Site::new().await;
+    let member = site.found(&["--bcrypt-cost=4"]).await;
+    let mut client = member.client().await;
+    auth::add_user(&mut client, "root", &["root"]).await;
+    auth::enable(&mut client).await;
+    member.says(&["shared a checkpoint"]);
+    member.signal("KILL");
+    member.ended();
+
+    site.bucket.tamper("log/", |_, _| false);
+    assert_says(&site.member("a").recover("--yes"), 0, &["Recovered."]);
+    let member = site.member("a").serve();
+    let refused = member.client().await.range(everything()).await;
+    assert!(refused.unwrap_err().message().contains("user name is empty"));
 }

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use encryption::Encryption;
+use journal::JournalError;
 use journal::remote::EntryId;
-use journal::{Journal, JournalError};
 use offline::restore::StoreError;
 use offline::timeline::SharedStore;
 use state::State;
 use storage::DiskPath;
+use storage::checkpoint::preserved::holds;
 use storage::checkpoint::{self, PRESERVED, repaired};
 
 /// How the entries that a member has applied relate to those of its journal.
@@ -37,7 +38,7 @@ pub async fn standing(folder: &Path, store: &SharedStore) -> Result<Standing, St
     let newest = own.iter().filter_map(|path| checkpoint::slot_of(path)).max();
     let mut is_ahead = newest >= Some(store.journal.tail().await.map_err(failed)?);
     if let Some(last) = checkpoint::read_applied(folder).filter(|it| it.slot.0 > 0) {
-        is_ahead |= holds(&*store.journal, last).await? == Some(false);
+        is_ahead |= holds(&*store.journal, last).await.map_err(failed)? == Some(false);
     }
     Ok(if is_ahead { Standing::Ahead } else { Standing::Covered })
 }
@@ -94,19 +95,4 @@ pub(crate) fn applied_state(
         }
     }
     Ok(None)
-}
-
-/// Whether the journal has the entry `last`, if that can be told.
-pub(crate) async fn holds(
-    journal: &dyn Journal,
-    last: EntryId,
-) -> Result<Option<bool>, StoreError> {
-    match journal.read(last.slot, 1).await {
-        Ok(records) => Ok(match records.first() {
-            Some(record) => last.nonce.map(|nonce| nonce == record.nonce),
-            None => Some(false),
-        }),
-        Err(JournalError::Trimmed { .. }) => Ok(None),
-        Err(error) => Err(StoreError(error.to_string())),
-    }
 }

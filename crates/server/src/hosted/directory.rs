@@ -28,7 +28,8 @@ impl HostDirectory {
         let facts = data_dir.survey()?;
 
         // After a move, the catalogue's folder tells which journal is the right one. If that was
-        // lost before a restart, only a file journal that is still here speaks against a shared one.
+        // lost before a restart, only a file journal that is still here speaks against a shared
+        // one.
         let catalogue = DataDir::at(&catalogue_folder(&config.data_dir));
         let has_files =
             entries(&config.data_dir.join(ACCOUNTS)).any(|it| DataDir::at(&it).has_segments());

@@ -24,6 +24,12 @@ pub(super) enum Found {
 }
 
 impl Found {
+    /// The state of an intact journal.
+    pub(super) fn take_state(&mut self) -> Result<State, StartError> {
+        let state = if let Self::Checked(checked) = self { checked.state.take() } else { None };
+        state.ok_or_else(|| StartError::flags("values were just mended: run the command again"))
+    }
+
     pub(super) fn lost_values(&self) -> Option<&Loss> {
         match self {
             Self::Salvage(salvage) => Some(salvage.loss()),
@@ -75,7 +81,14 @@ pub(super) fn read<'a>(
     remains.is_journal_behind = matches!(journal, Journal::Intact(_));
     let member = Member::Covered;
     Ok(Some(Examination {
-        facts: Facts { is_shared: false, journal, member, archive, candidates: Vec::new() },
+        facts: Facts {
+            is_shared: false,
+            has_other_members: false,
+            journal,
+            member,
+            archive,
+            candidates: Vec::new(),
+        },
         warnings: Vec::new(),
         recover,
         remains,
@@ -123,7 +136,8 @@ fn judge(recover: &Recover, mut checked: Checked, remains: &mut Remains) -> (Jou
         _ if damage.is_empty() => {
             let state = state.unwrap_or_default();
             remains.journal = Some(state.checkpoint());
-            return (Journal::Intact(state.revision()), Found::Checked(Box::new(checked)));
+            let journal = Journal::Intact(checked.state.insert(state).revision());
+            return (journal, Found::Checked(Box::new(checked)));
         }
         Some(whole) if damage.iter().all(is_in_checkpoints) && is_replayed(&checked, whole) => {
             remains.journal = Some(whole.checkpoint());

@@ -144,8 +144,11 @@ impl Recover {
     /// then find that it has lost their entries, save their state and end.
     ///
     /// # Errors
-    /// If the backend refuses.
+    /// If the backend refuses, or the archive shows that the members have a journal elsewhere.
     pub fn create_journal(&self) -> Result<(), StartError> {
+        if let Ok(backups) = self.runtime.block_on(Backups::open(self)) {
+            self.runtime.block_on(backups.check_unused())?;
+        }
         self.runtime.block_on(crate::start::shared_store(&self.config, &self.keys)).map(drop)
     }
 

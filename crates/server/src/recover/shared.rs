@@ -15,12 +15,13 @@ use recovery::proposal::{Archive, Facts, Journal, Member};
 use recovery::remains::Remains;
 use recovery::sources::member::{self, Standing};
 use state::State;
-use storage::checkpoint::PRESERVED;
+use storage::DiskPath;
+use storage::checkpoint::{self, PRESERVED, preserved};
 use tempfile::TempDir;
 
 use super::archive::{Backups, Readable};
 use super::{Examination, Lock, Place, Recover, lock};
-use crate::start::{self, StartError};
+use crate::start::{self, StartError, remedy};
 
 /// The locked data directory of the member, and the journal if that can be read.
 pub(super) struct Found {
@@ -87,6 +88,8 @@ pub(super) fn read<'a>(
     let mut remains = Remains::default();
     let mut warnings = Vec::new();
     let mut is_member_ahead = data_dir.has_role();
+    let mut former = None;
+    let mut has_other_members = false;
 
     lines.say("reading the journal");
     let journal = match runtime.block_on(open(recover))? {
@@ -113,6 +116,7 @@ pub(super) fn read<'a>(
                     archive = Some(runtime.block_on(backups.beside(readable))?);
                 }
                 remains.journal = Some(state);
+                has_other_members = is_of_several(open.state());
                 let is_torn = runtime.block_on(open.is_torn())?;
                 let open = found.store.insert(open);
 
@@ -128,7 +132,9 @@ pub(super) fn read<'a>(
                     let standing =
                         runtime.block_on(member::standing(&data_dir.checkpoints(), &store))?;
                     is_member_ahead = standing == Standing::Ahead;
-                    warnings.extend(note_former_state(recover, standing));
+                    if standing == Standing::Repaired {
+                        former = former_state(recover, &store)?;
+                    }
                     if is_torn {
                         remains.checkpoint = read_checkpoint(recover, open, &mut warnings);
                         Journal::Torn(revision)
@@ -148,6 +154,13 @@ pub(super) fn read<'a>(
     let mut member = Member::Covered;
     if is_member_ahead {
         member = read_member(recover, &mut remains, &mut warnings);
+    } else if let Some(file) = former {
+        member = Member::Former;
+        warnings.push(format!(
+            "if writes are missing, `meridian restore {} --replace --dry-run` with the same \
+             --journal shows what this member's state has",
+            remedy::word(&file)
+        ));
     }
     if let (Journal::OfOtherStore { is_successor, .. }, Ok(backups)) = (&journal, &mut backups) {
         backups.is_own |= backups.is_of(owner.as_ref());
@@ -158,8 +171,10 @@ pub(super) fn read<'a>(
     remains.is_journal_behind = is_member_ahead
         || remains.checkpoint.is_some()
         || matches!(archive, Archive::Ahead | Archive::AheadByOther);
+    let has_other_members = has_other_members || remains.member.as_ref().is_some_and(is_of_several);
+    let candidates = Vec::new();
     Ok(Some(Examination {
-        facts: Facts { is_shared: true, journal, member, archive, candidates: Vec::new() },
+        facts: Facts { is_shared: true, has_other_members, journal, member, archive, candidates },
         warnings,
         recover,
         remains,
@@ -186,6 +201,10 @@ fn read_member(recover: &Recover, remains: &mut Remains, warnings: &mut Vec<Stri
     Member::Unsaved
 }
 
+fn is_of_several(state: &State) -> bool {
+    state.cluster().members().len() > 1
+}
+
 fn read_checkpoint(
     recover: &Recover,
     store: &OpenStore,
@@ -195,16 +214,13 @@ fn read_checkpoint(
     recover.runtime.block_on(store.later_checkpoint()).map_err(damaged).ok().flatten()
 }
 
-/// The member that a recovery was run on may not have been the one with the newest state.
-fn note_former_state(recover: &Recover, standing: Standing) -> Option<String> {
-    let folder = recover.data_dir().checkpoints().join(PRESERVED);
-    (standing == Standing::Repaired && folder.exists()).then(|| {
-        format!(
-            "the store has been recovered since this member saved its state in {}. If writes are \
-             missing, `meridian restore FILE --replace --dry-run` shows what that state has",
-            folder.display()
-        )
-    })
+/// The file with the state that this member had before a recovery, which may have been run on a
+/// member with an older one.
+fn former_state(recover: &Recover, store: &SharedStore) -> Result<Option<PathBuf>, StartError> {
+    let folder = DiskPath::real(recover.data_dir().checkpoints());
+    let own = recover.runtime.block_on(preserved::only_copy(&*store.journal, &folder))?;
+    let file = own.or_else(|| checkpoint::newest(&folder.join(PRESERVED)).ok().flatten());
+    Ok(file.map(|file| file.to_path_buf()))
 }
 
 impl Found {

@@ -14,7 +14,7 @@ use offline::timeline::OpenStore;
 use recovery::proposal::{Archive, Journal, Member};
 use recovery::remains::Origin;
 use recovery::targets::{self, Cluster, Directory};
-use recovery::{Installed, Plan, Present, Revisions, install};
+use recovery::{Content, Installed, Plan, Present, Revisions, install};
 use state::Revision;
 
 use super::archive::Backups;
@@ -86,6 +86,10 @@ impl<'a> Examination<'a> {
             remains.heritage = own.map(Backups::heritage);
 
             let mut source = remains.choose(origin).expect("the origin is a candidate");
+            // A new directory has no state to go on from.
+            if let (Origin::Journal, Place::File(found)) = (origin, &mut self.place) {
+                source.content = Content::Whole(found.take_state()?);
+            }
             warnings.extend(
                 own.and_then(|it| it.compare_with_newest(self.recover, &mut source, lines)),
             );
@@ -100,6 +104,9 @@ impl<'a> Examination<'a> {
         let dir = &self.recover.config.data_dir;
         let step = match (origin, &self.facts.journal, found) {
             (Origin::Journal, Journal::DamagedValues { .. }, _) => Step::GiveUpValues,
+            (Origin::Journal, Journal::Intact(_), _) if self.remains.differ_in_access() => {
+                Step::ReplaceDirectory(name_aside(dir)?)
+            }
             (Origin::Journal, Journal::Intact(_), _) => self.abandonment(),
             (Origin::Journal, ..) => {
                 return Err(StartError::Flags(format!(
@@ -109,6 +116,15 @@ impl<'a> Examination<'a> {
                 )));
             }
             _ if Destination::check(dir).is_ok() => Step::FillDirectory,
+            (_, Journal::Missing, file::Found::Nothing)
+                if self.recover.data_dir().store_id().is_none() =>
+            {
+                return Err(StartError::Flags(format!(
+                    "nothing has changed, because {} has files and none of a store: check \
+                     --data-dir, or empty that directory",
+                    dir.display()
+                )));
+            }
             _ => Step::ReplaceDirectory(name_aside(dir)?),
         };
         Ok(vec![step])
@@ -139,10 +155,13 @@ impl<'a> Examination<'a> {
             (_, Origin::Archive) => vec![Step::BeginTimeline],
             _ if self.facts.archive != Archive::AheadByOther => vec![Step::BeginTimeline],
             // Only the archive is wrong, so the store's clients need not notice anything.
-            (Journal::Intact(_), Origin::Journal) if self.facts.member == Member::Covered => {
+            (Journal::Intact(_), Origin::Journal)
+                if matches!(self.facts.member, Member::Covered | Member::Former)
+                    && !self.remains.differ_in_access() =>
+            {
                 vec![self.abandonment()]
             }
-            _ => vec![self.abandonment(), Step::BeginTimeline],
+            _ => vec![Step::BeginTimeline, self.abandonment()],
         })
     }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use backup::{Refusal, TimelineId};
 use basics::shell_word;
-use config::{ArchiveUrl, Config};
+use config::{ArchiveUrl, Config, HostSettings};
 use journal::FolderObjects;
 
 use super::hosting::Hosting;
@@ -270,7 +270,7 @@ pub(crate) fn names_aside(folder: &Path) -> impl Iterator<Item = PathBuf> + use<
 /// The sentence that names `meridian recover`, with the settings that it needs of a server, or of
 /// a host with this `service`.
 #[must_use]
-pub fn way_back(config: &Config, service: Option<&str>) -> String {
+pub fn way_back(config: &Config, host: Option<&HostSettings>) -> String {
     let mut flags = format!("--data-dir {}", word(&config.data_dir));
     if config.journal.is_shared() {
         flags += &format!(" --journal {}", journal_url(config));
@@ -280,15 +280,20 @@ pub fn way_back(config: &Config, service: Option<&str>) -> String {
             &format!(" --archive {}", shell_word(&format!("{}{}", archive.url, archive.query)));
     }
     flags += &key_flag(config);
-    let command = match service {
-        Some(service) => format!("host {flags} --service {}", shell_word(service)),
+    let command = match host {
+        Some(host) => {
+            // Without it, the command would later ask whoever listens at the default address.
+            let admin = host.plainest_admin_url().map(|url| shell_word(url.as_str()));
+            let admin = admin.map(|url| format!(" --admin {url}")).unwrap_or_default();
+            format!("host {flags} --service {}{admin}", shell_word(&host.service))
+        }
         None => {
             format!("{flags} --initial-cluster-token {}", shell_word(&config.initial_cluster_token))
         }
     };
     format!(
-        "To find the way back that loses least, run `meridian recover {command}`, which asks before \
-         it changes anything"
+        "To find the way back that loses least, run `meridian recover {command}`, which asks \
+         before it changes anything"
     )
 }
 

@@ -45,6 +45,7 @@ mod packing;
 mod packs;
 mod parallel;
 mod parity;
+pub mod preserved;
 mod publishing;
 mod reader;
 pub mod repaired;
@@ -282,27 +283,10 @@ impl Checkpointer {
     /// now be the only place that has them. The copy goes to a subfolder, where recovery ignores
     /// it.
     pub fn preserve(&self, state: &State) {
-        let Some(folder) = self.folder.as_ref().map(|folder| folder.join(PRESERVED)) else {
-            return;
-        };
-        let slot = state.slot();
-        let revision = state.revision();
-        let folder_name = folder.display();
-
-        let mut sealer = self.encryption.seal_checkpoint(slot);
-        let pinned = state.checkpoint();
-        match file::write(&folder, slot, pinned.try_chunks(), &mut sealer, &Room::default()) {
-            Ok(_) => {
-                tracing::warn!(
-                    folder = %folder_name,
-                    position = %slot,
-                    %revision,
-                    "kept this member's state"
-                );
-            }
-            Err(error) => {
-                tracing::error!(folder = %folder_name, %error, "cannot keep this member's state")
-            }
+        if let Some(folder) = &self.folder
+            && let Err(error) = preserved::write(folder, state, &self.encryption)
+        {
+            tracing::error!(%error, "cannot keep this member's state");
         }
     }
 

@@ -231,8 +231,8 @@ impl StoppedStore {
         let unreadable = |why: &dyn std::fmt::Display| {
             HistoryError::Refused(format!(
                 "nothing has changed, because the journal cannot be read: {why}. If its database \
-                 is unavailable, try again when it is back. If the journal is damaged, add \
-                 --discard-journal to give it up"
+                 is unavailable, try again when it is back. If the journal is damaged, `meridian \
+                 account restore` with --discard-journal gives it up"
             ))
         };
         let opened = self.site.open_journal(self.name).await.map_err(|why| unreadable(&why))?;

@@ -9,6 +9,7 @@ use clap::ValueHint;
 use config::{ArchiveUrl, Listen};
 use storage::values::Scratch;
 
+use crate::commands::consent::{Consent, Unattended};
 use crate::commands::contract::{Sources, Subcommand, UsageError};
 use crate::commands::memory::MemoryFlags;
 use crate::commands::progress::ProgressFlags;
@@ -118,6 +119,10 @@ enum ActionFlags {
         /// The timeline, as "meridian backup list" numbers it; may be repeated
         #[arg(long, required = true, value_name = "N", value_parser = timeline)]
         timeline: Vec<TimelineId>,
+
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -127,7 +132,7 @@ pub(super) enum Action {
     List,
     Verify,
     Export { file: PathBuf, selection: Selection },
-    Abandon(Vec<TimelineId>),
+    Abandon(Vec<TimelineId>, Consent),
 }
 
 /// What `meridian backup` is asked to do.
@@ -149,7 +154,9 @@ impl Subcommand for BackupFlags {
         let (action, url) = match self.action {
             ActionFlags::List { url } => (Action::List, url),
             ActionFlags::Verify { url } => (Action::Verify, url),
-            ActionFlags::Abandon { url, timeline } => (Action::Abandon(timeline), url),
+            ActionFlags::Abandon { url, timeline, yes } => {
+                (Action::Abandon(timeline, Consent::of(yes, Unattended::Proceeds)), url)
+            }
             ActionFlags::Export { url, file, selection } => {
                 (Action::Export { file: file.into(), selection: selection.resolve()? }, url)
             }

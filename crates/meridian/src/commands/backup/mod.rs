@@ -31,6 +31,11 @@ struct Outcome {
     json: Document,
 }
 
+const ABANDONS_ACCESS: &str = "\
+    warning: a store that is behind these timelines goes on without their writes, and with the \
+    users and the authentication that it had. `meridian recover --keep=journal` names those users, \
+    and keeps authentication on.";
+
 enum BackupError {
     /// The archive cannot be read, or has no such state.
     Archive(backup::Error),
@@ -71,6 +76,11 @@ impl Arguments {
             .map_err(|error| BackupError::Local(format!("cannot start threads: {error}")))?;
         let encryption = keys::load(self.encryption_config.as_deref())
             .map_err(|error| BackupError::Local(error.to_string()))?;
+        if let Action::Abandon(_, consent) = self.action {
+            drop(writeln!(console.err, "{ABANDONS_ACCESS}"));
+            let answer = consent.confirm(console.err, "Abandon?");
+            answer.map_err(|why| BackupError::Local(why.unchanged()))?;
+        }
         let mut lines =
             progress::open("backup", console.err, &self.dashboard).map_err(BackupError::Local)?;
         let store = match &self.account {
@@ -89,7 +99,7 @@ impl Arguments {
         match &self.action {
             Action::List => list(&runtime, &store),
             Action::Verify => verify(&runtime, &store, &mut lines),
-            Action::Abandon(timelines) => abandon(&runtime, &store, timelines),
+            Action::Abandon(timelines, _) => abandon(&runtime, &store, timelines),
             Action::Export { file, selection } => {
                 export(&runtime, &store, *selection, file, &mut lines)
             }

@@ -163,10 +163,8 @@ fn subject(
         },
     };
 
-    // An address with TLS needs certificates, so one without comes first.
-    let own = settings.listen_admin_urls.iter().min_by_key(|it| it.url.scheme().is_secure());
-    let admin = match own {
-        Some(listen) => admin.or_at(&listen.url),
+    let admin = match settings.plainest_admin_url() {
+        Some(url) => admin.or_at(url),
         None => admin,
     };
     Ok(Subject::Host(settings, Box::new(admin.resolve(sources)?)))

@@ -94,6 +94,10 @@ fn journal(journal: &Journal) -> String {
 const fn member(member: Member) -> &'static str {
     match member {
         Member::Covered => "has nothing that the journal lacks.",
+        Member::Former => {
+            "has a state from before the last recovery, which may have kept another. A start puts \
+             it into checkpoints/lost."
+        }
         Member::Saved => "has a saved state with entries that the journal lacks.",
         Member::Unsaved => {
             "is of a member that had applied entries which the journal lacks, and that ended \
@@ -156,6 +160,10 @@ pub(super) const fn doubt(doubt: Doubt) -> &'static str {
             "Check --journal first: it may name another cluster, whose keys any choice but \
              `journal` would replace. With `journal`, this member joins that store."
         }
+        Doubt::OtherMember => {
+            "Acknowledged writes are missing here, and another member may have saved them. Run \
+             this command on each of the others first, and recover where it finds a saved state."
+        }
         Doubt::OtherWriter => {
             "Another store has written to the archive. Keep the archive if that store has served \
              your clients since, and not if it was a rehearsal or --archive is wrong. For an \
@@ -185,11 +193,19 @@ pub(super) fn proposal(facts: &Facts, origin: Origin) -> String {
     let Some(kept) = facts.candidate(origin) else { return String::new() };
     let mut lost = Vec::from_iter(kept.losses.iter().map(|(other, it)| loss(*other, *it)));
 
+    let time = timestamp::format(kept.extent.clock);
     let is_unreadable = !matches!(facts.journal, Journal::Intact(_) | Journal::OfOtherStore { .. });
     if matches!(facts.journal, Journal::DamagedValues { .. }) {
         lost.extend((origin == Origin::Journal).then(|| "the values above".to_owned()));
-    } else if is_unreadable || (facts.member == Member::Unsaved && !is_joining(facts, origin)) {
-        let time = timestamp::format(kept.extent.clock);
+    } else if facts.member == Member::Unsaved
+        && origin == Origin::Journal
+        && !is_joining(facts, origin)
+    {
+        lost.push(format!("all that this member has applied after {time}"));
+    } else if is_unreadable
+        || origin == Origin::Archive
+        || (facts.member == Member::Unsaved && origin != Origin::Journal)
+    {
         lost.push(format!("whatever was written after {time}, if anything"));
     }
 
@@ -239,14 +255,24 @@ const fn is_joining(facts: &Facts, origin: Origin) -> bool {
 /// What this one examination cannot rule out.
 pub(super) fn cautions(facts: &Facts, origin: Origin, arguments: &Arguments) -> Vec<String> {
     let mut cautions = Vec::new();
-    if facts.is_shared && facts.journal == Journal::Missing {
-        cautions.push("a mistyped --journal looks empty too, and would become a second store");
+    if facts.journal == Journal::Missing {
+        cautions.push(if facts.is_shared {
+            "a mistyped --journal looks empty too, and would become a second store"
+        } else {
+            "a mistyped --data-dir looks empty too, and would become a second store"
+        });
     }
     let is_joining = is_joining(facts, origin);
     if facts.is_shared && facts.member != Member::Saved && !is_joining {
         cautions.push(
             "another member may have saved a later state: if there is one, compare with --dry-run \
              there first",
+        );
+    }
+    if facts.member == Member::Unsaved && origin != Origin::Archive && !is_joining {
+        cautions.push(
+            "what is lost cannot be read, and may include changes to users and roles: repeat the \
+             recent ones before you let clients in",
         );
     }
     if matches!(arguments.subject, Subject::Host(..)) && !is_joining {

@@ -106,7 +106,10 @@ fn await_saved_state<'a>(
     console: &mut Console<'_>,
 ) -> Result<Box<Examination<'a>>, String> {
     store.create_journal().map_err(|why| why.to_string())?;
-    console.say("waiting for the process to save its state and end");
+    console.say(
+        "Waiting up to two minutes for the process to save its state and end. If it goes on \
+         serving, --journal is wrong: press Ctrl-C.",
+    );
     match examine(store, SAVE_PATIENCE, console)? {
         Examined::Stopped(examination) => Ok(examination),
         Examined::InUse { .. } => Err(

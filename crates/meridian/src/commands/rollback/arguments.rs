@@ -15,8 +15,9 @@ Examples:
 /// Take a running store or some keys back: point-in-time recovery
 ///
 /// The state comes from the members' --archive. The command first shows which keys would change,
-/// and asks; without a terminal it needs --yes. Keys and leases go back; users, roles and members stay. The revision jumps forward and
-/// everything before is compacted, so that clients list again. A second rollback undoes the first.
+/// and asks; without a terminal it needs --yes. Keys and leases go back; users, roles and members
+/// stay. The revision jumps forward and everything before is compacted, so that clients list again.
+/// A second rollback undoes the first.
 ///
 /// Kubernetes' controllers and the holders of locks must forget what they have seen, so the
 /// rollback first takes their Leases and locks, and waits until they must have noticed.

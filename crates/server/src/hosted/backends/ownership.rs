@@ -252,12 +252,19 @@ impl Backends {
         let Some(recorded) = self.recorded(name).filter(|it| Some(&*it.id) != id) else {
             return Ok(());
         };
+        let address = self.address(name)?.to_string();
+        let problem = if recorded.addresses.contains(&address) {
+            format!("the database of the backend {name} at {address} was emptied or replaced")
+        } else {
+            let earlier = recorded.addresses.join(" and ");
+            format!(
+                "{address} is not the database of the backend {name}, which was at {earlier}: \
+                 correct the file of --backends"
+            )
+        };
         Err(StartError::Flags(format!(
-            "{} is not the database of the backend {name}, which was at {}: correct the file of \
-             --backends. Only if that database is lost or given up, or if this is a copy of the \
-             service, run `meridian host backends --adopt {name}`",
-            self.address(name)?,
-            recorded.addresses.join(" and ")
+            "{problem}. Only if that database is lost or given up, or if this is a copy of the \
+             service, run `meridian host backends --adopt {name}`"
         )))
     }
 
