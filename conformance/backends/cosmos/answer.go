@@ -23,6 +23,8 @@ type answer struct {
 	fromStore bool
 	// items is how many a page has. size is that of the item that was read or deleted, which the body need not hold.
 	items, size int
+	// steps are the outcomes of a batch's operations.
+	steps []batchStep
 }
 
 // made is a reply with a document.
@@ -83,7 +85,7 @@ func (a *answer) describe(q *query, from replica) {
 
 	// The reply to a write names what was committed before it.
 	lsn, committed := strconv.Itoa(from.lsn), strconv.Itoa(from.lsn)
-	if q.writes() && a.status < http.StatusMultipleChoices {
+	if q.writes() && a.status < http.StatusMultipleChoices && a.status != http.StatusMultiStatus {
 		committed = strconv.Itoa(from.lsn - 1)
 	}
 	a.set("lsn", lsn, "x-ms-cosmos-llsn", lsn, "x-ms-session-token", "0:-1#"+lsn, "x-ms-global-committed-lsn", committed,

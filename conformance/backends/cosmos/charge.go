@@ -92,12 +92,14 @@ type Count struct {
 	Region    string
 	Operation string
 	Requests  int
+	// Batches is how many of the requests were batches. One that creates an item counts as one create.
+	Batches int
 	// Sent is the bytes of the requests' bodies.
 	Sent   int
 	Charge float64
 }
 
-func (s *Service) count(region, operation string, sent int, given *answer) {
+func (s *Service) count(region, operation string, q *query, given *answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := [2]string{region, operation}
@@ -105,7 +107,10 @@ func (s *Service) count(region, operation string, sent int, given *answer) {
 		s.counts[key] = &Count{Region: region, Operation: operation}
 	}
 	s.counts[key].Requests++
-	s.counts[key].Sent += sent
+	if q.isBatch() {
+		s.counts[key].Batches++
+	}
+	s.counts[key].Sent += len(q.body)
 	s.counts[key].Charge += given.charge
 }
 

@@ -34,6 +34,7 @@ one that can be deleted.
   - databases and containers, each with one partition key range; their throughput (/offers);
   - items of 2 MB at most, created once (409), replaced and deleted by If-Match (412), in partitions; Prefer: return=minimal;
     point reads with If-None-Match (304);
+  - transactional batches of Create, Replace, Upsert, Read and Delete in one partition, which the account can be set to refuse;
   - of queries the only form that Meridian has, a range of one partition in the order of a field, in pages of 4 MB at
     most; any other is refused with 400;
   - a managed identity with the role Data Contributor, and its token service;
@@ -42,7 +43,7 @@ one that can be deleted.
     granted;
   - replies that are lost, late or refused (fault.go).
 
-There are no batches, change feed, stored procedures or queries over several partitions. Session tokens are sent and not checked,
-and the account has one sequence of LSNs.
+There is no change feed, and there are no patches, stored procedures or queries over several partitions. Session tokens are sent
+and not checked, and the account has one sequence of LSNs.
 */
 package cosmos

@@ -20,6 +20,7 @@ const (
 	Silent           Kind = "silent"
 	SilentAfter      Kind = "silent-after"
 	Throttled        Kind = "throttled"
+	ThrottledInBatch Kind = "throttled-in-batch"
 	RetryWith        Kind = "retry-with"
 	TimedOut         Kind = "timed-out"
 	TimedOutAfter    Kind = "timed-out-after"
@@ -47,6 +48,8 @@ var kinds = map[Kind]struct {
 	// More request units were asked for than are granted.
 	Throttled: {false, http.StatusTooManyRequests, 3200, "Request rate is large. More Request Units may be needed, " +
 		"so no changes were made. Please retry this request later."},
+	// A batch is answered with 207, and its last operation with 429. Any other request is throttled as usual.
+	ThrottledInBatch: {false, http.StatusTooManyRequests, 3200, "Request rate is large."},
 	// The request met another and has to be sent again.
 	RetryWith:     {false, 449, 0, "The operation encountered a transient error."},
 	TimedOut:      {false, http.StatusRequestTimeout, 0, "Request timed out."},
@@ -70,7 +73,7 @@ func (k Kind) answer(wait time.Duration) *answer {
 	}
 	a := refusal(what.status, what.substatus, what.message)
 	a.fromStore = true
-	if k == Throttled && wait == 0 {
+	if what.status == http.StatusTooManyRequests && wait == 0 {
 		wait = 20 * time.Millisecond
 	}
 	if wait > 0 {
@@ -82,7 +85,8 @@ func (k Kind) answer(wait time.Duration) *answer {
 // FaultRule selects requests and injects a fault into them.
 type FaultRule struct {
 	Kind Kind
-	// Operation selects create, read, query, delete, replace or metadata; if empty, all operations on items.
+	// Operation selects create, read, query, delete, replace, batch or metadata; if empty, all operations on items.
+	// A batch that creates an item is also selected by create, and not by replace.
 	Operation string
 	// Region is where; everywhere if it is empty.
 	Region string
@@ -140,7 +144,7 @@ func (s *Service) draw(r *Region, q *query) *FaultRule {
 		return one.Count > 0 && one.injected >= one.Count || one.For > 0 && time.Since(one.begun) > one.For
 	})
 	for _, one := range s.rules {
-		meant := one.Operation == q.operation || one.Operation == "" && q.ofItem()
+		meant := one.Operation == q.operation || one.Operation == "" && q.ofItem() || one.Operation == anyBatch && q.isBatch()
 		if meant && (one.Region == "" || one.Region == r.Name) && (one.Share == 0 || s.random.Float64() < one.Share) {
 			one.injected++
 			s.injected++

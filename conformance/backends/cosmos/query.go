@@ -17,6 +17,8 @@ const (
 	replace     = "replace"
 	remove      = "delete"
 	search      = "query"
+	// anyBatch is only for fault rules: a batch also has one of the kinds above.
+	anyBatch = "batch"
 )
 
 // itemLimit is the most that an item may be: https://learn.microsoft.com/azure/cosmos-db/concepts-limits
@@ -32,6 +34,8 @@ type query struct {
 	parts []string
 	// partition is the key of an item's partition as JSON.
 	partition string
+	// batch has the operations of a transactional batch; nil for any other request.
+	batch []batchOperation
 }
 
 // parse reads a request to its end.
@@ -67,8 +71,16 @@ func parse(r *http.Request) (*query, *answer) {
 	if len(body) > itemLimit {
 		return q, refusal(http.StatusRequestEntityTooLarge, 0, "Request size is too large")
 	}
+	if q.operation == create && strings.EqualFold(q.header.Get("x-ms-cosmos-is-batch-request"), "true") {
+		return q, q.parseBatch()
+	}
 	return q, nil
 }
+
+func (q *query) isBatch() bool { return q.batch != nil }
+
+// prefersMinimal tells that the client does not want back the items that it writes.
+func (q *query) prefersMinimal() bool { return q.header.Get("Prefer") == "return=minimal" }
 
 // asks distinguishes a query from a create, which has the same method.
 func (q *query) asks() bool {
@@ -87,5 +99,5 @@ func (q *query) changesItem() bool {
 
 // writes tells whether only the write region may do it.
 func (q *query) writes() bool {
-	return q.changesItem() || q.operation == metadata && q.method != http.MethodGet && !q.asks()
+	return q.isBatch() || q.changesItem() || q.operation == metadata && q.method != http.MethodGet && !q.asks()
 }

@@ -69,7 +69,7 @@ func (r *Region) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	if given == nil {
 		given = r.answer(q, asked)
 	}
-	s.count(r.Name, q.operation, len(q.body), given)
+	s.count(r.Name, q.operation, q, given)
 	if given.silent {
 		<-request.Context().Done()
 	}
@@ -111,8 +111,13 @@ func (r *Region) answer(q *query, asked *Region) *answer {
 		return WriteForbidden.answer(0)
 	case q.operation == accountRead:
 		return s.document(asked)
+	case q.isBatch() && s.batches == RefuseBatches:
+		return refusal(http.StatusBadRequest, 0, "the emulated account is set to refuse batches")
 	}
 	rule := s.draw(r, q)
+	if rule != nil && rule.Kind == ThrottledInBatch && q.isBatch() {
+		return failLastOperation(q, Throttled.answer(rule.Wait))
+	}
 	if rule != nil && !kinds[rule.Kind].effect {
 		return rule.Kind.answer(rule.Wait)
 	}
@@ -125,7 +130,7 @@ func (r *Region) answer(q *query, asked *Region) *answer {
 			s.mu.Lock()
 			given := s.effect(r, q)
 			s.mu.Unlock()
-			s.count(r.Name, q.operation+" late", len(q.body), given)
+			s.count(r.Name, q.operation+" late", q, given)
 		})
 		return Late.answer(0)
 	}
@@ -143,10 +148,15 @@ func (r *Region) answer(q *query, asked *Region) *answer {
 func (s *Service) effect(r *Region, q *query) *answer {
 	given := s.store.answer(q, r.horizon(), s.options.Page)
 	given.describe(q, replica{lsn: s.store.lsnAt(r.horizon()), readRegions: len(s.present()) - 1, started: s.started})
-	given.charge = s.price(q, given)
-	s.budget.left -= given.charge
-	if q.changesItem() && q.header.Get("Prefer") == "return=minimal" && given.status < http.StatusMultipleChoices {
-		given.body = nil
+
+	if given.steps != nil {
+		s.settleBatch(q, given)
+	} else {
+		given.charge = s.price(q, given)
+		if q.changesItem() && q.prefersMinimal() && given.status < http.StatusMultipleChoices {
+			given.body = nil
+		}
 	}
+	s.budget.left -= given.charge
 	return given
 }

@@ -68,6 +68,7 @@ type Service struct {
 	moving   Kind
 	key      string
 	role     Role
+	batches  BatchSupport
 	rules    []*FaultRule
 	injected int
 	random   *random.Rand

@@ -95,6 +95,8 @@ func (s *store) answer(q *query, moment time.Time, most int) *answer {
 func (s *store) execute(q *query, in target, id string, moment time.Time, most int) *answer {
 	old, tag := s.at(in.folder, id, time.Now()), q.header.Get("If-Match")
 	switch {
+	case q.isBatch():
+		return s.executeBatch(q, in)
 	case q.operation == search:
 		return s.search(q, in, moment, most)
 	case id == "" && (q.method == http.MethodGet || q.asks()):
@@ -219,11 +221,14 @@ func (s *store) write(in target, id string, body []byte) *answer {
 	return next.answer(http.StatusOK)
 }
 
-func (s *store) keep(folder, id string, next state) {
+func (s *store) keep(folder, id string, next state) { s.keepAt(folder, id, next, time.Now()) }
+
+// keepAt stores a state that is valid from a moment, which must not precede that of any earlier change.
+func (s *store) keepAt(folder, id string, next state, moment time.Time) {
 	if s.folders[folder] == nil {
 		s.folders[folder] = map[string]resource{}
 	}
-	next.since = time.Now()
+	next.since = moment
 	s.lsn++
 	s.changed = append(s.changed, next.since)
 	for next.since.Sub(s.changed[0]) > keptFor {
