@@ -58,7 +58,7 @@ pub enum Journal {
 pub enum Member {
     /// Nothing that the journal lacks.
     Covered,
-    /// A saved state from before the last recovery, which a start gives up.
+    /// A saved state from before the last recovery, which no start uses.
     Former,
     /// Entries that the journal lacks, and the state after the last of them.
     Saved,

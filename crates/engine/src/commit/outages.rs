@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use journal::Journal;
+use tokio::time::{Instant, timeout};
 
 use super::lease_clock::LeaseClock;
 
@@ -31,6 +32,12 @@ impl JournalAnswers {
     /// True during an outage of the journal.
     pub(super) fn are_overdue(self) -> bool {
         self.wait > MAX_JOURNAL_WAIT
+    }
+
+    /// The same for a member that stops. It asks once more, because a follower may not have needed
+    /// the journal since the outage began.
+    pub(super) async fn are_missing(self, journal: &dyn Journal) -> bool {
+        self.are_overdue() || !matches!(timeout(MAX_JOURNAL_WAIT, journal.tail()).await, Ok(Ok(_)))
     }
 }
 

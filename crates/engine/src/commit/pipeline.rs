@@ -57,7 +57,7 @@ impl InFlight {
 /// slots.
 pub(crate) struct Pipeline {
     shared: Arc<Shared>,
-    journal: Arc<dyn Journal>,
+    pub(super) journal: Arc<dyn Journal>,
     /// One for each future of `outcomes`.
     appends: VecDeque<InFlight>,
     outcomes: FuturesOrdered<BoxFuture<'static, AppendOutcome>>,

@@ -21,7 +21,7 @@ use tokio::time::{Interval, MissedTickBehavior, sleep_until};
 use super::applier::EntryTimes;
 use super::coordinator::Coordinator;
 use super::node::Node;
-use super::outages::{JournalAnswers, TICK};
+use super::outages::TICK;
 use super::pipeline::{InFlight, transient};
 use super::rest::{Rest, Waking};
 use crate::append::AppendOutcome;
@@ -58,10 +58,15 @@ pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
     }
     // Also after a failure: the threads that write checkpoints and values must end before the
     // directory is unlocked.
-    let is_silent = commit_loop.node.journal_answers.is_some_and(JournalAnswers::are_overdue);
-    signal
-        .guard_task(PART, commit_loop.node.applier.close(is_silent && signal.get().is_none()))
-        .await;
+    let node = &mut commit_loop.node;
+    let close = async {
+        let is_silent = match node.journal_answers.filter(|_| signal.get().is_none()) {
+            Some(answers) => answers.are_missing(&*node.pipeline.journal).await,
+            None => false,
+        };
+        node.applier.close(is_silent).await;
+    };
+    signal.guard_task(PART, close).await;
     signal.guard(PART, || drop(commit_loop));
 }
 

@@ -109,15 +109,18 @@ async fn a_saved_state_outlives_a_recovery_from_an_older_one() {
     assert!(copy.unwrap().success());
     let member = site.member("a").serve();
     member.client().await.put("later", "value").await;
+    // The member has had no time to notice this outage.
     site.bucket.set_silent(true);
-    finds(member.address, "critical database").await;
     stop(member);
     site.bucket.set_silent(false);
 
     site.bucket.tamper("log/", |_, _| false);
     assert_says(&site.member("old").recover("--yes --keep=member"), 0, &["Recovered."]);
     assert_says(&site.member("a").recover("--yes"), 0, &["from before the last recovery"]);
-    assert_eq!(keys(&site.member("a").serve()).await, 1);
+    let member = site.member("a").serve();
+    assert_eq!(keys(&member).await, 1);
+    stop(member);
+    assert_says(&site.member("a").recover("--yes"), 0, &["`meridian restore "]);
 
     let kept = std::fs::read_dir(site.dir("a").join("checkpoints/lost")).unwrap();
     let file = kept.map(|it| it.unwrap().path()).min().unwrap();

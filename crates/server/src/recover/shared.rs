@@ -132,8 +132,8 @@ pub(super) fn read<'a>(
                     let standing =
                         runtime.block_on(member::standing(&data_dir.checkpoints(), &store))?;
                     is_member_ahead = standing == Standing::Ahead;
-                    if standing == Standing::Repaired {
-                        former = former_state(recover, &store)?;
+                    if standing != Standing::Ahead {
+                        former = former_state(recover, &store, standing)?;
                     }
                     if is_torn {
                         remains.checkpoint = read_checkpoint(recover, open, &mut warnings);
@@ -216,9 +216,16 @@ fn read_checkpoint(
 
 /// The file with the state that this member had before a recovery, which may have been run on a
 /// member with an older one.
-fn former_state(recover: &Recover, store: &SharedStore) -> Result<Option<PathBuf>, StartError> {
+fn former_state(
+    recover: &Recover,
+    store: &SharedStore,
+    standing: Standing,
+) -> Result<Option<PathBuf>, StartError> {
     let folder = DiskPath::real(recover.data_dir().checkpoints());
-    let own = recover.runtime.block_on(preserved::only_copy(&*store.journal, &folder))?;
+    let mut own = None;
+    if standing == Standing::Repaired {
+        own = recover.runtime.block_on(preserved::only_copy(&*store.journal, &folder))?;
+    }
     let file = own.or_else(|| checkpoint::newest(&folder.join(PRESERVED)).ok().flatten());
     Ok(file.map(|file| file.to_path_buf()))
 }

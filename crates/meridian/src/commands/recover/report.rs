@@ -95,8 +95,8 @@ const fn member(member: Member) -> &'static str {
     match member {
         Member::Covered => "has nothing that the journal lacks.",
         Member::Former => {
-            "has a state from before the last recovery, which may have kept another. A start puts \
-             it into checkpoints/lost."
+            "has a state from before the last recovery, which may have kept another. Members do \
+             not use it, and keep it in checkpoints/lost."
         }
         Member::Saved => "has a saved state with entries that the journal lacks.",
         Member::Unsaved => {
