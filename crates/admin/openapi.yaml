@@ -590,8 +590,11 @@ components:
       type: ["number","null"]
     Document:
       additionalProperties: false
-      description: "What an operator declares. In an answer, every field is filled in, except clients.of, clients.passwords, memory, backend, protected and limited_ca if they are not set, and clients.unrestricted."
+      description: "What an operator declares. In an answer, every field is filled in, except clients.of, clients.passwords, memory, backend, gather_writes, archive_lag, protected and limited_ca if they are not set, and clients.unrestricted."
       properties:
+        archive_lag:
+          description: "From 1s to 30s. By default the hosts' --archive-lag."
+          type: ["string","null"]
         backend:
           description: "The backend in which it is to be. Without one, it stays where it is, and a new account goes where there is room."
           type: ["string","null"]
@@ -630,6 +633,9 @@ components:
           maximum: 9
           minimum: 1
           type: "integer"
+        gather_writes:
+          description: "From 0 to 1s. By default the hosts' --gather-writes."
+          type: ["string","null"]
         limited_ca:
           description: "A CA that this document adds counts as declared by a limited administrator."
           type: "boolean"
@@ -1212,6 +1218,25 @@ components:
               format: "int64"
               minimum: 0
               type: "integer"
+            spending:
+              default: null
+              description: "Known only in Azure Cosmos DB."
+              properties:
+                request_units:
+                  description: "What the backend has charged for them."
+                  format: "double"
+                  type: "number"
+                request_units_per_second:
+                  description: "The mean of the last nine seconds."
+                  format: "double"
+                  type: "number"
+                requests:
+                  description: "The requests for the account's journal and checkpoints."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+              required: ["requests","request_units","request_units_per_second"]
+              type: ["object","null"]
           required: ["is_leader","revision","keys","size_bytes","alarms","backup"]
           type: ["object","null"]
         throttling:

@@ -35,6 +35,12 @@ pub struct Document {
     /// there is room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backend: Option<String>,
+    /// For how long its writes gather under load. `None` leaves that to the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gather_writes_ms: Option<u64>,
+    /// How far its archive may lag. `None` leaves that to the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_lag_seconds: Option<u64>,
     /// How long the past is kept.
     pub retention: Retention,
     /// The account cannot be deleted. This is stored under a key of its own, by
@@ -113,6 +119,8 @@ impl Document {
             copies: 1,
             regions: Vec::new(),
             backend: None,
+            gather_writes_ms: None,
+            archive_lag_seconds: None,
             retention: Retention {
                 history_seconds: 60 * 60,
                 backup_seconds: None,

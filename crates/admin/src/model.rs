@@ -420,6 +420,21 @@ pub struct StoreReport {
     pub alarms: Vec<String>,
     /// Known only to the leader, and only if the service has an archive.
     pub backup: Option<BackupReport>,
+    /// Known only in Azure Cosmos DB.
+    #[serde(default)]
+    pub spending: Option<SpendingReport>,
+}
+
+/// What a member has used of its backend since it was loaded.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
+pub struct SpendingReport {
+    /// The requests for the account's journal and checkpoints.
+    pub requests: u64,
+    /// What the backend has charged for them.
+    pub request_units: f64,
+    /// The mean of the last nine seconds.
+    pub request_units_per_second: f64,
 }
 
 /// How far the continuous backup is.

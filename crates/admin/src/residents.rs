@@ -15,7 +15,8 @@ use crate::call::{Call, Reply};
 use crate::error::ApiError;
 use crate::jobs::{self, MOVING};
 use crate::model::{
-    BackupReport, HostReport, ResidentReport, ResidentState, StoreReport, Throttling,
+    BackupReport, HostReport, ResidentReport, ResidentState, SpendingReport, StoreReport,
+    Throttling,
 };
 
 /// The wait for the search for missing stores. A host that asks waits two seconds for the answer.
@@ -137,7 +138,17 @@ fn describe_store(services: &Services) -> StoreReport {
             lag_seconds: archiver.lag().as_secs_f64(),
             failure: archiver.last_error(),
         }),
+        spending: spending(services),
     }
+}
+
+/// What this member has used of its backend, if that charges for each request.
+pub(crate) fn spending(services: &Services) -> Option<SpendingReport> {
+    services.journal()?.spending().map(|it| SpendingReport {
+        requests: it.requests,
+        request_units: it.units,
+        request_units_per_second: it.units_per_second,
+    })
 }
 
 /// How much later than the leader this member has a write.

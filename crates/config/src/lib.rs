@@ -12,6 +12,7 @@ mod command_line;
 mod compaction;
 mod dashboard;
 mod duration;
+pub mod economy;
 pub mod encryption;
 mod environment;
 mod error;
@@ -167,6 +168,10 @@ pub struct Config {
     pub checkpoint_bytes: Option<u64>,
     /// How data goes to a shared journal and to the archive.
     pub compression: compression::Compression,
+    /// For how long writes to a shared journal gather; `None` leaves that to the backend.
+    pub gather_writes: Option<Duration>,
+    /// The time between two uploads of entries to the archive.
+    pub archive_lag: Duration,
     /// Maximum size of a request.
     pub max_request_bytes: ByteSize,
     /// Maximum number of learners.

@@ -10,6 +10,7 @@ use state::Level;
 use super::archive::ArchiveSettings;
 use super::auth;
 use super::compaction::AutoCompaction;
+use super::economy;
 use super::flags::{Flags, Program};
 use super::journal::JournalPlace;
 use super::log::LogSettings;
@@ -112,6 +113,8 @@ pub(crate) fn resolve(flags: &Flags, from_file: bool) -> Result<(Config, Vec<Not
         moved_from: None,
         checkpoint_bytes: checkpoint_bytes(flags)?,
         compression: compression(flags)?,
+        gather_writes: gather_writes(flags)?,
+        archive_lag: archive_lag(flags)?,
         max_request_bytes: ByteSize(flags.uint("max-request-bytes")),
         max_learners: u64::try_from(flags.int("max-learners")).unwrap_or(0),
         max_concurrent_streams: streams(flags),
@@ -213,6 +216,23 @@ fn check_advertised(flags: &Flags, from_file: bool) -> Result<(), String> {
             .to_owned());
     }
     Ok(())
+}
+
+fn gather_writes(flags: &Flags) -> Result<Option<Duration>, String> {
+    match flags.text("gather-writes").as_str() {
+        "" | "auto" => Ok(None),
+        text => economy::parse_gathering(text)
+            .map(Some)
+            .map_err(|why| format!("--gather-writes={text} is invalid: {why}, or auto")),
+    }
+}
+
+fn archive_lag(flags: &Flags) -> Result<Duration, String> {
+    match flags.text("archive-lag").as_str() {
+        "" => Ok(economy::LEAST_ARCHIVE_LAG),
+        text => economy::parse_archive_lag(text)
+            .map_err(|why| format!("--archive-lag={text} is invalid: {why}")),
+    }
 }
 
 fn compression(flags: &Flags) -> Result<Compression, String> {

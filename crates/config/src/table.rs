@@ -145,6 +145,12 @@ declare_flags! {
             "Journal growth between checkpoints, at the least; 64MiB, and 1MiB for an account.",
         ),
         used("compression", Text, "zstd", "Compress for the backend and archive: zstd or none."),
+        used(
+            "gather-writes",
+            Text,
+            "auto",
+            "How long a busy shared journal's writes gather: 0 is quickest, and 1s cheapest.",
+        ),
         used("values-in-memory", Bool, "false", "Write no value files, to allow a downgrade."),
         used(
             "encryption-config",
@@ -195,6 +201,7 @@ declare_flags! {
             "7d",
             "History that the archive keeps: an age, a number (10checkpoints), or forever.",
         ),
+        used("archive-lag", Text, "1s", "How long a write may wait for its upload, up to 30s."),
         used(
             "archive-proof-interval",
             Text,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use address::cosmos::Address;
 use boxed::boxed;
 use journal::remote;
-use journal::remote::items::TrimsByLog;
+use journal::remote::items::{Layout, TrimsByLog};
 
 use crate::container::Container;
 use crate::failure::Failure;
@@ -22,13 +22,13 @@ pub struct CosmosClient {
     pub(crate) trims: Arc<TrimsByLog>,
 }
 
-/// Whether a journal's [`Stats`] have the request units, which are counted for the whole client.
+/// Whose requests and request units a journal's [`Stats`] have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Charges {
     /// They have those of all logs. Give this to one journal only.
     OfAllLogs,
-    /// They have none, and so tell nothing about the other logs.
-    Hidden,
+    /// They have its own, and tell nothing about the other logs.
+    Own,
 }
 
 impl CosmosClient {
@@ -57,7 +57,7 @@ impl CosmosClient {
     ) -> Result<CosmosJournal, Failure> {
         let stats = match charges {
             Charges::OfAllLogs => Arc::clone(&self.stats),
-            Charges::Hidden => Arc::default(),
+            Charges::Own => self.container.stats_of(&Layout::new(&options.log)?),
         };
         let trims = self.trims.of(&options.log);
         let options = Options { removes_on_demand: true, trims, ..options };

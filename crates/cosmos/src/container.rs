@@ -1,8 +1,11 @@
 //! The properties of a container that the journal needs besides its items.
 
-use journal::remote::items::Items;
+use std::sync::Arc;
+
+use journal::remote::items::{Items, Layout};
 
 use crate::guarantee::Guarantee;
+use crate::stats::Stats;
 use crate::throughput::Throughput;
 
 /// A container of an account.
@@ -12,4 +15,9 @@ pub(crate) trait Container: Items {
 
     /// The last known provisioned throughput.
     fn throughput(&self) -> Throughput;
+
+    /// Counters that get the requests for this one log, for as long as somebody has them.
+    fn stats_of(&self, _layout: &Layout) -> Arc<Stats> {
+        Arc::default()
+    }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote;
-use journal::remote::items::{Item, ItemKind, Items, Name, Purpose, Range};
+use journal::remote::items::{Batched, Item, ItemKind, Items, Name, Purpose, Range};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -52,6 +52,8 @@ pub(crate) struct Odds {
 enum Change {
     Create(Item),
     Replace(Item),
+    /// A slot, and the head that is written with it.
+    Batch(Item, Item),
     Delete(Name),
 }
 
@@ -73,6 +75,7 @@ struct State {
     delay: Duration,
     /// After a change of the write region, the items that the former one lacks.
     ahead: Option<BTreeSet<Name>>,
+    refuses_batches: bool,
 }
 
 /// The state shared by all clients.
@@ -105,6 +108,7 @@ impl Container {
             holes: Vec::new(),
             delay: Duration::ZERO,
             ahead: None,
+            refuses_batches: false,
         };
         // High enough that pacing slows no test.
         let throughput = Arc::new(Mutex::new(Throughput::Manual(4_000_000)));
@@ -121,6 +125,10 @@ impl Container {
 
     pub(crate) fn odds(&self, odds: Odds) {
         self.state.lock().odds = odds;
+    }
+
+    pub(crate) fn refuse_batches(&self) {
+        self.state.lock().refuses_batches = true;
     }
 
     pub(crate) fn delay(&self, delay: Duration) {
@@ -166,7 +174,7 @@ impl Container {
         let lost = |item: &Item| {
             matches!(item.kind, ItemKind::BODY | ItemKind::CHUNKS) && item.slot >= from
         };
-        state.items.retain(|_, item| !lost(item));
+        state.items.retain(|_, item| !lost(item) && item.kind != ItemKind::HEAD);
         state.late.clear();
     }
 
@@ -241,6 +249,15 @@ impl State {
                 }
                 same
             }
+            Change::Batch(slot, head) => {
+                let held = self.items.get(&head.name).and_then(|held| held.tag.clone());
+                let is_written = held == head.tag && self.apply(Change::Create(slot));
+                if is_written {
+                    let tag = Some(self.tags.to_string());
+                    self.items.insert(head.name.clone(), Item { tag, ..head });
+                }
+                is_written
+            }
             Change::Delete(name) => {
                 self.items.remove(&name);
                 true
@@ -312,14 +329,19 @@ fn ambiguous(what: &str) -> Failure {
 
 impl Fake {
     async fn change(&self, purpose: Purpose, change: Change) -> Result<bool, Failure> {
-        let creates = matches!(change, Change::Create(_));
+        Ok(self.write(purpose, change).await?.is_some())
+    }
+
+    /// Returns the tag of the change, if it has taken effect.
+    async fn write(&self, purpose: Purpose, change: Change) -> Result<Option<u64>, Failure> {
+        let creates = matches!(change, Change::Create(_) | Change::Batch(..));
         let (fault, [there, back]) = self.container.state.lock().fault(purpose, creates);
         self.wait(if let Fault::Slow(longer) = fault { there + longer } else { there }).await;
         let outcome = {
             let mut state = self.container.state.lock();
             state.tick();
             match fault {
-                Fault::None | Fault::Slow(_) => Ok(state.apply(change)),
+                Fault::None | Fault::Slow(_) => Ok(state.apply(change).then_some(state.tags)),
                 Fault::LostReply => {
                     state.apply(change);
                     Err(ambiguous("the reply was lost"))
@@ -416,6 +438,25 @@ impl Items for Fake {
         item: Item,
     ) -> BoxFuture<'_, Result<bool, remote::Failure>> {
         async move { Ok(self.change(purpose, Change::Replace(item)).await?) }.boxed()
+    }
+
+    fn has_batches(&self) -> bool {
+        true
+    }
+
+    fn create_with_head(
+        &self,
+        slot: Item,
+        head: Item,
+    ) -> BoxFuture<'_, Result<Batched, remote::Failure>> {
+        async move {
+            if self.container.state.lock().refuses_batches {
+                return Ok(Batched::Unsupported);
+            }
+            let tag = self.write(Purpose::Append, Change::Batch(slot, head)).await?;
+            Ok(tag.map_or(Batched::Conflict, |tag| Batched::Written(tag.to_string())))
+        }
+        .boxed()
     }
 
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), remote::Failure>> {

@@ -3,6 +3,9 @@
 //!
 //! The work gets a base rate, and [`PER_APPENDED`] units for each that an append has cost. Costs
 //! are not estimated: a request waits until the actual charges of earlier ones are covered.
+//!
+//! An upload that somebody waits for gets three quarters of the throughput, or all that the service
+//! grants if that is unknown. Once a request has been throttled, it keeps to the base rate a while.
 
 use std::time::Duration;
 
@@ -22,6 +25,9 @@ const MIN_RATE: f64 = 1.0;
 /// the three costs about as much as the append, so the work keeps up with any load.
 const PER_APPENDED: f64 = 3.0;
 
+/// For how long after a throttled request no upload gets more than the base rate.
+const RESTRAINT: Duration = Duration::from_secs(2);
+
 /// How often waiting work looks whether appends have paid for it.
 const POLL: Duration = Duration::from_millis(50);
 
@@ -35,11 +41,13 @@ struct Debt {
     units: f64,
     /// Up to when the base rate has been counted.
     counted: Instant,
+    /// When a request was last throttled.
+    throttled: Option<Instant>,
 }
 
 impl Pace {
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(Debt { units: 0.0, counted: Instant::now() }))
+        Self(Mutex::new(Debt { units: 0.0, counted: Instant::now(), throttled: None }))
     }
 
     /// Notes the charge for creating or deleting an item.
@@ -57,11 +65,28 @@ impl Pace {
         }
     }
 
+    pub(crate) fn note_throttled(&self) {
+        self.0.lock().throttled = Some(Instant::now());
+    }
+
     /// Waits until earlier charges are covered. The base rate is a quarter of the container's
     /// throughput, if that is known.
-    #[expect(clippy::cast_precision_loss, reason = "a rate, and no counter")]
     pub(crate) async fn turn(&self, throughput: Throughput) {
-        let rate = throughput.max_rate().map_or(DEFAULT_RATE, |most| most as f64 / 4.0);
+        self.wait(quarter_of(throughput).unwrap_or(DEFAULT_RATE)).await;
+    }
+
+    /// The same for an upload that somebody waits for.
+    pub(crate) async fn awaited_turn(&self, throughput: Throughput) {
+        if self.0.lock().throttled.is_some_and(|at| at.elapsed() < RESTRAINT) {
+            return self.turn(throughput).await;
+        }
+        match quarter_of(throughput) {
+            Some(quarter) => self.wait(quarter * 3.0).await,
+            None => self.0.lock().units = 0.0,
+        }
+    }
+
+    async fn wait(&self, rate: f64) {
         while let Some(wait) = self.pay(rate.max(MIN_RATE)) {
             sleep(wait.min(POLL)).await;
         }
@@ -80,6 +105,11 @@ impl Pace {
         let wait = Duration::from_secs_f64(debt.units / rate);
         (!wait.is_zero()).then_some(wait)
     }
+}
+
+#[expect(clippy::cast_precision_loss, reason = "a rate, and no counter")]
+fn quarter_of(throughput: Throughput) -> Option<f64> {
+    throughput.max_rate().map(|most| most as f64 / 4.0)
 }
 
 #[cfg(test)]
@@ -101,6 +131,22 @@ mod tests {
         pace.note_write(Purpose::Trim, 1000.0);
         assert_eq!(seconds_to_wait(&pace, Throughput::Autoscale(4000)).await, 1.0);
         assert_eq!(seconds_to_wait(&pace, Throughput::Autoscale(4000)).await, 0.0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_awaited_upload_hurries_until_a_request_is_throttled() {
+        let pace = Pace::new();
+        let seconds_for = async |units, throughput| {
+            let began = Instant::now();
+            pace.note_write(Purpose::Objects, units);
+            pace.awaited_turn(throughput).await;
+            began.elapsed().as_secs_f64().round()
+        };
+        assert_eq!(seconds_for(3000.0, Throughput::Manual(1000)).await, 4.0);
+        assert_eq!(seconds_for(3000.0, Throughput::Unknown).await, 0.0);
+        pace.note_throttled();
+        assert_eq!(seconds_for(750.0, Throughput::Unknown).await, 3.0);
+        assert_eq!(seconds_for(750.0, Throughput::Unknown).await, 0.0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,12 +1,13 @@
 //! Counters for `/metrics` and `meridian status`: requests, request units and throttling.
 
+use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use journal::remote;
-use journal::remote::items::Purpose;
+use journal::remote::items::{Layout, Purpose};
 use parking_lot::Mutex;
 
 /// The seconds over which the recent rate is averaged.
@@ -22,6 +23,36 @@ pub struct Stats {
     throttled: AtomicU64,
     throttled_nanos: AtomicU64,
     recent: Mutex<Recent>,
+}
+
+/// The counters of single logs that share a client, by the name with which their partitions begin.
+#[derive(Default)]
+pub(crate) struct LogStats(Mutex<HashMap<String, Weak<Stats>>>);
+
+/// Where the charge of one request is counted, beside the counters of its client.
+pub(crate) struct Bill {
+    pub(crate) purpose: Purpose,
+    pub(crate) log: Option<Arc<Stats>>,
+}
+
+impl LogStats {
+    /// All that have the log open at the same time count into one set.
+    pub(crate) fn of(&self, layout: &Layout) -> Arc<Stats> {
+        let mut all = self.0.lock();
+        all.retain(|_, stats| stats.strong_count() > 0);
+        let known = all.entry(log_of(&layout.beginning().partition).to_owned()).or_default();
+        let stats = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&stats);
+        stats
+    }
+
+    pub(crate) fn of_partition(&self, partition: &str) -> Option<Arc<Stats>> {
+        self.0.lock().get(log_of(partition))?.upgrade()
+    }
+}
+
+fn log_of(partition: &str) -> &str {
+    partition.split_once('/').map_or(partition, |(log, _)| log)
 }
 
 /// Thousandths of request units by second, in a ring.

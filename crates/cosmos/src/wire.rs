@@ -7,6 +7,7 @@
 
 mod account;
 mod answer;
+mod batch;
 mod control;
 mod credentials;
 mod failover;
@@ -24,7 +25,7 @@ use address::cosmos::Address;
 use answer::is_answered_by;
 use azure_data_cosmos::diagnostics::DiagnosticsContext;
 use azure_data_cosmos::feed::FeedScope;
-use azure_data_cosmos::models::ItemResponse;
+use azure_data_cosmos::models::{ItemResponse, ResponseHeaders};
 use azure_data_cosmos::options::{
     FeedOptions, ItemReadOptions, ItemWriteOptions, MaxItemCountHint, OperationOptions,
     Precondition, QueryOptions,
@@ -37,7 +38,7 @@ use failover::Suspicion;
 use futures::future::{BoxFuture, FutureExt, join, ready};
 use futures::stream::StreamExt;
 use headers::Headers;
-use journal::remote::items::{Item, Items, Name, Purpose, Range};
+use journal::remote::items::{Batched, Item, Items, Layout, Name, Purpose, Range};
 use journal::remote::{self, SharedPing};
 use parking_lot::RwLock;
 use regions::SilentRegions;
@@ -52,7 +53,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::guarantee::Guarantee;
 use crate::item;
 use crate::pace::Pace;
-use crate::stats::Stats;
+use crate::stats::{Bill, LogStats, Stats};
 use crate::throughput::Throughput;
 
 /// The intervals at which the account and the key file are read again.
@@ -63,6 +64,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Slots, in order. The names are those of `item.rs`.
 const RANGE: &str = "SELECT * FROM c WHERE c.slot >= @from AND c.slot < @to ORDER BY c.slot";
+
+/// An append costs at least 14 request units, and a further small write in it a tenth of one.
+const GATHERS_FOR: Duration = Duration::from_millis(40);
 
 const NOT_MODIFIED: u16 = 304;
 
@@ -81,6 +85,7 @@ pub(crate) struct ServiceContainer {
     deadline: Duration,
     pace: Pace,
     stats: Arc<Stats>,
+    logs: LogStats,
     accounts: AccountReader,
     state: RwLock<State>,
     /// Signalled after a failure that a changed account or key may explain.
@@ -139,6 +144,7 @@ impl ServiceContainer {
             deadline,
             pace: Pace::new(),
             stats,
+            logs: LogStats::default(),
             accounts,
             state: RwLock::new(state),
             reload_now: Arc::default(),
@@ -358,26 +364,38 @@ impl ServiceContainer {
         Ok((sdk_client, options))
     }
 
+    /// Who pays for a request to this partition.
+    fn bill(&self, purpose: Purpose, partition: &str) -> Bill {
+        Bill { purpose, log: self.logs.of_partition(partition) }
+    }
+
     /// Notes what a successful write has cost, for the pace of the background work.
-    fn note_write(&self, purpose: Purpose, response: &ItemResponse) {
-        let units = response.headers().request_charge().map_or(0.0, |charge| charge.value());
+    fn note_write(&self, purpose: Purpose, headers: &ResponseHeaders) {
+        let units = headers.request_charge().map_or(0.0, |charge| charge.value());
         self.pace.note_write(purpose, units);
     }
 
-    fn record_charges(&self, purpose: Purpose, diagnostics: &DiagnosticsContext) {
+    fn record_charges(&self, bill: &Bill, diagnostics: &DiagnosticsContext) {
         for request in diagnostics.requests().iter() {
-            self.stats.charged(purpose, request.request_charge().value());
+            for stats in std::iter::once(&self.stats).chain(&bill.log) {
+                stats.charged(bill.purpose, request.request_charge().value());
+            }
         }
     }
 
+    fn throttled(&self, pause: Duration) {
+        self.stats.throttled(pause);
+        self.pace.note_throttled();
+    }
+
     /// Classifies and counts an error, and asks for a reload if that may help.
-    fn failed(&self, purpose: Purpose, error: &CosmosError) -> Failure {
+    fn failed(&self, bill: &Bill, error: &CosmosError) -> Failure {
         if let Some(diagnostics) = error.diagnostics() {
-            self.record_charges(purpose, &diagnostics);
+            self.record_charges(bill, &diagnostics);
         }
         let failure = answer::failure(error);
         match failure.kind {
-            FailureKind::Throttled => self.stats.throttled(failure.after.unwrap_or_default()),
+            FailureKind::Throttled => self.throttled(failure.after.unwrap_or_default()),
             FailureKind::Ambiguous | FailureKind::Denied => self.reload_now.notify_one(),
             _ => {}
         }
@@ -387,31 +405,32 @@ impl ServiceContainer {
     /// Records the charge of a response and converts it. `known` maps expected errors to results.
     fn convert<T>(
         &self,
-        purpose: Purpose,
+        bill: &Bill,
         answer: Result<ItemResponse, CosmosError>,
         good: impl FnOnce(ItemResponse) -> Result<T, Failure>,
         known: impl FnOnce(&CosmosError) -> Option<T>,
     ) -> Result<T, Failure> {
         match answer {
             Ok(response) => {
-                self.record_charges(purpose, &response.diagnostics());
+                self.record_charges(bill, &response.diagnostics());
                 good(response)
             }
             Err(error) => match known(&error) {
                 Some(outcome) => {
                     if let Some(diagnostics) = error.diagnostics() {
-                        self.record_charges(purpose, &diagnostics);
+                        self.record_charges(bill, &diagnostics);
                     }
                     Ok(outcome)
                 }
-                None => Err(self.failed(purpose, &error)),
+                None => Err(self.failed(bill, &error)),
             },
         }
     }
 
     async fn range(&self, purpose: Purpose, range: Range) -> Result<Vec<Item>, Failure> {
+        let bill = &self.bill(purpose, &range.partition);
         let (sdk_client, reading) = self.reader()?;
-        let failed = |error: CosmosError| self.failed(purpose, &error);
+        let failed = |error: CosmosError| self.failed(bill, &error);
         let query = Query::from(RANGE)
             .with_parameter("@from", range.from)
             .and_then(|query| query.with_parameter("@to", range.to))
@@ -429,7 +448,7 @@ impl ServiceContainer {
         let mut bytes = 0;
         while let Some(page) = pages.next().await {
             let page = page.map_err(failed)?;
-            self.record_charges(purpose, &page.diagnostics());
+            self.record_charges(bill, &page.diagnostics());
             for item in page.into_items() {
                 if items.len() >= range.most || (bytes >= range.bytes && !items.is_empty()) {
                     return Ok(items);
@@ -446,29 +465,35 @@ impl ServiceContainer {
     }
 
     async fn create(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
+        let bill = &self.bill(purpose, &item.name.partition);
         let sdk_client = self.sdk_client()?;
         let options = writing(&sdk_client.writing, None);
         let body = raw(&item)?;
         let Name { partition, id } = item.name.clone();
         let answer = sdk_client.container.create_item(partition, &id, body, Some(options)).await;
         let taken = |error: &CosmosError| answer::is_taken(error).then_some(None);
-        let created = self.convert(purpose, answer, |response| Ok(Some(response)), taken)?;
+        let created = self.convert(bill, answer, |response| Ok(Some(response)), taken)?;
         let Some(response) = created else { return Ok(false) };
 
-        self.note_write(purpose, &response);
+        self.note_write(purpose, response.headers());
         let tag = response.headers().etag().map(ToString::to_string);
         self.headers.note(&Item { tag, ..item });
 
-        // The reads that confirm an append must not go to a former write region, which lags.
+        self.follow_write(&response.diagnostics()).await?;
+        Ok(true)
+    }
+
+    /// The reads that confirm an append must not go to a former write region, which lags.
+    async fn follow_write(&self, write: &DiagnosticsContext) -> Result<(), Failure> {
         let has_moved = {
             let account = &self.state.read().account;
-            account.may_lose() && !is_answered_by(&response.diagnostics(), &account.write_region)
+            account.may_lose() && !is_answered_by(write, &account.write_region)
         };
         if has_moved {
             let unknown = |why: Failure| Failure::new(FailureKind::Ambiguous, why.text);
             self.reload(Reload::Account).await.map_err(unknown)?;
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Reads an item. If it still has the tag of `known`, the result is `known`.
@@ -478,6 +503,7 @@ impl ServiceContainer {
         name: Name,
         known: Option<Item>,
     ) -> Result<Option<Item>, Failure> {
+        let bill = &self.bill(purpose, &name.partition);
         let (sdk_client, reading) = self.reader()?;
         let mut options = ItemReadOptions::default().with_operation_options(reading);
         if let Some(tag) = known.as_ref().and_then(|known| known.tag.clone()) {
@@ -489,16 +515,16 @@ impl ServiceContainer {
             if known.is_some() && u16::from(response.status().status_code()) == NOT_MODIFIED {
                 return Ok(known);
             }
-            let body =
-                response.into_body().single().map_err(|error| self.failed(purpose, &error))?;
+            let body = response.into_body().single().map_err(|error| self.failed(bill, &error))?;
             let item = item::decode(&body)?;
             self.headers.note(&item);
             Ok(Some(item))
         };
-        self.convert(purpose, answer, good, |error| answer::is_absent(error).then_some(None))
+        self.convert(bill, answer, good, |error| answer::is_absent(error).then_some(None))
     }
 
     async fn replace(&self, purpose: Purpose, item: Item) -> Result<bool, Failure> {
+        let bill = &self.bill(purpose, &item.name.partition);
         let sdk_client = self.sdk_client()?;
         let options = writing(&sdk_client.writing, item.tag.as_deref());
         let body = raw(&item)?;
@@ -507,19 +533,20 @@ impl ServiceContainer {
         let other = |error: &CosmosError| {
             (answer::is_changed(error) || answer::is_absent(error)).then_some(false)
         };
-        self.convert(purpose, answer, |_| Ok(true), other)
+        self.convert(bill, answer, |_| Ok(true), other)
     }
 
     async fn delete(&self, purpose: Purpose, name: Name) -> Result<(), Failure> {
+        let bill = &self.bill(purpose, &name.partition);
         let sdk_client = self.sdk_client()?;
         let options = writing(&sdk_client.writing, None);
         let answer =
             sdk_client.container.delete_item(name.partition, &name.id, Some(options)).await;
-        let good = |response| {
-            self.note_write(purpose, &response);
+        let good = |response: ItemResponse| {
+            self.note_write(purpose, response.headers());
             Ok(())
         };
-        self.convert(purpose, answer, good, |error| answer::is_absent(error).then_some(()))
+        self.convert(bill, answer, good, |error| answer::is_absent(error).then_some(()))
     }
 
     /// Sends a write that must fail its condition. The SDK takes it to the region that takes writes
@@ -532,7 +559,7 @@ impl ServiceContainer {
         let sdk_client = self.sdk_client()?;
         let here = self.state.read().account.write_region.clone();
         let options = writing(&sdk_client.writing, untouched.tag.as_deref());
-        let purpose = Purpose::Tail;
+        let bill = &self.bill(Purpose::Tail, &untouched.name.partition);
         let body = raw(&untouched)?;
         let Name { partition, id } = untouched.name;
         let answer = sdk_client.container.replace_item(partition, &id, body, Some(options)).await;
@@ -541,11 +568,11 @@ impl ServiceContainer {
             return Err(Failure::new(FailureKind::Damaged, why));
         };
         if !answer::is_changed(&error) {
-            return Err(self.failed(purpose, &error));
+            return Err(self.failed(bill, &error));
         }
 
         let Some(diagnostics) = error.diagnostics() else { return Ok(true) };
-        self.record_charges(purpose, &diagnostics);
+        self.record_charges(bill, &diagnostics);
         if is_answered_by(&diagnostics, &here) {
             return Ok(true);
         }
@@ -558,6 +585,7 @@ impl ServiceContainer {
     /// Times the deletion of an item that does not exist. A read could be answered by any region,
     /// and would not show that the write region has moved.
     async fn measure(&self, unused: Name) -> Result<Duration, Failure> {
+        let bill = &self.bill(Purpose::Ping, &unused.partition);
         let sdk_client = self.sdk_client()?;
         let here = self.state.read().account.write_region.clone();
         let options = writing(&sdk_client.writing, None);
@@ -568,7 +596,7 @@ impl ServiceContainer {
 
         let diagnostics = answer.as_ref().err().and_then(CosmosError::diagnostics);
         let absent = |error: &CosmosError| answer::is_absent(error).then_some(());
-        self.convert(Purpose::Ping, answer, |_| Ok(()), absent)?;
+        self.convert(bill, answer, |_| Ok(()), absent)?;
         if diagnostics.is_none_or(|diagnostics| is_answered_by(&diagnostics, &here)) {
             return Ok(took);
         }
@@ -617,6 +645,22 @@ impl Items for ServiceContainer {
         self.known(Self::replace(self, purpose, item))
     }
 
+    fn has_batches(&self) -> bool {
+        true
+    }
+
+    fn create_with_head(
+        &self,
+        slot: Item,
+        head: Item,
+    ) -> BoxFuture<'_, Result<Batched, remote::Failure>> {
+        self.known(self.execute_batch(slot, head))
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        Some(GATHERS_FOR)
+    }
+
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), remote::Failure>> {
         self.known(Self::delete(self, purpose, name))
     }
@@ -627,6 +671,10 @@ impl Items for ServiceContainer {
 
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         self.pace.turn(self.throughput()).boxed()
+    }
+
+    fn awaited_turn(&self) -> BoxFuture<'_, ()> {
+        self.pace.awaited_turn(self.throughput()).boxed()
     }
 
     fn refresh(&self) -> BoxFuture<'_, Result<(), remote::Failure>> {
@@ -656,6 +704,10 @@ impl Container for ServiceContainer {
 
     fn throughput(&self) -> Throughput {
         self.state.read().throughput
+    }
+
+    fn stats_of(&self, layout: &Layout) -> Arc<Stats> {
+        self.logs.of(layout)
     }
 }
 

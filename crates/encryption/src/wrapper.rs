@@ -245,6 +245,14 @@ impl Journal for EncryptedJournal {
             .boxed()
     }
 
+    fn serve(&self, writers: journal::Writers) {
+        self.inner.serve(writers);
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        self.inner.gathers_for()
+    }
+
     fn start_segment(&self) {
         self.keys.anchors.lock().start_anew();
         self.inner.start_segment();

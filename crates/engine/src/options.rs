@@ -86,6 +86,8 @@ pub struct Options {
     pub watch: crate::watch::Options,
     /// How entries and checkpoints go to a shared journal, once the cluster's level allows it.
     pub compression: Compression,
+    /// For how long writes to a shared journal gather; `None` leaves that to the backend.
+    pub gather_writes: Option<Duration>,
     /// Encrypts checkpoints. The caller wraps the journal with the same value.
     pub encryption: Encryption,
     /// Stops the engine when any part of the store fails. The caller opens the journal with the
@@ -129,6 +131,7 @@ impl Default for Options {
             look_for_reports_every: Duration::from_secs(60),
             watch: crate::watch::Options::default(),
             compression: Compression::default(),
+            gather_writes: None,
             encryption: Encryption::default(),
             failure: FailureSignal::default(),
             may_rest: None,

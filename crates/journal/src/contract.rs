@@ -87,6 +87,15 @@ pub enum JournalError {
     Unavailable(String),
 }
 
+/// The releases that may still append to a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writers {
+    /// Any release.
+    Any,
+    /// Only those that heed the head of a partition (`remote/items/head.rs`).
+    HeedingHeads,
+}
+
 /// Write-once slots of opaque bytes, in one gap-free sequence from slot 1.
 ///
 /// Dropping the future of an [`append`](Journal::append) does not cancel it: its outcome is then
@@ -140,6 +149,15 @@ pub trait Journal: Send + Sync + 'static {
     /// Only backends that trim whole segments need this. Best effort: without space for a new
     /// segment, the log continues in the current one.
     fn start_segment(&self) {}
+
+    /// Says that a member serves from this journal now, and which releases may write to it. Until
+    /// then, a backend assumes any release, and that somebody waits for its uploads.
+    fn serve(&self, _writers: Writers) {}
+
+    /// For how long writes should gather unless the user says otherwise, if each append has a price.
+    fn gathers_for(&self) -> Option<Duration> {
+        None
+    }
 
     /// Durably ends the log, records its successor and returns the tail. Idempotent for the same
     /// successor; fails with [`JournalError::Sealed`] for another. Later appends beyond the end are

@@ -18,7 +18,7 @@ pub mod remote;
 pub mod stored;
 
 pub use continuation::{Continuation, Evidence};
-pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
+pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor, Writers};
 pub use failure::{FailureSignal, StoreFailure};
 pub use faulty::Faulty;
 pub use file::{FileJournal, FileOptions, Flush, Opening};

@@ -29,10 +29,26 @@ pub trait SharedJournal: Send + Sync + 'static {
         0
     }
 
+    /// What this member has used of a backend that charges for each request.
+    fn spending(&self) -> Option<Spending> {
+        None
+    }
+
     /// What `meridian status` shows of this backend besides its guarantee.
     fn details(&self) -> Vec<Detail> {
         Vec::new()
     }
+}
+
+/// What a member has used of its backend since it has opened the journal.
+#[derive(Clone, Copy, Debug)]
+pub struct Spending {
+    /// The requests that were answered.
+    pub requests: u64,
+    /// The request units that were charged for them.
+    pub units: f64,
+    /// The mean of those in each of the last seconds.
+    pub units_per_second: f64,
 }
 
 /// The backend of a journal that can move: `None` while that is a file.

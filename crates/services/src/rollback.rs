@@ -174,7 +174,7 @@ async fn wait_for_archive(archiver: &Archiver, revision: Revision) -> Result<(),
             tokio::time::sleep(ARCHIVE_POLL).await;
         }
     };
-    match tokio::time::timeout(ARCHIVE_WAIT, has_it).await {
+    match tokio::time::timeout(ARCHIVE_WAIT + archiver.options().lag, has_it).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(refused(format!("the archive cannot be read: {error}"))),
         Err(_) => Err(refused(format!(

@@ -37,6 +37,8 @@ impl Level {
     /// From this level on, a leader renews a lease in memory only if the journal names it in the
     /// same epoch, and hosts run warm followers and tell each other which backends they reach.
     pub const FAILOVER: Self = Self(8);
+    /// From this level on, every member heeds the heads of a journal in Azure Cosmos DB.
+    pub const HEADS: Self = Self(8);
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self(8);
 }

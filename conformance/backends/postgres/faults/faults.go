@@ -167,6 +167,8 @@ var cosmosFaults = []fault{
 	{"429 to half of all", onCosmos, 0, withRules(cosmos.FaultRule{Kind: cosmos.Throttled, Share: 0.5, Wait: 30 * time.Millisecond}), database, 3, longer},
 	{"429 to all for three seconds", onCosmos, 0,
 		withRules(cosmos.FaultRule{Kind: cosmos.Throttled, For: 3 * time.Second, Wait: 500 * time.Millisecond}), database, 2, longer},
+	{"429 inside batches", onCosmos, 0,
+		withRules(cosmos.FaultRule{Kind: cosmos.ThrottledInBatch, Operation: "batch", Share: 0.3, Wait: 30 * time.Millisecond}), database, 2, longer},
 	{"few request units", onCosmos, 0, fewUnits, database, 2, longer},
 	// That is everything that the service documents, with an effect and without.
 	{"408, 410, 449, 500 and 503 by chance", onCosmos, 0, withRules(byChance(cosmos.TimedOut, cosmos.TimedOutAfter, cosmos.Gone, cosmos.RetryWith,

@@ -314,11 +314,17 @@ fn check_names(old: Option<&Clients>, new: &Document, no_names: NoNames) -> Resu
 /// A host of an earlier release would erase a protected account, and drop the other fields from
 /// the record.
 fn check_no_new_fields(old: Option<&Document>, new: &Document) -> Result<(), ApiError> {
+    let sets = |field: fn(&Document) -> Option<u64>| {
+        field(new).is_some() && field(new) != old.and_then(field)
+    };
     let field = if new.is_protected && !old.is_some_and(|old| old.is_protected) {
         "protected"
-    } else if new.memory_bytes.is_some_and(|it| old.is_none_or(|old| old.memory_bytes != Some(it)))
-    {
+    } else if sets(|it| it.memory_bytes) {
         "memory"
+    } else if sets(|it| it.gather_writes_ms) {
+        "gather_writes"
+    } else if sets(|it| it.archive_lag_seconds) {
+        "archive_lag"
     } else if new.clients.passwords && !old.is_some_and(|old| old.clients.passwords) {
         "clients.passwords"
     } else {

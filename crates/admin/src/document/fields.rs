@@ -1,6 +1,7 @@
 //! Takes a map of a document apart into its fields, and converts their values.
 
 use std::fmt;
+use std::time::Duration;
 
 use config::node::{Entry, Node};
 
@@ -161,6 +162,13 @@ impl<'a> Field<'a> {
     /// A duration in seconds.
     pub(super) fn seconds(&self) -> Result<u64, DocumentError> {
         units::seconds(&self.amount()?).map_err(|why| self.error(why))
+    }
+
+    pub(super) fn duration(
+        &self,
+        parse: fn(&str) -> Result<Duration, String>,
+    ) -> Result<Duration, DocumentError> {
+        parse(&self.amount()?).map_err(|why| self.error(why))
     }
 
     /// A number with a unit. Nobody ends three decimals with a zero, so `1.000d` is meant as a

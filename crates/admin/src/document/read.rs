@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use account::{Clients, Document, Name, Retention, Throughput};
+use config::economy;
 use config::node::{self, Node};
 use host::life::records::MAX_ACCOUNTS;
 use serde_json::Value;
@@ -13,7 +14,7 @@ use super::fields::{DocumentError, Field, Section, quoted};
 use super::units::size_text;
 use super::written::{NoNames, Written};
 
-pub(super) const FIELDS: [&str; 11] = [
+pub(super) const FIELDS: [&str; 13] = [
     "name",
     "clients",
     "quota",
@@ -22,6 +23,8 @@ pub(super) const FIELDS: [&str; 11] = [
     "copies",
     "regions",
     "backend",
+    "gather_writes",
+    "archive_lag",
     "retention",
     "protected",
     "limited_ca",
@@ -169,6 +172,13 @@ pub fn read(node: &Node, line: u64, files: Files<'_>) -> Read<Located> {
     if let Some(field) = fields.get("backend") {
         config::backends::check_name(field.text()?).map_err(|why| field.error(why))?;
         document.backend = Some(field.text()?.to_owned());
+    }
+    if let Some(field) = fields.get("gather_writes") {
+        let pause = field.duration(economy::parse_gathering)?;
+        document.gather_writes_ms = Some(pause.as_millis() as u64);
+    }
+    if let Some(field) = fields.get("archive_lag") {
+        document.archive_lag_seconds = Some(field.duration(economy::parse_archive_lag)?.as_secs());
     }
     if let Some(field) = fields.get("retention") {
         document.retention = retention(&field, document.retention)?;

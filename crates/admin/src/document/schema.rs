@@ -30,8 +30,8 @@ impl JsonSchema for Written {
 
         json_schema!({
             "description": "What an operator declares. In an answer, every field is filled in, \
-                except clients.of, clients.passwords, memory, backend, protected and limited_ca \
-                if they are not set, and clients.unrestricted.",
+                except clients.of, clients.passwords, memory, backend, gather_writes, archive_lag, \
+                protected and limited_ca if they are not set, and clients.unrestricted.",
             "type": "object",
             "additionalProperties": false,
             "required": ["name"],
@@ -55,6 +55,14 @@ impl JsonSchema for Written {
                 "backend": {
                     "description": "The backend in which it is to be. Without one, it stays where \
                         it is, and a new account goes where there is room.",
+                    "type": ["string", "null"],
+                },
+                "gather_writes": {
+                    "description": "From 0 to 1s. By default the hosts' --gather-writes.",
+                    "type": ["string", "null"],
+                },
+                "archive_lag": {
+                    "description": "From 1s to 30s. By default the hosts' --archive-lag.",
                     "type": ["string", "null"],
                 },
                 "retention": retention(&default),

@@ -28,6 +28,12 @@ pub struct Written {
     /// The name of its backend. It is left out unless it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backend: Option<String>,
+    /// For how long its writes gather. It is left out unless it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gather_writes: Option<String>,
+    /// How far its archive may lag. It is left out unless it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_lag: Option<String>,
     /// How long the past is kept.
     pub retention: WrittenRetention,
     /// It cannot be deleted. A host of an earlier release refuses the field, so it is left out
@@ -75,6 +81,8 @@ impl From<&Document> for Written {
             copies: document.copies,
             regions: document.regions.clone(),
             backend: document.backend.clone(),
+            gather_writes: document.gather_writes_ms.map(|pause| format!("{pause}ms")),
+            archive_lag: document.archive_lag_seconds.map(duration_text),
             retention: WrittenRetention {
                 history: duration_text(retention.history_seconds),
                 backup: retention.backup_seconds.map(duration_text),
@@ -152,6 +160,8 @@ impl Written {
             lines.push(format!("regions: {}", json!(self.regions)));
         }
         lines.extend(self.backend.as_ref().map(|name| format!("backend: {}", json!(name))));
+        lines.extend(self.gather_writes.as_ref().map(|pause| format!("gather_writes: {pause}")));
+        lines.extend(self.archive_lag.as_ref().map(|lag| format!("archive_lag: {lag}")));
 
         let WrittenRetention { history, backup, deleted } = &self.retention;
         lines.push("retention:".into());

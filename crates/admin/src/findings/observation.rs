@@ -21,9 +21,9 @@ use crate::api::Api;
 use crate::certificates;
 use crate::error::ApiError;
 use crate::jobs::{self, JobView, MOVING};
-use crate::model::{MemoryUse, ResidentState};
+use crate::model::{MemoryUse, ResidentState, SpendingReport};
 use crate::report::{Backend, Detail, Use};
-use crate::residents::lag_seconds;
+use crate::residents::{lag_seconds, spending};
 
 /// How long a backend that is unavailable gets to show that it is empty.
 const BACKEND_PATIENCE: Duration = Duration::from_secs(1);
@@ -133,6 +133,8 @@ pub(crate) struct Loaded {
     /// How much later than the leader it has a write.
     #[serde(default)]
     pub(crate) lag_seconds: Option<f64>,
+    #[serde(default)]
+    pub(crate) spending: Option<SpendingReport>,
     /// For how long its requests have been delayed without a pause.
     pub(crate) throttled_seconds: u64,
     /// Its keys fill the memory that it may have.
@@ -288,6 +290,7 @@ fn failed(Missing { id, why }: Missing) -> Loaded {
         usage: None,
         is_leader: false,
         lag_seconds: None,
+        spending: None,
         throttled_seconds: 0,
         has_too_many_keys: false,
         findings: Vec::new(),
@@ -306,6 +309,7 @@ fn loaded(resident: &Resident) -> Loaded {
         usage: None,
         is_leader: false,
         lag_seconds: None,
+        spending: None,
         throttled_seconds: share.throttled_for.as_secs(),
         has_too_many_keys: false,
         findings: Vec::new(),
@@ -344,6 +348,7 @@ fn loaded(resident: &Resident) -> Loaded {
         writes_too_much: resident.share.writes_too_much(),
         is_leader: status.leader == status.member,
         lag_seconds: lag_seconds(services),
+        spending: spending(services),
         has_too_many_keys: matches!(status.values.pressure, Pressure::TooManyKeys),
         findings: found.findings,
         ..without_store(ResidentState::Serving)

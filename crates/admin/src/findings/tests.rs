@@ -75,6 +75,7 @@ fn load<'a>(facts: &'a mut Facts, account: &str, host: &str) -> &'a mut Loaded {
         usage: Some(Use { connections: 1, ..Use::default() }),
         is_leader: true,
         lag_seconds: None,
+        spending: None,
         throttled_seconds: 0,
         has_too_many_keys: false,
         findings: Vec::new(),

@@ -76,6 +76,7 @@ pub(super) fn expose(
 
     expose_region(region, &accounts, out);
     expose_memory(&accounts, out);
+    expose_spending(&accounts, out);
 
     for (series, figure) in FIGURES {
         out.begin(series);
@@ -116,6 +117,20 @@ fn expose_memory(accounts: &[(&AccountRow, &Loaded)], out: &mut Exposition) {
         for (kind, limit) in limits.into_iter().filter_map(|(kind, limit)| Some((kind, limit?))) {
             out.sample(series::ACCOUNT_MEMORY_LIMIT_BYTES, [account, kind], limit);
         }
+    }
+}
+
+fn expose_spending(accounts: &[(&AccountRow, &Loaded)], out: &mut Exposition) {
+    let all = || accounts.iter().filter_map(|(row, member)| Some((&*row.name, member.spending?)));
+
+    out.begin(series::ACCOUNT_BACKEND_REQUESTS_TOTAL);
+    for (account, spending) in all() {
+        out.sample(series::ACCOUNT_BACKEND_REQUESTS_TOTAL, [account], spending.requests);
+    }
+
+    out.begin(series::ACCOUNT_REQUEST_UNITS_TOTAL);
+    for (account, spending) in all() {
+        out.sample(series::ACCOUNT_REQUEST_UNITS_TOTAL, [account], spending.request_units);
     }
 }
 

@@ -214,3 +214,19 @@ fn a_new_leader_takes_over_the_lag_of_the_last() {
         assert!(member.archiver.lag().is_zero());
     });
 }
+
+#[test]
+fn an_archive_that_may_lag_gets_fewer_segments_and_every_write_in_time() {
+    simulate(async |mut world| {
+        world.options.lag = std::time::Duration::from_secs(10);
+        let member = world.start().await;
+        pass(2).await;
+        let archived = async || world.store.catalog().await.unwrap().highest_revision().unwrap().0;
+        for second in 1..=60 {
+            member.put("key", 10).await;
+            pass(1).await;
+            assert!(archived().await > second - 10, "{second}");
+        }
+        assert_eq!(world.names("segment").await.len(), 6);
+    });
+}

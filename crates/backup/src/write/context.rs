@@ -50,8 +50,10 @@ pub struct Options {
     pub compression: Compression,
     /// The pause between two proofs that the archive can be restored; `None` if there are none.
     pub proof_interval: Option<Duration>,
-    /// The pause between two segments.
+    /// The pause between two looks for entries and challenges, and the unit of other pauses.
     pub interval: Duration,
+    /// The pause between two segments, if it is longer than `interval`.
+    pub lag: Duration,
     /// The size at which a segment or a part of a checkpoint is closed, before compression.
     pub object_bytes: usize,
     /// So many small segments are merged into one, which keeps listings and restores short.
@@ -78,6 +80,7 @@ impl Default for Options {
             compression: Compression::default(),
             proof_interval: None,
             interval: Duration::from_secs(1),
+            lag: Duration::ZERO,
             object_bytes: 6 << 20,
             merge_segments: 300,
             checkpoint_after: 4 << 20,

@@ -4,11 +4,13 @@
 //! tells the revision for a segment's name, and whether an entry has really begun a timeline.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use encryption::WriteKey;
 use journal::{Journal, Record, Slot};
 use state::{Entry, Revision, Timestamp};
 
+use super::Options;
 use super::context::Context;
 use super::lineage;
 use crate::error::Error;
@@ -76,16 +78,21 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Copies new entries at every interval, until the timeline ends. Returns `None` if it was
-    /// closed, or if the journal no longer has the next entry, because a member without the
+    /// Copies new entries as often as the options say, until the timeline ends. Returns `None` if it
+    /// was closed, or if the journal no longer has the next entry, because a member without the
     /// archive, or a later leader, has trimmed it.
     pub(super) async fn run(mut self) -> Option<Reached> {
         let context = self.context;
         let mut idle = 0;
+        let mut uploaded = None;
         while context.is_open() {
-            self.answer_challenge().await;
+            let is_challenged = self.answer_challenge().await;
             let before = context.head();
-            let mut result = self.catch_up().await;
+            let may_wait = !is_challenged && self.may_wait(uploaded);
+            let mut result = if may_wait { Ok(Reached::Applied) } else { self.catch_up().await };
+            if context.head() != before {
+                uploaded = Some(context.options.clock.monotonic());
+            }
 
             // An idle store uploads nothing, and would not notice that its archive is gone.
             idle = if context.head() == before { (idle + 1) % IDLE_INTERVALS } else { 0 };
@@ -110,20 +117,33 @@ impl<'a> Copier<'a> {
         None
     }
 
-    /// Commits an entry if there is a new [challenge](crate::challenge). After a failure, the next
-    /// interval tries again.
-    async fn answer_challenge(&self) {
+    /// True if there are entries to copy, and the last upload was so recent that they may wait for
+    /// another interval.
+    fn may_wait(&self, uploaded: Option<Duration>) -> bool {
+        let context = self.context;
+        let Options { clock, lag, interval, .. } = &context.options;
+        context.head().link.slot.0 < context.engine.status().applied.0
+            && uploaded.is_some_and(|at| clock.monotonic() + *interval / 2 < at + *lag)
+            && lag > interval
+    }
+
+    /// Commits an entry if there is a new [challenge](crate::challenge), and says whether it has.
+    /// After a failure, the next interval tries again.
+    async fn answer_challenge(&self) -> bool {
         let context = self.context;
         if context.binding.service.is_some() {
-            return;
+            return false;
         }
 
         let number = context.next_challenge();
         let name = Note::Challenge(number).to_string();
         let found = store::get(context.binding.store.objects(), &name).await;
-        if matches!(found, Ok(Some(_))) && context.engine.commit_nothing().await.is_ok() {
+        let is_answered =
+            matches!(found, Ok(Some(_))) && context.engine.commit_nothing().await.is_ok();
+        if is_answered {
             context.skip_challenges_before(number.saturating_add(1));
         }
+        is_answered
     }
 
     /// Waits for an account's engine to wake, if it rests and the archive has all of its entries.

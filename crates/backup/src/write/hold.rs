@@ -102,6 +102,14 @@ impl Journal for HeldJournal {
         self.inner.ping()
     }
 
+    fn serve(&self, writers: journal::Writers) {
+        self.inner.serve(writers);
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        self.inner.gathers_for()
+    }
+
     fn start_segment(&self) {
         self.inner.start_segment();
     }

@@ -19,7 +19,7 @@ fn client(container: &Container) -> CosmosClient {
 
 async fn open(client: &CosmosClient, log: &str) -> CosmosJournal {
     let options = Options { log: log.to_owned(), ..options() };
-    client.journal(options, Charges::Hidden).await.expect("open")
+    client.journal(options, Charges::Own).await.expect("open")
 }
 
 async fn requests_while_idle(client: &CosmosClient) -> u64 {

@@ -3,6 +3,8 @@
 pub(crate) mod account;
 mod appending;
 mod contract;
+mod heads;
+mod interleavings;
 mod many_logs;
 mod model;
 mod objects;

@@ -1,12 +1,13 @@
 //! Members compete for slots under lost, delayed and throttled requests, restarts, trims and
-//! deletions. Each slot must hold one entry: the one reported as committed.
+//! deletions. Each slot must hold one entry: the one reported as committed, and no tail may be
+//! below it. Members prove heads, and commands beside them do not.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use journal::{Append, Journal, JournalError, Nonce, Slot};
+use journal::{Append, Journal, JournalError, Nonce, Slot, Writers};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -47,9 +48,10 @@ fn options() -> Options {
     }
 }
 
-async fn opened(container: &Container) -> CosmosJournal {
+async fn opened(container: &Container, writers: Writers) -> CosmosJournal {
     loop {
         if let Ok(journal) = open_with(container, options()).await {
+            journal.serve(writers);
             return journal;
         }
     }
@@ -75,7 +77,8 @@ async fn follow(journal: &CosmosJournal, from: u64, observed: &Observed) -> u64 
 /// Appends like the engine: retries one entry until its outcome is known, then moves on.
 async fn member(container: Container, observed: Arc<Observed>, number: u64) {
     let mut random = StdRng::seed_from_u64(observed.seed * 31 + number);
-    let mut journal = opened(&container).await;
+    let writers = if observed.seed % 4 > number { Writers::HeedingHeads } else { Writers::Any };
+    let mut journal = opened(&container, writers).await;
     let mut next = 1;
     let mut committed = 0;
     while committed < EACH {
@@ -101,14 +104,18 @@ async fn member(container: Container, observed: Arc<Observed>, number: u64) {
                 outcome => panic!("seed {}: {outcome:?}", observed.seed),
             }
             if random.random_range(0..20) == 0 {
-                journal = opened(&container).await;
+                journal = opened(&container, writers).await;
             }
         }
         match random.random_range(0..12) {
             0 => drop(journal.trim(Slot(next.saturating_sub(3))).await),
             1 => sleep(Duration::from_millis(random.random_range(0..700))).await,
-            2 => drop(journal.tail().await),
             _ => {}
+        }
+
+        let last = observed.held.lock().keys().last().copied();
+        if let Ok(tail) = journal.tail().await {
+            assert!(last < Some(tail.0), "seed {}: the tail {tail} is stale", observed.seed);
         }
     }
 }
@@ -123,7 +130,7 @@ async fn run(seed: u64) {
     container.odds(Odds { creates: 0, others: 0 });
     container.deliver();
     assert_eq!(container.holes(), Vec::<u64>::new(), "seed {seed}");
-    let journal = opened(&container).await;
+    let journal = opened(&container, Writers::Any).await;
     let mut next = 1;
     let tail = journal.tail().await.expect("tail").0;
     while next < tail {

@@ -34,6 +34,11 @@ pub(super) fn is_changed(error: &CosmosError) -> bool {
     status(error) == 412
 }
 
+/// True if the service does not take this kind of request at all.
+pub(super) fn is_unsupported(error: &CosmosError) -> bool {
+    error.is_from_wire() && matches!(status(error), 400 | 405 | 413 | 501)
+}
+
 pub(super) fn is_throttled(error: &CosmosError) -> bool {
     status(error) == 429
 }
@@ -55,33 +60,42 @@ fn sub_status(error: &CosmosError) -> u16 {
 
 /// Classifies an error. Any error of uncertain effect is [`FailureKind::Ambiguous`].
 pub(super) fn failure(error: &CosmosError) -> Failure {
-    let status = status(error);
-    let sub = sub_status(error);
-    let text = describe(error, status, sub);
+    let mut message = error.to_string();
+    if let Some(source) = error.source() {
+        message = format!("{message}: {source}");
+    }
+    let after = error.response().and_then(|response| response.headers().retry_after_ms);
+    let failure =
+        of_status(status(error), sub_status(error), after.map(Duration::from_millis), &message);
+
+    // The SDK gives the status 400 to some errors of its own.
+    if failure.kind == FailureKind::Rejected && !error.is_from_wire() {
+        return Failure::new(FailureKind::Ambiguous, failure.text);
+    }
+    failure
+}
+
+/// The same for the parts of an error. `after` is the pause that the service asks for.
+pub(super) fn of_status(status: u16, sub: u16, after: Option<Duration>, message: &str) -> Failure {
+    let text = describe(message, status, sub);
     let kind = match (status, sub) {
         (429, _) => {
-            let after = error
-                .response()
-                .and_then(|response| response.headers().retry_after_ms.map(Duration::from_millis));
-            return Failure {
-                kind: FailureKind::Throttled,
-                text,
-                after: Some(after.unwrap_or(PAUSE)),
-            };
+            let after = Some(after.unwrap_or(PAUSE));
+            return Failure { kind: FailureKind::Throttled, text, after };
         }
         // The regions are being changed, which passes without an operator.
         (403, sub::WRITE_FORBIDDEN | sub::ACCOUNT_NOT_FOUND) => FailureKind::Ambiguous,
         (403, sub::PARTITION_FULL) => FailureKind::Full,
         (401 | 403, _) => FailureKind::Denied,
         (404, sub::OWNER_NOT_FOUND) => FailureKind::Missing,
-        (400 | 413, _) if error.is_from_wire() => FailureKind::Rejected,
+        (400 | 413, _) => FailureKind::Rejected,
         _ => FailureKind::Ambiguous,
     };
     Failure::new(kind, text)
 }
 
 /// A short message with a hint; the service's own texts are pages long.
-fn describe(error: &CosmosError, status: u16, sub: u16) -> String {
+fn describe(message: &str, status: u16, sub: u16) -> String {
     let hint = match (status, sub) {
         (401, _) => "; is the key current, and the clock right?",
         (403, sub::WRITE_FORBIDDEN) => "; the write region is being changed",
@@ -94,10 +108,6 @@ fn describe(error: &CosmosError, status: u16, sub: u16) -> String {
         (429, _) => "; the container's throughput is spent",
         _ => "",
     };
-    let mut message = error.to_string();
-    if let Some(source) = error.source() {
-        message = format!("{message}: {source}");
-    }
     let message: String = message.split_whitespace().collect::<Vec<_>>().join(" ");
     let short: String = message.chars().take(300).collect();
     format!("Azure Cosmos DB answers {status}/{sub}{hint} ({short})")

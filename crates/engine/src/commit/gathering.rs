@@ -8,6 +8,10 @@
 //! response have soon sent all that they will, and are merely slowed down. So a pause begins only
 //! after an entry with several requests, which a client that writes alone never causes. And if the
 //! writes dry up in its last part, the next ones are left out, for twice as long each time.
+//!
+//! The user or the backend may fix the length of a pause, to save requests. Writes that follow each
+//! other evenly may never share an entry by themselves, so such a pause is also tried after a single
+//! request. A client that writes alone then waits once in two seconds.
 
 use std::time::Duration;
 
@@ -47,6 +51,8 @@ enum Phase {
 /// The pauses between the appends of one member.
 #[derive(Debug, Default)]
 pub(crate) struct Gathering {
+    /// The length of a pause, unless it follows the backend's speed. With 0 there is none.
+    pub(super) fixed: Option<Duration>,
     phase: Phase,
     /// The time that the backend takes for an append, judged by the quickest of the recent ones.
     append_time: Duration,
@@ -54,6 +60,8 @@ pub(crate) struct Gathering {
     next_try: Option<Instant>,
     /// The length of the last break; zero if the last pause has paid.
     last_break: Duration,
+    /// No pause begins after a single request before this time.
+    next_probe: Option<Instant>,
 }
 
 impl Gathering {
@@ -74,7 +82,10 @@ impl Gathering {
 
     /// Notes an append with so many requests of clients.
     pub(crate) fn appended(&mut self, now: Instant, requests: u64) {
-        let may_pause = requests > 1 && self.next_try.is_none_or(|next| now >= next);
+        let is_due = |next: Option<Instant>| next.is_none_or(|next| now >= next);
+        let probes = requests == 1 && self.fixed.is_some() && is_due(self.next_probe);
+        let may_pause =
+            (requests > 1 || probes) && is_due(self.next_try) && !self.pause().is_zero();
         let until = now + self.pause() - self.pause() / LAST_PART;
         self.phase = if may_pause { Phase::First { until } } else { Phase::Open };
     }
@@ -88,6 +99,10 @@ impl Gathering {
     pub(crate) fn advance(&mut self, now: Instant, waiting: usize) {
         match self.phase {
             Phase::Open => {}
+            Phase::First { .. } if self.fixed.is_some() && waiting <= 1 => {
+                self.phase = Phase::Open;
+                self.next_probe = Some(now + MAX_BREAK);
+            }
             Phase::First { .. } => {
                 self.phase = Phase::Last { until: now + self.pause() / LAST_PART, waiting };
             }
@@ -95,14 +110,16 @@ impl Gathering {
             Phase::Last { waiting: before, .. }
                 if waiting.saturating_sub(before) * 2 * LAST_PART as usize > waiting =>
             {
-                *self = Self { append_time: self.append_time, ..Self::default() };
+                *self =
+                    Self { fixed: self.fixed, append_time: self.append_time, ..Self::default() };
             }
             Phase::Last { .. } => self.take_break(now),
         }
     }
 
     fn pause(&self) -> Duration {
-        self.append_time.saturating_mul(APPENDS_PER_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE)
+        let usual = self.append_time.saturating_mul(APPENDS_PER_PAUSE);
+        self.fixed.unwrap_or_else(|| usual.clamp(MIN_PAUSE, MAX_PAUSE))
     }
 
     fn take_break(&mut self, now: Instant) {
@@ -122,13 +139,22 @@ mod tests {
     /// have just been answered, and returns the new ones. The result is the number of appends and
     /// that of requests.
     fn run(first: usize, arrivals: impl Fn(usize) -> usize) -> (usize, usize) {
+        run_with(None, first, |answered, _| arrivals(answered))
+    }
+
+    /// The same with a fixed pause. `arrivals` also gets the millisecond.
+    fn run_with(
+        fixed: Option<Duration>,
+        first: usize,
+        arrivals: impl Fn(usize, u32) -> usize,
+    ) -> (usize, usize) {
         let start = Instant::now();
-        let mut gathering = Gathering::default();
+        let mut gathering = Gathering { fixed, ..Gathering::default() };
         let (mut waiting, mut in_flight) = (first, 0);
         let (mut appends, mut requests) = (0, 0);
         for step in 0..10_000 {
             let now = start + MILLISECOND * step;
-            waiting += arrivals(std::mem::take(&mut in_flight));
+            waiting += arrivals(std::mem::take(&mut in_flight), step);
             if gathering.deadline().is_some_and(|deadline| deadline <= now) {
                 gathering.advance(now, waiting);
             }
@@ -175,6 +201,17 @@ mod tests {
             gathering.committed(MILLISECOND * append);
             assert_eq!(gathering.pause(), MIN_PAUSE);
         }
+    }
+
+    #[test]
+    fn a_fixed_pause_gathers_even_writes_and_hardly_slows_a_client_that_writes_alone() {
+        let every_tenth = |_, step: u32| usize::from(step.is_multiple_of(10));
+        assert_eq!(run_with(None, 0, every_tenth), (1000, 1000));
+        assert_eq!(run_with(Some(MILLISECOND * 60), 0, every_tenth).0, 167);
+
+        let (appends, _) = run_with(Some(MILLISECOND * 60), 1, |answered, _| answered);
+        assert!(appends > 9_700, "{appends}");
+        assert_eq!(run_with(Some(Duration::ZERO), 0, |_, _| 2), (10_000, 20_000));
     }
 
     #[test]

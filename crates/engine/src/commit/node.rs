@@ -7,7 +7,7 @@ use std::time::Duration;
 use basics::EngineError;
 use compression::Compression;
 use journal::file::Reserve;
-use journal::{Journal, Nonce};
+use journal::{Journal, Nonce, Writers};
 use state::{Command, Entry, Epoch, LeaseId, Level, Outcome, State};
 use storage::Duty;
 use tokio::time::Instant;
@@ -132,6 +132,15 @@ impl Node {
             }
         }
         None
+    }
+
+    /// Tells the journal what the level allows, and the gathering what the journal prefers. After a
+    /// move, that is another journal.
+    pub(super) fn attune_to_journal(&mut self) {
+        let journal = &self.pipeline.journal;
+        let heeds_heads = self.applier.state.cluster().level() >= Level::HEADS;
+        journal.serve(if heeds_heads { Writers::HeedingHeads } else { Writers::Any });
+        self.gathering.fixed = self.shared.options.gather_writes.or_else(|| journal.gathers_for());
     }
 
     /// True while the backlog waits for more commands, although it could be appended.

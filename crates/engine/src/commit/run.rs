@@ -90,6 +90,7 @@ impl<C: Coordinator> CommitLoop<C> {
                 break;
             }
 
+            self.node.attune_to_journal();
             let closed = self.node.take_requests();
             self.run_queries();
             self.dispatch();

@@ -309,7 +309,9 @@ impl Driver {
             if self.protocol.is_transferring() {
                 return node.retry(node.state().epoch(), batch);
             }
-            node.gathering.appended(Instant::now(), batch.requests());
+            // What a compaction has cut off from this batch has waited for one pause already.
+            let requests = if node.backlog.is_empty() { batch.requests() } else { 0 };
+            node.gathering.appended(Instant::now(), requests);
             node.append(batch);
             if basics::planted("event-before-durable")
                 && let Some(append) = node.pipeline.newest()

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use account::{Account, AccountId};
 use budget::MemoryBudget;
+use config::economy::LEAST_ARCHIVE_LAG;
 use engine::AutoCompaction;
 use server::hosted::{Continuity, Founding, Keys, StoreName, Tenant};
 
@@ -26,6 +27,9 @@ pub(crate) fn of_catalogue(context: &Context) -> Tenant {
         budget: None,
         auto_compaction: AutoCompaction::Periodic(CATALOGUE_HISTORY),
         backup_retention: None,
+        // The host's settings are for its accounts. A revocation waits for nothing.
+        gather_writes: Some(Duration::ZERO),
+        archive_lag: Some(LEAST_ARCHIVE_LAG),
         network: network(context, None),
         // The accounts can rest because this member does not: it finds out that the journal is
         // away, or that this host was taken for dead.
@@ -50,6 +54,8 @@ pub(crate) fn of_account(context: &Context, orders: &Orders, entry: &Entry) -> T
         budget: Some(MemoryBudget::clone(&entry.budget)),
         auto_compaction: auto_compaction(account),
         backup_retention: account.document.retention.backup_seconds.map(Duration::from_secs),
+        gather_writes: account.document.gather_writes_ms.map(Duration::from_millis),
+        archive_lag: account.document.archive_lag_seconds.map(Duration::from_secs),
         network: network(context, Some(account.id)),
         may_rest: Some(context.may_rest.subscribe()),
         verdicts: Some(entry.verdicts.subscribe()),
@@ -62,8 +68,10 @@ pub(crate) fn of_account(context: &Context, orders: &Orders, entry: &Entry) -> T
 
 /// True if a member that was started for `started` cannot follow `wanted` while it runs.
 pub(crate) fn needs_restart(started: &Account, wanted: &Account) -> bool {
-    let backup = |account: &Account| account.document.retention.backup_seconds;
-    started.key != wanted.key || backup(started) != backup(wanted)
+    let settings = |Account { document, .. }: &Account| {
+        [document.retention.backup_seconds, document.gather_writes_ms, document.archive_lag_seconds]
+    };
+    started.key != wanted.key || settings(started) != settings(wanted)
 }
 
 pub(crate) fn auto_compaction(account: &Account) -> AutoCompaction {

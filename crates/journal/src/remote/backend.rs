@@ -16,7 +16,7 @@ use futures::future::{BoxFuture, pending, ready};
 use super::failure::Failure;
 use super::known::EntryId;
 use super::retry::{Retry, TimeoutRange};
-use crate::{JournalError, Nonce, Slot, Successor};
+use crate::{JournalError, Nonce, Slot, Successor, Writers};
 
 /// The response to a request that has already been sent.
 pub type Response<T> = BoxFuture<'static, Result<T, Failure>>;
@@ -50,9 +50,22 @@ pub trait Backend: Send + Sync + 'static {
         false
     }
 
-    /// Waits until an upload or a deletion may send its next request without starving appends.
+    /// Waits until a deletion may send its next request without starving appends.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         ready(()).boxed()
+    }
+
+    /// The same for an upload.
+    fn upload_turn(&self) -> BoxFuture<'_, ()> {
+        self.background_turn()
+    }
+
+    /// See [`Journal::serve`](crate::Journal::serve).
+    fn serve(&self, _writers: Writers) {}
+
+    /// See [`Journal::gathers_for`](crate::Journal::gathers_for).
+    fn gathers_for(&self) -> Option<Duration> {
+        None
     }
 
     /// True for one of many logs of a process, which may be open only for seconds at a time.

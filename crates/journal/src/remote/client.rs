@@ -26,6 +26,7 @@ use super::stats::Stats;
 use crate::failure::FailureSignal;
 use crate::{
     Append, Body, Journal, JournalError, Nonce, Object, Objects, Pieces, Record, Slot, Successor,
+    Writers,
 };
 
 /// Attempts to seal a log while other members append to it.
@@ -214,6 +215,14 @@ impl<R: Remote> Journal for R {
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
         self.client().log.known.note(slot, nonce);
+    }
+
+    fn serve(&self, writers: Writers) {
+        self.client().log.backend.serve(writers);
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        self.client().log.backend.gathers_for()
     }
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {

@@ -192,7 +192,7 @@ async fn store(
         let number = uploaded.chunks;
         uploaded.chunks += 1;
 
-        background.log.backend.background_turn().await;
+        background.log.backend.upload_turn().await;
         storing.push(
             background.transfer(move |session| session.put_chunk(owner, number, bytes.clone())),
         );

@@ -53,6 +53,8 @@ fn account(id: u64, founding: Founding) -> Tenant {
         quota: None,
         auto_compaction: AutoCompaction::Off,
         backup_retention: None,
+        gather_writes: None,
+        archive_lag: None,
         network: Arc::new(NoOtherHost),
         verdicts: None,
         may_rest: Some(watch::channel(true).1),

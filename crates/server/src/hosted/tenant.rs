@@ -80,6 +80,10 @@ pub struct Tenant {
     pub auto_compaction: AutoCompaction,
     /// How far back its archive reaches; `None` is the host's setting.
     pub backup_retention: Option<Duration>,
+    /// For how long its writes gather; `None` is the host's setting.
+    pub gather_writes: Option<Duration>,
+    /// How far its archive may lag; `None` is the host's setting.
+    pub archive_lag: Option<Duration>,
     /// Dials the store's members on other hosts. The host does the TLS.
     pub network: Arc<dyn peers::Network>,
     /// True while the member may rest; `None` if it never may.
@@ -113,6 +117,8 @@ impl Tenant {
         });
         config.flags.advertise_client_urls = urls.collect::<Result<_, _>>()?;
         config.quota_backend_bytes = self.quota.map(ByteSize);
+        config.gather_writes = self.gather_writes.or(config.gather_writes);
+        config.archive_lag = self.archive_lag.unwrap_or(config.archive_lag);
         if self.keys != Keys::OfService {
             config.flags.encryption_config = None;
         }

@@ -292,6 +292,7 @@ fn options(config: &Config, settings: &ArchiveSettings) -> Options {
         level: config.level,
         compression: config.compression,
         proof_interval: settings.proof_interval,
+        lag: config.archive_lag,
         object_bytes: usual.object_bytes.min(share),
         checkpoint_after: usual.checkpoint_after.min(config.checkpoint_bytes.unwrap_or(u64::MAX)),
         ..usual

@@ -48,7 +48,7 @@ impl Clients {
     }
 
     pub(super) const fn charges(&self) -> Charges {
-        if self.reports_charges { Charges::OfAllLogs } else { Charges::Hidden }
+        if self.reports_charges { Charges::OfAllLogs } else { Charges::Own }
     }
 
     /// Opens the backups of the store that `config` describes, without a request.

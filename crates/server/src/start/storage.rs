@@ -313,6 +313,7 @@ fn engine_options(config: &Config) -> Options {
         auto_compaction,
         level: config.level,
         compression: config.compression,
+        gather_writes: config.gather_writes,
         checkpoint_entries: match config.journal {
             JournalPlace::File | JournalPlace::Postgres(_) => None,
             JournalPlace::Cosmos(_) | JournalPlace::Bucket(_) => Some(CHECKPOINT_ENTRIES),

@@ -76,6 +76,12 @@ spec:
                 memory:
                   description: The memory for its keys, leases and roles on a host, as in 1GiB.
                   x-kubernetes-int-or-string: true
+                gather_writes:
+                  description: For how long its writes gather under load, from 0s to 1s.
+                  type: string
+                archive_lag:
+                  description: How long a write may wait for its upload, from 1s to 30s.
+                  type: string
                 throughput:
                   description: Rates in small requests a second.
                   type: object

@@ -209,9 +209,11 @@ async fn wait_for_archive(
             }
         }
     };
-    timeout(ARCHIVE_WAIT, has_it).await.unwrap_or_else(|_| {
+    let lag = visit.door().services().archiver().map(|archiver| archiver.options().lag);
+    let wait = ARCHIVE_WAIT + lag.unwrap_or_default();
+    timeout(wait, has_it).await.unwrap_or_else(|_| {
         Err(LifeError::unavailable(format!(
-            "its archive has not caught up within {ARCHIVE_WAIT:?}, and its host's log says why"
+            "its archive has not caught up within {wait:?}, and its host's log says why"
         )))
     })
 }

@@ -1,7 +1,7 @@
-//! Creates a slot on a service that cannot make a create depend on another item.
+//! Creates a slot. A batch that writes a proven head with it is all that takes (`head.rs`).
 //!
-//! A create that succeeds proves only that the name was free. Two reads follow it, side by side,
-//! and the append is committed only if both agree:
+//! Any other create that succeeds proves only that the name was free. Two reads follow it, side by
+//! side, and the append is committed only if both agree:
 //!
 //! * The log's beginning shows that the slot has not been trimmed, and so was not merely free
 //!   again after a deletion (`removal.rs`).
@@ -16,12 +16,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join;
+use futures::future::{join, try_join};
 use tokio::time::Instant;
 
+use super::head::Head;
 use super::layout::{Beginning, ItemKind};
 use super::log::{Appended, ItemLog};
-use super::{Item, Purpose};
+use super::{Batched, Item, Purpose};
 use crate::Slot;
 use crate::remote::backend::{Content, Created, Expected, KnownSlot, Stored};
 use crate::remote::{EntryId, Failure};
@@ -38,36 +39,81 @@ pub(super) async fn append(
 ) -> Result<Created, Failure> {
     let slot = entry.slot.0;
     let began = Instant::now();
+    let item = item_of(log, entry);
+    let predecessor = expected.predecessor;
 
     // Only a success puts it back, so an append that follows any other outcome reads first.
-    let last = log.appended.lock().take();
-    let is_trusted = last.is_some_and(|last| {
-        last.entry == expected.predecessor && last.began.elapsed() < TRUSTED_FOR
-    });
-
-    if !is_trusted && !holds(log, &[expected.older, expected.predecessor]).await? {
-        return Ok(Created::Nothing);
+    let own = log.appended.lock().take().filter(|last| last.entry == predecessor);
+    let own_head = own.as_ref().and_then(|own| own.head.as_ref()).filter(|_| log.writes_heads());
+    let mut head = own_head.and_then(|head| head.followed_by(&item, predecessor, log.uses_heads()));
+    if head.is_none() && own.is_some_and(|own| own.began.elapsed() < TRUSTED_FOR) {
+        head = log.writes_heads().then(|| Head::unproven(&item, None));
+    } else if head.is_none() {
+        let expected = [expected.older, predecessor];
+        let (is_held, next) =
+            try_join(holds(log, &expected), prepare_head(log, &item, predecessor)).await?;
+        if !is_held {
+            return Ok(Created::Nothing);
+        }
+        head = next;
     }
 
     // A trimmed slot may have been deleted, so creating it would prove nothing.
-    let item = item_of(log, entry);
     if slot < log.first() {
         return Ok(Created::Nothing);
     }
-    let is_created = log.items.create(Purpose::Append, item.clone()).await?;
+    let is_created = create(log, &item, head.as_mut()).await?;
 
     // The item exists now, perhaps from an earlier attempt, and no error may deny that.
     warn_readers(log).await.map_err(Failure::after_effect)?;
+    let is_proven = head.as_ref().is_some_and(|head| head.is_proven);
     if !is_created
-        || !confirm(log, &item, expected.predecessor).await.map_err(Failure::after_effect)?
+        || !(is_proven || confirm(log, &item, predecessor).await.map_err(Failure::after_effect)?)
     {
         return Ok(Created::Nothing);
     }
 
     log.saw(&item);
     let entry = EntryId { slot: Slot(slot), nonce: Some(item.nonce) };
-    *log.appended.lock() = Some(Appended { entry, began });
+    *log.appended.lock() = Some(Appended { entry, began, head });
     Ok(Created::New)
+}
+
+/// The head to write with `item`, whose predecessor may have a proven one. A client that proves none
+/// writes a head all the same, because only that makes its slot depend on what it has read.
+async fn prepare_head(
+    log: &ItemLog,
+    item: &Item,
+    predecessor: EntryId,
+) -> Result<Option<Head>, Failure> {
+    if !log.has_batches() {
+        log.delete_head(Purpose::Append, item.slot).await?;
+        return Ok(None);
+    }
+
+    let found = log.get(Purpose::Append, log.layout.head(item.slot)).await?;
+    let proven = found.as_ref().and_then(Head::of_item).filter(|it| it.is_proven);
+    let next = proven.and_then(|head| head.followed_by(item, predecessor, log.uses_heads()));
+    Ok(next.or_else(|| Some(Head::unproven(item, found.and_then(|found| found.tag)))))
+}
+
+/// Returns true if this request has created `item`. The `head` then has its new tag.
+async fn create(log: &ItemLog, item: &Item, head: Option<&mut Head>) -> Result<bool, Failure> {
+    let Some(head) = head else { return log.items.create(Purpose::Append, item.clone()).await };
+
+    let name = log.layout.head(item.slot);
+    match log.items.create_with_head(item.clone(), head.to_item(name)).await? {
+        Batched::Written(tag) => {
+            head.tag = Some(tag);
+            Ok(true)
+        }
+        Batched::Conflict => Ok(false),
+        Batched::Unsupported => {
+            tracing::warn!("the service refuses batches, so requests take two round trips");
+            log.lacks_batches.store(true, Ordering::Relaxed);
+            Ok(false)
+        }
+    }
 }
 
 fn item_of(log: &ItemLog, entry: Stored) -> Item {

@@ -41,6 +41,8 @@ impl ItemKind {
     pub const UPLOAD: u32 = 6;
     /// A chunk of an object.
     pub const PIECE: u32 = 7;
+    /// The head of a partition of slots.
+    pub const HEAD: u32 = 8;
 }
 
 /// The names of one log's items.
@@ -75,6 +77,12 @@ impl Layout {
     /// The partition of a slot.
     pub(super) fn segment(&self, slot: u64) -> String {
         format!("{}/{}", self.log, slot >> SEGMENT)
+    }
+
+    /// The head of the partition that has `slot`.
+    #[must_use]
+    pub fn head(&self, slot: u64) -> Name {
+        Name { partition: self.segment(slot), id: "head".into() }
     }
 
     /// The item that says where the log begins.

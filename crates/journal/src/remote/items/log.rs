@@ -12,11 +12,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::extent::Extent;
+use super::head::Head;
 use super::layout::{Beginning, ItemKind, Layout, TaggedBeginning, damaged, segment_end};
 use super::{Item, ItemOptions, Items, Name, Purpose, Range};
 use crate::remote::retry::allow_for;
 use crate::remote::{EntryId, Failure, KnownSlot, Retry, Role, SOON};
-use crate::{JournalError, Nonce, Successor};
+use crate::{JournalError, Nonce, Successor, Writers};
 
 /// The most attempts to find the tail while the write region changes.
 const REGIONS: usize = 3;
@@ -45,6 +46,8 @@ pub(super) struct Appended {
     pub(super) entry: EntryId,
     /// When its first request was sent.
     pub(super) began: Instant,
+    /// The head that it has written.
+    pub(super) head: Option<Head>,
 }
 
 /// One client's access to a log, with its cached first slot and tail. The client's sessions share
@@ -61,6 +64,10 @@ pub(super) struct ItemLog {
     pub(super) appended: Mutex<Option<Appended>>,
     /// This client has rewritten the beginning while the service may miss items.
     pub(super) has_warned_readers: AtomicBool,
+    /// The service has refused a batch.
+    pub(super) lacks_batches: AtomicBool,
+    /// What the member that serves from this log has said; `None` if there is no such member.
+    writers: Mutex<Option<Writers>>,
     extent: Mutex<Extent>,
     /// The last ping, or any quicker read since; `None` before the first response.
     distance: Mutex<Option<Duration>>,
@@ -80,6 +87,8 @@ impl ItemLog {
             appended: Mutex::default(),
             has_warned_readers: AtomicBool::new(false),
             has_trimmed_slots: AtomicBool::new(false),
+            lacks_batches: AtomicBool::new(false),
+            writers: Mutex::default(),
             found: AtomicU32::new(0),
             connected: Default::default(),
             items,
@@ -169,6 +178,11 @@ impl ItemLog {
             item = self.look_again(purpose, name).await?;
         }
 
+        // An earlier release leaves the head as it is when it seals.
+        if self.uses_heads() && item.as_ref().is_some_and(|item| item.kind == ItemKind::END) {
+            self.delete_head(purpose, slot).await?;
+        }
+
         match item {
             Some(item) if item.slot != slot => {
                 Err(damaged(&item, "is of another slot than its name"))
@@ -208,8 +222,12 @@ impl ItemLog {
     pub(super) async fn state(&self, known: &[EntryId]) -> Result<Tail, Failure> {
         for _ in 0..REGIONS {
             let region = self.items.region();
-            self.recede(known).await?;
-            let found = self.find_tail_and_compare(known).await?;
+            let found = if let Some(found) = self.tail_by_head(Purpose::Tail, known).await? {
+                found
+            } else {
+                self.recede(known).await?;
+                self.find_tail_and_compare(known).await?
+            };
 
             // Rules out a former write region. It would still hold the known entries and lack the
             // newer ones, so both the comparison and a stale tail would pass. Only the service
@@ -222,6 +240,61 @@ impl ItemLog {
             }
         }
         Err(Failure::Unknown("the account's write region is being changed".into()))
+    }
+
+    /// The same from one read, if a proven head has the newest known entry.
+    pub(super) async fn tail_by_head(
+        &self,
+        purpose: Purpose,
+        known: &[EntryId],
+    ) -> Result<Option<Tail>, Failure> {
+        let Some(newest) = known.last().filter(|_| self.uses_heads()) else { return Ok(None) };
+        let seen = self.tail();
+        let item = self.get(purpose, self.layout.head(newest.slot.0)).await?;
+        let Some((slot, known)) = item.as_ref().and_then(|it| Head::of_item(it)?.tail(known))
+        else {
+            return Ok(None);
+        };
+
+        // The service has lost slots, which only a search sorts out.
+        if slot < seen {
+            return Ok(None);
+        }
+        let mut extent = self.extent.lock();
+        extent.tail = extent.tail.max(slot);
+        Ok(Some(Tail { slot, known }))
+    }
+
+    /// Deletes the head of the partition that has `slot`, if the service can have one.
+    pub(super) async fn delete_head(&self, purpose: Purpose, slot: u64) -> Result<(), Failure> {
+        if !self.items.has_batches() {
+            return Ok(());
+        }
+        self.repeat(|| self.items.delete(purpose, self.layout.head(slot))).await
+    }
+
+    /// See [`Journal::serve`](crate::Journal::serve).
+    pub(super) fn serve(&self, writers: Writers) {
+        *self.writers.lock() = Some(writers);
+    }
+
+    pub(super) fn is_served(&self) -> bool {
+        self.writers.lock().is_some()
+    }
+
+    pub(super) fn has_batches(&self) -> bool {
+        self.items.has_batches() && !self.lacks_batches.load(Ordering::Relaxed)
+    }
+
+    /// False for a member beside an earlier release, for which a head after its own entry would be
+    /// a waste.
+    pub(super) fn writes_heads(&self) -> bool {
+        self.has_batches() && *self.writers.lock() != Some(Writers::Any)
+    }
+
+    /// True if this client proves heads, and relies on them.
+    pub(super) fn uses_heads(&self) -> bool {
+        self.has_batches() && *self.writers.lock() == Some(Writers::HeedingHeads)
     }
 
     /// Searches the tail after the newest known entry, which a follower has from the leader, and

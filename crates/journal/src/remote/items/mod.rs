@@ -7,11 +7,13 @@
 //!
 //! Besides slots, chunks and records, a log has one item that says where it begins: its
 //! [`Beginning`]. That item is what makes it safe to delete trimmed slots, as `removal.rs`
-//! explains.
+//! explains. On a service with batches, the partition of the newest slots also has a head, which
+//! saves the read of that item (`head.rs`).
 
 mod append;
 mod erasure;
 mod extent;
+mod head;
 mod layout;
 mod log;
 mod records;
@@ -36,7 +38,7 @@ pub use trims::{Trims, TrimsByLog};
 use super::backend::{Backend, Limits, Role, Session};
 use super::failure::Failure;
 use super::retry::{Retry, SOON, TimeoutRange};
-use crate::Nonce;
+use crate::{Nonce, Writers};
 
 /// An item's partition and id. Both have only letters, digits and `. - _ ~ /`, and the id no `/`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -145,6 +147,17 @@ pub struct Range {
     pub bytes: usize,
 }
 
+/// How [`Items::create_with_head`] has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Batched {
+    /// Both items are written. The head has this tag now.
+    Written(String),
+    /// The slot is taken or the head is not the expected one, perhaps by an earlier attempt.
+    Conflict,
+    /// The service takes no batches, and has written nothing.
+    Unsupported,
+}
+
 /// A service that stores items. An implementation never repeats a request whose outcome is unknown.
 pub trait Items: Send + Sync + 'static {
     /// Creates an item whose name is free; false if it is taken.
@@ -197,6 +210,26 @@ pub trait Items: Send + Sync + 'static {
     /// Replaces an item that still has the tag with which it was read; false if it has not.
     fn replace(&self, purpose: Purpose, item: Item) -> BoxFuture<'_, Result<bool, Failure>>;
 
+    /// True if this kind of service has batches, so that a partition may have a head.
+    fn has_batches(&self) -> bool {
+        false
+    }
+
+    /// Creates `slot` and writes `head` in the same partition, both or neither. A head with a tag
+    /// replaces the item that has this tag, and one without is created.
+    fn create_with_head(
+        &self,
+        _slot: Item,
+        _head: Item,
+    ) -> BoxFuture<'_, Result<Batched, Failure>> {
+        ready(Ok(Batched::Unsupported)).boxed()
+    }
+
+    /// See [`Journal::gathers_for`](crate::Journal::gathers_for).
+    fn gathers_for(&self) -> Option<Duration> {
+        None
+    }
+
     /// Deletes an item. Succeeds if it does not exist.
     fn delete(&self, purpose: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>>;
 
@@ -213,6 +246,11 @@ pub trait Items: Send + Sync + 'static {
     /// Delays an upload or a deletion so that appends keep their share of the throughput.
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         ready(()).boxed()
+    }
+
+    /// The same for an upload that somebody waits for, as in a move or a restore.
+    fn awaited_turn(&self) -> BoxFuture<'_, ()> {
+        self.background_turn()
     }
 
     /// See [`Backend::detects_stalls`].
@@ -369,6 +407,22 @@ impl Backend for ItemBackend {
 
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         self.0.items.background_turn()
+    }
+
+    fn upload_turn(&self) -> BoxFuture<'_, ()> {
+        if self.0.is_served() {
+            self.0.items.background_turn()
+        } else {
+            self.0.items.awaited_turn()
+        }
+    }
+
+    fn serve(&self, writers: Writers) {
+        self.0.serve(writers);
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        self.0.items.gathers_for()
     }
 
     fn removes_on_demand(&self) -> bool {

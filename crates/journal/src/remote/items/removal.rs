@@ -12,7 +12,7 @@
 //! If the response concerned a deleted slot, the trim came before it, so the later read shows the
 //! trim, and the response is discarded. No clock takes part in this, and it does not matter for how
 //! long a request or a whole machine was held up. The price is a second round trip for every append
-//! and every search for the tail.
+//! and every search for the tail, unless a head saves that (`head.rs`).
 //!
 //! A process still waits forty minutes ([`removed_after`](super::ItemOptions::removed_after))
 //! between seeing a trim and deleting its slots. That is for members of earlier releases, which
@@ -21,7 +21,7 @@
 use futures::FutureExt;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::layout::{Beginning, TaggedBeginning, chunks_end};
+use super::layout::{Beginning, TaggedBeginning, chunks_end, segment_end};
 use super::log::ItemLog;
 use super::trims::{Due, Pace};
 use super::{Purpose, Range};
@@ -70,6 +70,9 @@ pub(super) async fn skip_past(
     slot: u64,
     nonce: crate::Nonce,
 ) -> Result<(), Failure> {
+    // The head of the present end would go on calling that the tail.
+    log.delete_head(Purpose::Trim, log.tail()).await?;
+
     let name = log.layout.slot(slot);
     let kind = super::layout::ItemKind::BODY;
     let item = super::Item { name, slot, nonce, kind, body: bytes::Bytes::new(), tag: None };
@@ -136,6 +139,9 @@ async fn remove_slots(log: &ItemLog, from: u64, end: u64, pace: Pace) -> Result<
         let to = end.min(chunks_end(next));
         remove_chunks(log, next, to, pace).await?;
         next = to;
+    }
+    if end >= segment_end(from) {
+        log.delete_head(Purpose::Trim, from).await?;
     }
 
     stream::iter((from..end).map(|slot| log.layout.slot(slot)))

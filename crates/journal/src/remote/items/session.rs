@@ -124,6 +124,10 @@ impl Session for ItemSession {
 
 /// Executes a batch as a sequence of requests.
 async fn read_batch(log: &ItemLog, batch: ReadBatch) -> Result<BatchResult, Failure> {
+    if let Some(result) = read_by_head(log, &batch).await? {
+        return Ok(result);
+    }
+
     let mut reads = Vec::with_capacity(batch.reads.len());
     for &ReadRange { from, limit } in &batch.reads {
         reads.push(entries(log, from.0, limit).await?);
@@ -154,6 +158,24 @@ async fn read_batch(log: &ItemLog, batch: ReadBatch) -> Result<BatchResult, Fail
 
     let state = State { first: Slot(log.first()), tail: Slot(tail), successor: log.end() };
     Ok(BatchResult { state, reads, slots, known })
+}
+
+/// Answers a comparison, or a poll that finds nothing, with one read of the head.
+async fn read_by_head(log: &ItemLog, batch: &ReadBatch) -> Result<Option<BatchResult>, Failure> {
+    let Some(next) = batch.known.last().map(|newest| newest.slot.next()) else { return Ok(None) };
+    let is_poll = |read: &ReadRange| read.from == next && log.tail() <= next.0;
+    if batch.tail || !batch.slots.is_empty() || !batch.reads.iter().all(is_poll) {
+        return Ok(None);
+    }
+
+    let found = log.tail_by_head(Purpose::Read, &batch.known).await?;
+    let found = found.filter(|tail| batch.reads.is_empty() || tail.slot == next.0);
+    Ok(found.map(|Tail { slot, known }| BatchResult {
+        state: State { first: Slot(log.first()), tail: Slot(slot), successor: log.end() },
+        reads: batch.reads.iter().map(|_| Ok(Vec::new())).collect(),
+        slots: Vec::new(),
+        known,
+    }))
 }
 
 /// The newest known entry, if the batch has only asked for the next one, in vain.

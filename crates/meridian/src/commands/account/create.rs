@@ -63,6 +63,14 @@ pub(super) struct Create {
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     backend: Option<String>,
 
+    /// How long its writes gather under load [default: the hosts' --gather-writes]
+    #[arg(long, value_name = "DURATION", hide_short_help = true)]
+    gather_writes: Option<String>,
+
+    /// How long a write may wait for its upload [default: the hosts' --archive-lag]
+    #[arg(long, value_name = "DURATION", hide_short_help = true)]
+    archive_lag: Option<String>,
+
     /// Refuse to delete it
     #[arg(long)]
     protected: bool,
@@ -152,6 +160,8 @@ impl Create {
             ("copies", text(&self.copies)),
             ("regions", list(&self.regions)),
             ("backend", text(&self.backend)),
+            ("gather_writes", text(&self.gather_writes)),
+            ("archive_lag", text(&self.archive_lag)),
             ("retention", map(retention)),
             ("protected", Node::Bool(self.protected)),
         ]);
@@ -173,6 +183,6 @@ fn flag_of(field: &str) -> String {
         ("clients", "ca_file") => "--client-ca".into(),
         ("clients", key) => format!("--client-{key}"),
         ("retention", key) => format!("--{key}-retention"),
-        (_, key) => format!("--{key}"),
+        (_, key) => format!("--{}", key.replace('_', "-")),
     }
 }

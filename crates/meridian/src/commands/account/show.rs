@@ -183,6 +183,7 @@ fn usage(account: &AccountView) -> Vec<(&'static str, String)> {
         lines.extend(store.alarms.iter().map(|alarm| ("alarm", alarm.clone())));
         lines.push(("backup", backup(store)));
         lines.push(("throttling", throttling(account)));
+        lines.extend(spending(account).map(|text| ("spending", text)));
         let uses = account
             .members
             .values()
@@ -268,6 +269,16 @@ fn backup(store: &StoreReport) -> String {
     }
 }
 
+fn spending(account: &AccountView) -> Option<String> {
+    let members = account.members.values().chain(account.followers.values());
+    let all = Vec::from_iter(members.filter_map(|member| member.store.as_ref()?.spending));
+    let rate: f64 = all.iter().map(|it| it.request_units_per_second).sum();
+    let units: f64 = all.iter().map(|it| it.request_units).sum();
+    let requests = counted(all.iter().map(|it| it.requests).sum::<u64>(), "request");
+    (!all.is_empty())
+        .then(|| format!("{rate:.1} RU/s; {units:.0} RU for {requests} since it was loaded"))
+}
+
 fn throttling(account: &AccountView) -> String {
     let all = || {
         account.members.values().chain(account.followers.values()).map(|member| member.throttling)
@@ -331,6 +342,7 @@ mod tests {
                 size_bytes: 1,
                 alarms: Vec::new(),
                 backup: Some(BackupReport { revision, lag_seconds: 5.0, failure }),
+                spending: None,
             })
         };
         assert_eq!(with(0), "not known until its host has reached the archive; failing: away");

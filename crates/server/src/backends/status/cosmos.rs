@@ -3,7 +3,7 @@
 use cosmos_journal::{CosmosJournal, Purpose, Throughput};
 use journal::remote::Outage;
 use observe::exposition::Exposition;
-use observe::journal::SharedJournal;
+use observe::journal::{SharedJournal, Spending};
 use observe::latencies::Latencies;
 use observe::series;
 use wire::doctor::Detail;
@@ -31,6 +31,15 @@ impl SharedJournal for Status<CosmosJournal> {
 
     fn throttled_requests(&self) -> u64 {
         self.0.stats().throttles()
+    }
+
+    fn spending(&self) -> Option<Spending> {
+        let stats = self.0.stats();
+        Some(Spending {
+            requests: Purpose::ALL.into_iter().map(|purpose| stats.requests(purpose)).sum(),
+            units: Purpose::ALL.into_iter().map(|purpose| stats.charge(purpose)).sum(),
+            units_per_second: stats.spent_recently(),
+        })
     }
 
     fn details(&self) -> Vec<Detail> {

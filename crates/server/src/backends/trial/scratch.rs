@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use config::JournalPlace;
 use cosmos_journal::{Charges, CosmosClient, Purpose};
-use journal::{FailureSignal, Journal, Objects};
+use journal::{FailureSignal, Journal, Objects, Writers};
 use object_journal::{Operation, Prefix};
 use postgres_journal::{Pool, PostgresJournal};
 use tokio::time::timeout;
@@ -84,6 +84,8 @@ impl Scratch {
         let mut clients = Clients { all: Vec::new(), guarantee: None, meter: Box::new(Vec::new) };
         for _ in 0..CLIENTS {
             let client = self.open(&mut clients).await?;
+            // No earlier release knows the trial's log, so its clients race as members do today.
+            client.serve(Writers::HeedingHeads);
             clients.all.push(client);
         }
         Ok(clients)

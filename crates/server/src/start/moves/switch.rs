@@ -360,6 +360,16 @@ impl Journal for Switch {
         .boxed()
     }
 
+    fn serve(&self, writers: journal::Writers) {
+        if let Ok(backend) = self.current() {
+            backend.opened.journal.serve(writers);
+        }
+    }
+
+    fn gathers_for(&self) -> Option<Duration> {
+        self.current().ok()?.opened.journal.gathers_for()
+    }
+
     fn start_segment(&self) {
         if let Ok(backend) = self.current() {
             backend.opened.journal.start_segment();
