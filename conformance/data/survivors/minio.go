@@ -32,7 +32,9 @@ func (r *run) rollBackUnderMinIO() {
 		return expect(err == nil, "mc %s: %s", strings.Join(args, " "), said)
 	}
 	addUser := func(name string) {
-		r.await("MinIO to add "+name, func(ctx context.Context) { must.Do(as(ctx, minioRoot, "admin", "user", "add", "s", name, minioPassword)) }, minio)
+		r.await("MinIO to add "+name, func(ctx context.Context) {
+			must.Do(as(ctx, minioRoot, "admin", "user", "add", "s", name, minioPassword))
+		}, minio)
 		must.Do(as(r.ctx, minioRoot, "admin", "policy", "attach", "s", "readwrite", "--user", name))
 		must.Do(as(r.ctx, name, "ls", "s"))
 	}
