@@ -494,6 +494,10 @@ impl Items for Fake {
     fn background_turn(&self) -> BoxFuture<'_, ()> {
         self.pace.turn(self.throughput()).boxed()
     }
+
+    fn awaited_turn(&self) -> BoxFuture<'_, ()> {
+        self.pace.awaited_turn(self.throughput()).boxed()
+    }
 }
 
 impl ContainerInfo for Fake {

@@ -154,7 +154,11 @@ pub trait Journal: Send + Sync + 'static {
     /// then, a backend assumes any release, and that somebody waits for its uploads.
     fn serve(&self, _writers: Writers) {}
 
-    /// For how long writes should gather unless the user says otherwise, if each append has a price.
+    /// Says whether somebody waits for the uploads and deletions of a journal that is served.
+    fn hurry(&self, _is_awaited: bool) {}
+
+    /// For how long writes should gather unless the user says otherwise, if each append has a
+    /// price.
     fn gathers_for(&self) -> Option<Duration> {
         None
     }

@@ -345,7 +345,8 @@ declare! {
         ACCOUNT_DELAY_SECONDS_TOTAL: Counter "meridian_account_delay_seconds_total" ["account"]
             "The sum of the waits for the account's share. Its rate is the mean number of requests \
              that wait.";
-        ACCOUNT_BACKEND_REQUESTS_TOTAL: Counter "meridian_account_backend_requests_total" ["account"]
+        ACCOUNT_BACKEND_REQUESTS_TOTAL: Counter "meridian_account_backend_requests_total"
+            ["account"]
             "The requests that this host has sent to Azure Cosmos DB for the account.";
         ACCOUNT_REQUEST_UNITS_TOTAL: Counter "meridian_account_request_units_total" ["account"]
             "The request units that Azure Cosmos DB has charged for them.";

@@ -166,7 +166,7 @@ impl<'a> Field<'a> {
 
     pub(super) fn duration(
         &self,
-        parse: fn(&str) -> Result<Duration, String>,
+        parse: fn(&str) -> Result<Duration, config::ConfigError>,
     ) -> Result<Duration, DocumentError> {
         parse(&self.amount()?).map_err(|why| self.error(why))
     }

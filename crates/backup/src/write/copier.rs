@@ -78,8 +78,8 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Copies new entries as often as the options say, until the timeline ends. Returns `None` if it
-    /// was closed, or if the journal no longer has the next entry, because a member without the
+    /// Copies new entries as often as the options say, until the timeline ends. Returns `None` if
+    /// it was closed, or if the journal no longer has the next entry, because a member without the
     /// archive, or a later leader, has trimmed it.
     pub(super) async fn run(mut self) -> Option<Reached> {
         let context = self.context;

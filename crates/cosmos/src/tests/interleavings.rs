@@ -353,7 +353,6 @@ fn no_interleaving_loses_a_write_or_reads_a_stale_tail() {
         for trouble in [Trouble::Removal, Trouble::Restore, Trouble::Seal, Trouble::HeadDeleted] {
             let model = Model { kinds: [Kind::Member, other], trouble, omitted: Omitted::Nothing };
             let states = model.explore();
-            println!("{other:?}, {trouble:?}: {states:?} states");
             assert!(states.is_ok_and(|count| count > 100), "{other:?}, {trouble:?}: {states:?}");
         }
     }

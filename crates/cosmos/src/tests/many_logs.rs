@@ -39,7 +39,7 @@ async fn an_idle_log_sends_requests_only_until_its_trimmed_slots_are_deleted() {
 
     journal.trim(Slot(5)).await.expect("trim");
     assert!(requests_while_idle(&client).await > 0);
-    assert_eq!(container.names().len(), 2, "the beginning and slot 5");
+    assert_eq!(container.names().len(), 3, "the beginning, slot 5 and its head");
     assert_eq!(requests_while_idle(&client).await, 0);
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use journal::remote::items::Name;
-use journal::{JournalError, Objects, Pieces};
+use journal::{Journal, JournalError, Objects, Pieces, Writers};
 use tokio::time::Instant;
 
 use super::objects_suite::{
@@ -199,6 +199,7 @@ async fn uploads_take_no_more_than_their_share_and_downloads_all_there_is() {
     let container = Container::new(1);
     container.set_throughput(Throughput::Manual(8));
     let journal = open(&container).await;
+    journal.serve(Writers::Any);
     let began = Instant::now();
     journal.put("one", pieces(&[7_200_000])).await.expect("put");
     let took = began.elapsed().as_secs_f64();
@@ -209,6 +210,24 @@ async fn uploads_take_no_more_than_their_share_and_downloads_all_there_is() {
     assert_eq!(began.elapsed(), Duration::ZERO, "clients may be waiting for a download");
     let refused = journal.put("", pieces(&[1])).await;
     assert!(matches!(refused, Err(JournalError::Unavailable(_))), "{refused:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_and_both_ends_of_a_move_upload_three_times_as_fast() {
+    for is_source in [false, true] {
+        let container = Container::new(1);
+        container.set_throughput(Throughput::Manual(8));
+        let journal = open(&container).await;
+        if is_source {
+            journal.serve(Writers::Any);
+            journal.hurry(true);
+        }
+
+        let began = Instant::now();
+        journal.put("one", pieces(&[7_200_000])).await.expect("put");
+        let took = began.elapsed().as_secs_f64();
+        assert!((3.0..4.0).contains(&took), "20 chunks at 6 RU/s took {took} s");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,7 +20,8 @@ fn beginning(container: &Container) -> Beginning {
 
 /// Counts the items of slots and of chunks.
 fn item_counts(container: &Container) -> (usize, usize) {
-    let names = container.names();
+    let mut names = container.names();
+    names.retain(|name| name.id != "head");
     let parts = names.iter().filter(|name| name.partition.contains("/part/")).count();
     (names.len() - parts - 1, parts)
 }
@@ -37,6 +38,8 @@ fn without_removal() -> Options {
 #[tokio::test(start_paused = true)]
 async fn create_that_lands_after_its_slot_was_deleted_is_never_committed() {
     let container = Container::new(1);
+    // A delayed batch would find the head changed, and create nothing.
+    container.refuse_batches();
     let delayed = open_with(&container, without_removal()).await.expect("open");
     let [reader, tail_reader] =
         [without_removal(), without_removal()].map(|options| open_with(&container, options));

@@ -10,8 +10,8 @@
 //! writes dry up in its last part, the next ones are left out, for twice as long each time.
 //!
 //! The user or the backend may fix the length of a pause, to save requests. Writes that follow each
-//! other evenly may never share an entry by themselves, so such a pause is also tried after a single
-//! request. A client that writes alone then waits once in two seconds.
+//! other evenly may never share an entry by themselves, so such a pause is also tried after a
+//! single request. A client that writes alone then waits once in two seconds.
 
 use std::time::Duration;
 
@@ -32,6 +32,8 @@ const LAST_PART: u32 = 4;
 /// The bounds of the time without pauses, after one in vain.
 const MIN_BREAK: Duration = Duration::from_millis(16);
 const MAX_BREAK: Duration = Duration::from_secs(2);
+/// After a fixed pause that has paid, so many may be in vain. Writes at random times leave gaps.
+const FORGIVEN: u8 = 6;
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Phase {
@@ -62,6 +64,8 @@ pub(crate) struct Gathering {
     last_break: Duration,
     /// No pause begins after a single request before this time.
     next_probe: Option<Instant>,
+    /// The pauses that may still be in vain without a break.
+    credit: u8,
 }
 
 impl Gathering {
@@ -99,7 +103,7 @@ impl Gathering {
     pub(crate) fn advance(&mut self, now: Instant, waiting: usize) {
         match self.phase {
             Phase::Open => {}
-            Phase::First { .. } if self.fixed.is_some() && waiting <= 1 => {
+            Phase::First { .. } if self.fixed.is_some() && waiting <= 1 && self.credit == 0 => {
                 self.phase = Phase::Open;
                 self.next_probe = Some(now + MAX_BREAK);
             }
@@ -110,8 +114,13 @@ impl Gathering {
             Phase::Last { waiting: before, .. }
                 if waiting.saturating_sub(before) * 2 * LAST_PART as usize > waiting =>
             {
-                *self =
-                    Self { fixed: self.fixed, append_time: self.append_time, ..Self::default() };
+                let (fixed, append_time) = (self.fixed, self.append_time);
+                let credit = if fixed.is_some() { FORGIVEN } else { 0 };
+                *self = Self { fixed, append_time, credit, ..Self::default() };
+            }
+            Phase::Last { .. } if self.credit > 0 => {
+                self.phase = Phase::Open;
+                self.credit -= 1;
             }
             Phase::Last { .. } => self.take_break(now),
         }
@@ -212,6 +221,18 @@ mod tests {
         let (appends, _) = run_with(Some(MILLISECOND * 60), 1, |answered, _| answered);
         assert!(appends > 9_700, "{appends}");
         assert_eq!(run_with(Some(Duration::ZERO), 0, |_, _| 2), (10_000, 20_000));
+    }
+
+    #[test]
+    fn a_fixed_pause_survives_the_gaps_between_writes_at_random_times() {
+        let by_chance = |_, step: u32| {
+            let mixed = step.wrapping_mul(0x9e37_79b9);
+            usize::from(
+                ((mixed ^ (mixed >> 15)).wrapping_mul(0x85eb_ca6b) >> 16).is_multiple_of(10),
+            )
+        };
+        let (appends, requests) = run_with(Some(MILLISECOND * 40), 0, by_chance);
+        assert!(requests > 900 && appends < 300, "{appends} for {requests}");
     }
 
     #[test]

@@ -63,6 +63,9 @@ pub trait Backend: Send + Sync + 'static {
     /// See [`Journal::serve`](crate::Journal::serve).
     fn serve(&self, _writers: Writers) {}
 
+    /// See [`Journal::hurry`](crate::Journal::hurry).
+    fn hurry(&self, _is_awaited: bool) {}
+
     /// See [`Journal::gathers_for`](crate::Journal::gathers_for).
     fn gathers_for(&self) -> Option<Duration> {
         None

@@ -221,6 +221,10 @@ impl<R: Remote> Journal for R {
         self.client().log.backend.serve(writers);
     }
 
+    fn hurry(&self, is_awaited: bool) {
+        self.client().log.backend.hurry(is_awaited);
+    }
+
     fn gathers_for(&self) -> Option<Duration> {
         self.client().log.backend.gathers_for()
     }

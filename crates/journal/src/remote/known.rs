@@ -37,11 +37,11 @@
 //!    records it, and every later call that needs the database fails with
 //!    [`JournalError::Diverged`]. The client does not even trim or store an object any more.
 //!
-//! PostgreSQL checks the predecessor and creates the slot in one step, as does a batch with a proven
-//! head (`items/head.rs`). Otherwise the predecessor is read after the create (`items/append.rs`).
-//! A delayed request can also
-//! create entry n there once more, after a loss has taken both n-1 and n. The client therefore
-//! keeps the [last two](LastTwo) known entries, and compares both before it returns anything.
+//! PostgreSQL checks the predecessor and creates the slot in one step, as does a batch with a
+//! proven head (`items/head.rs`). Otherwise the predecessor is read after the create
+//! (`items/append.rs`). A delayed request can also create entry n there once more, after a loss has
+//! taken both n-1 and n. The client therefore keeps the [last two](LastTwo) known entries, and
+//! compares both before it returns anything.
 //!
 //! # The engine's half
 //!

@@ -7,6 +7,7 @@ mod damage;
 mod dashboard;
 mod doctor;
 mod draining;
+mod economy;
 mod encryption;
 mod ending;
 mod failover;

@@ -183,19 +183,3 @@ async fn a_directory_with_other_files_is_not_moved_aside() {
         assert_says(&program(&home), 1, &["has files and none of a store"]);
     });
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_archive_that_may_lag_does_not_at_a_challenge_or_a_stop() {
-    let site = Site::start(&["--archive-lag=30s"]);
-    let list = format!("backup list file://{}/archive", site.dir.path().display());
-    site.put("a", "1").await;
-    eventually("the first write is uploaded", || program(&list).1.contains("to 2")).await;
-    site.put("b", "2").await;
-
-    let elsewhere = format!("--data-dir {}/new", site.dir.path().display());
-    let elsewhere = format!("recover {elsewhere} {} --yes", archive_flag(site.dir.path()));
-    assert_says(&program(&elsewhere), 1, &["a running store writes this archive"]);
-
-    site.put("c", "3").await;
-    site.restart("TERM", |_| assert_says(&program(&list), 0, &["to 4"]));
-}

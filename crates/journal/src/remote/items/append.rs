@@ -79,8 +79,8 @@ pub(super) async fn append(
     Ok(Created::New)
 }
 
-/// The head to write with `item`, whose predecessor may have a proven one. A client that proves none
-/// writes a head all the same, because only that makes its slot depend on what it has read.
+/// The head to write with `item`, whose predecessor may have a proven one. A client that proves
+/// none writes a head all the same, because only that makes its slot depend on what it has read.
 async fn prepare_head(
     log: &ItemLog,
     item: &Item,

@@ -64,6 +64,8 @@ pub(super) struct ItemLog {
     pub(super) appended: Mutex<Option<Appended>>,
     /// This client has rewritten the beginning while the service may miss items.
     pub(super) has_warned_readers: AtomicBool,
+    /// See [`Journal::hurry`](crate::Journal::hurry).
+    pub(super) is_awaited: AtomicBool,
     /// The service has refused a batch.
     pub(super) lacks_batches: AtomicBool,
     /// What the member that serves from this log has said; `None` if there is no such member.
@@ -87,6 +89,7 @@ impl ItemLog {
             appended: Mutex::default(),
             has_warned_readers: AtomicBool::new(false),
             has_trimmed_slots: AtomicBool::new(false),
+            is_awaited: AtomicBool::new(false),
             lacks_batches: AtomicBool::new(false),
             writers: Mutex::default(),
             found: AtomicU32::new(0),

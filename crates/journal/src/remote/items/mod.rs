@@ -406,15 +406,20 @@ impl Backend for ItemBackend {
     }
 
     fn background_turn(&self) -> BoxFuture<'_, ()> {
-        self.0.items.background_turn()
+        let ItemLog { items, is_awaited, .. } = &*self.0;
+        if is_awaited.load(Ordering::Relaxed) {
+            items.awaited_turn()
+        } else {
+            items.background_turn()
+        }
     }
 
     fn upload_turn(&self) -> BoxFuture<'_, ()> {
-        if self.0.is_served() {
-            self.0.items.background_turn()
-        } else {
-            self.0.items.awaited_turn()
-        }
+        if self.0.is_served() { self.background_turn() } else { self.0.items.awaited_turn() }
+    }
+
+    fn hurry(&self, is_awaited: bool) {
+        self.0.is_awaited.store(is_awaited, Ordering::Relaxed);
     }
 
     fn serve(&self, writers: Writers) {

@@ -363,6 +363,8 @@ impl Journal for Switch {
     fn serve(&self, writers: journal::Writers) {
         if let Ok(backend) = self.current() {
             backend.opened.journal.serve(writers);
+            // A move waits for a checkpoint in the journal that it leaves.
+            backend.opened.journal.hurry(*self.gate.borrow() != OPEN);
         }
     }
 
