@@ -152,17 +152,26 @@ impl<'a> Examination<'a> {
             (Journal::Damaged(_), _) => [vec![Step::EraseJournal], fill].concat(),
             (Journal::OfOtherStore { .. }, Origin::Journal) => vec![move_directory()?],
             (Journal::OfOtherStore { .. }, _) => vec![Step::BeginTimeline, move_directory()?],
-            (_, Origin::Archive) => vec![Step::BeginTimeline],
-            _ if self.facts.archive != Archive::AheadByOther => vec![Step::BeginTimeline],
+            _ if !self.gives_up_archive(origin) => vec![Step::BeginTimeline],
             // Only the archive is wrong, so the store's clients need not notice anything.
             (Journal::Intact(_), Origin::Journal)
-                if matches!(self.facts.member, Member::Covered | Member::Former)
+                if self.facts.archive == Archive::AheadByOther
+                    && matches!(self.facts.member, Member::Covered | Member::Former)
                     && !self.remains.differ_in_access() =>
             {
                 vec![self.abandonment()]
             }
             _ => vec![Step::BeginTimeline, self.abandonment()],
         })
+    }
+
+    /// True if the state of `origin` lacks writes of the archive. Their timelines must then be
+    /// abandoned, because only that tells a service that its accounts' last backups do not count.
+    fn gives_up_archive(&self, origin: Origin) -> bool {
+        let mut losses = self.facts.candidate(origin).into_iter().flat_map(|it| &it.losses);
+        let is_behind = self.backups.as_ref().is_some_and(|it| !it.missing.is_empty());
+        let is_foreign = self.facts.archive == Archive::AheadByOther && origin != Origin::Archive;
+        is_behind && (is_foreign || losses.any(|(other, _)| *other == Origin::Archive))
     }
 
     fn abandonment(&self) -> Step {
