@@ -27,7 +27,7 @@ pub struct Facts {
 /// The state of a journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Journal {
-    /// It can be read to its end, at this revision.
+    /// The journal can be read to its end, at this revision.
     Intact(Revision),
     /// It ends at this revision, and a checkpoint beside it shows that it had more entries.
     Torn(Revision),

@@ -73,7 +73,7 @@ enum Step {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Writer {
     history: Nonces,
-    /// Its last entry is its own. If that came with a head, this is the tag.
+    /// Set if this writer has appended its last entry itself: the tag of that entry's head, if any.
     own: Option<Option<u8>>,
     step: Step,
 }

@@ -114,7 +114,7 @@ impl Gathering {
             Phase::Last { waiting: before, .. }
                 if waiting.saturating_sub(before) * 2 * LAST_PART as usize > waiting =>
             {
-                let (fixed, append_time) = (self.fixed, self.append_time);
+                let Self { fixed, append_time, .. } = *self;
                 let credit = if fixed.is_some() { FORGIVEN } else { 0 };
                 *self = Self { fixed, append_time, credit, ..Self::default() };
             }

@@ -60,9 +60,11 @@ pub(crate) async fn run(node: Node, coordinator: impl Coordinator) {
     // directory is unlocked.
     let node = &mut commit_loop.node;
     let close = async {
-        let is_silent = match node.journal_answers.filter(|_| signal.get().is_none()) {
-            Some(answers) => answers.are_missing(&*node.pipeline.journal).await,
-            None => false,
+        let is_silent = match node.journal_answers {
+            Some(answers) if signal.get().is_none() => {
+                answers.are_missing(&*node.pipeline.journal).await
+            }
+            _ => false,
         };
         node.applier.close(is_silent).await;
     };

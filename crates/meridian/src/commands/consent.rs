@@ -17,9 +17,9 @@ pub(super) enum Consent {
 /// What a command does without `--yes` and without a terminal.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unattended {
-    /// It goes ahead, because scripts rely on that.
+    /// The command goes ahead, because scripts rely on that.
     Proceeds,
-    /// It shows what it would do, and asks for `--yes`.
+    /// The command shows what it would do, and asks for `--yes`.
     Refuses,
 }
 

@@ -44,7 +44,10 @@ pub(super) async fn append(
 
     // Only a success puts it back, so an append that follows any other outcome reads first.
     let own = log.appended.lock().take().filter(|last| last.entry == predecessor);
-    let own_head = own.as_ref().and_then(|own| own.head.as_ref()).filter(|_| log.writes_heads());
+    let own_head = match &own {
+        Some(own) if log.writes_heads() => own.head.as_ref(),
+        _ => None,
+    };
     let mut head = own_head.and_then(|head| head.followed_by(&item, predecessor, log.uses_heads()));
     if head.is_none() && own.is_some_and(|own| own.began.elapsed() < TRUSTED_FOR) {
         head = log.writes_heads().then(|| Head::unproven(&item, None));

@@ -32,9 +32,9 @@ pub(super) struct Head {
     pub(super) is_proven: bool,
     /// The last slot that is taken.
     last: u64,
-    /// Those of the slots up to `last`, the newest first. There is at least one.
+    /// The nonces of the slots up to `last`, the newest first. There is at least one.
     nonces: Vec<Nonce>,
-    /// That of its item; `None` if there is none yet.
+    /// The tag of the head's item; `None` if there is no such item yet.
     pub(super) tag: Option<String>,
 }
 
@@ -70,7 +70,10 @@ impl Head {
     /// The tail, and the slots of those `known` entries that are recent enough. `None` unless the
     /// head proves the tail and has the newest of them: only the slots themselves can show a loss.
     pub(super) fn tail(&self, known: &[EntryId]) -> Option<(u64, Vec<KnownSlot>)> {
-        let tail = self.next().filter(|_| self.is_proven)?;
+        if !self.is_proven {
+            return None;
+        }
+        let tail = self.next()?;
         self.nonce_of(*known.last()?)?;
 
         let compare = |known: &EntryId| {
@@ -91,7 +94,8 @@ impl Head {
         let mut body = vec![u8::from(self.is_proven)];
         body.put_u64_le(self.last);
         self.nonces.iter().for_each(|nonce| body.put_u128_le(nonce.0));
-        let (nonce, tag) = (self.nonces[0], self.tag.clone());
+        let nonce = self.nonces[0];
+        let tag = self.tag.clone();
         Item { name, slot: 0, nonce, kind: ItemKind::HEAD, body: body.into(), tag }
     }
 
