@@ -20,6 +20,7 @@ mod difference;
 pub mod drill;
 mod install;
 mod kubernetes;
+mod locks;
 pub mod partial;
 mod plan;
 pub mod proposal;

@@ -8,29 +8,25 @@
 //!
 //! It holds them as any client does, by renewals. If it is interrupted, they expire.
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
-use basics::counted;
 use bytes::Bytes;
 use engine::timeline::RollbackError;
-use engine::{Clock, Engine, EngineError, SystemClock};
-use state::{
-    Checkpoint, Command, Compare, CompareResult, CompareTarget, KeyRange, LeaseId, Op, Put,
-    Refusal, Reply, Revision, Txn, View,
-};
+use engine::{Clock, Engine, SystemClock};
+use state::{Checkpoint, CompareTarget, LeaseId, Op, Put, Refusal, Reply, Revision, View};
 use tokio::time::{Instant, sleep};
 
 use crate::kubernetes::{self, Election};
-use crate::sessions::{self, MAX_LOCK_WAIT};
+use crate::locks::{self, HeldLocks, only_if};
 
 const RENEWAL: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 /// The longest wait for a controller. OpenShift's Leases last 137 s.
 const MAX_CONTROLLER_WAIT: Duration = Duration::from_secs(180);
-/// The time to live of the lease by which the rollback holds locks.
-const LOCK_SECONDS: i64 = 10;
+/// Clients may take locks of other names while the rollback waits, so it takes those too. Some
+/// clients never cease to, and the result names the locks that are left.
+const LOCK_ROUNDS: usize = 2;
 /// The holder of a Lease may renew it between a read and the write that takes it.
 const ATTEMPTS: usize = 20;
 
@@ -39,16 +35,10 @@ const ATTEMPTS: usize = 20;
 pub(crate) struct Takeover {
     /// The keys of the Leases of Kubernetes' controllers.
     controllers: Vec<Bytes>,
-    locks: Vec<Lock>,
-    lock_wait: Duration,
-    /// Holds the locks, and names this rollback in the Leases.
+    /// `None` if only some keys go back, which leaves locks alone.
+    locks: Option<HeldLocks>,
+    /// Names this rollback in the Leases.
     id: LeaseId,
-}
-
-struct Lock {
-    key: Bytes,
-    created: Revision,
-    lease: LeaseId,
 }
 
 impl Takeover {
@@ -57,37 +47,10 @@ impl Takeover {
         let view = present.view();
         let roots = kubernetes::roots(view);
         let leases = roots.iter().flat_map(|root| kubernetes::leases(view, root));
-        let mut takeover = Self::of_controllers(view, &roots, leases.collect(), warnings);
+        let takeover = Self::of_controllers(view, &roots, leases.collect(), warnings);
 
-        let mut slow = BTreeSet::new();
-        for kv in sessions::locks(view) {
-            let wait = sessions::time_to_notice(present, kv.lease);
-            if wait > MAX_LOCK_WAIT {
-                slow.insert(kv.lease);
-            } else {
-                takeover.lock_wait = takeover.lock_wait.max(wait);
-            }
-            let key = Bytes::copy_from_slice(kv.key);
-            takeover.locks.push(Lock { key, created: kv.create_revision, lease: kv.lease });
-        }
-
-        if !takeover.locks.is_empty() {
-            warnings.push(format!(
-                "the rollback first takes {} of locks or elections and ends their leases, and \
-                 waits {} s for the holders to notice: {}",
-                counted(takeover.locks.len(), "key"),
-                takeover.lock_wait.as_secs(),
-                kubernetes::names(takeover.locks.iter().map(|lock| &lock.key[..]), usize::MAX)
-            ));
-        }
-        if !slow.is_empty() {
-            warnings.push(format!(
-                "it does not wait for {} of more than a minute: such a holder learns only at its \
-                 next renewal that its lock is gone, so stop it first",
-                counted(slow.len(), "lease")
-            ));
-        }
-        takeover
+        warnings.extend(locks::warnings(present));
+        Self { locks: Some(HeldLocks::new(takeover.id)), ..takeover }
     }
 
     /// For a change of some objects below each of `roots`.
@@ -136,7 +99,7 @@ impl Takeover {
         if roots.iter().any(|root| view.get(&kubernetes::manager_lease(root)).is_none()) {
             warnings.push(kubernetes::NO_MANAGER_LEASE.to_owned());
         }
-        Self { controllers, id: LeaseId(rand::random_range(1..i64::MAX)), ..Self::default() }
+        Self { controllers, id: LeaseId(rand::random_range(1..i64::MAX)), locks: None }
     }
 
     /// True if the rollback writes this key in order to lead.
@@ -146,7 +109,7 @@ impl Takeover {
 
     /// Takes all leaderships, and returns once their holders must have noticed.
     pub(crate) async fn begin(
-        &self,
+        &mut self,
         engine: &Engine,
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<(), RollbackError> {
@@ -158,19 +121,36 @@ impl Takeover {
     }
 
     async fn take_and_wait(
-        &self,
+        &mut self,
         engine: &Engine,
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<(), String> {
-        let failed = |why| format!("its clients' Leases and locks cannot be taken: {why}");
-        self.take_locks(engine).await.map_err(|error| failed(error.to_string()))?;
+        for round in 0..LOCK_ROUNDS {
+            let wait = match &mut self.locks {
+                Some(locks) => locks.take(engine).await.map_err(not_taken)?,
+                None => None,
+            };
+            if round > 0 && wait.is_none() {
+                break;
+            }
+            self.hold(engine, wait.unwrap_or_default(), is_wanted).await?;
+        }
+        Ok(())
+    }
 
-        let mut end = Instant::now() + self.lock_wait;
+    /// Leads for `wait`, and until the controllers must have noticed.
+    async fn hold(
+        &self,
+        engine: &Engine,
+        wait: Duration,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<(), String> {
+        let mut end = Instant::now() + wait;
         let mut next_renewal = Instant::now();
         loop {
             if Instant::now() >= next_renewal {
                 // A controller that has won a Lease back, after a stall here, gets its time again.
-                let wait = self.renew(engine).await.map_err(failed)?;
+                let wait = self.renew(engine).await.map_err(not_taken)?;
                 end = end.max(Instant::now() + wait);
                 next_renewal = Instant::now() + RENEWAL;
             }
@@ -206,42 +186,20 @@ impl Takeover {
                 |election: Election| election.is_held_by(&self.name()).then(|| election.released());
             drop(rewrite(engine, key, release).await);
         }
-        if !self.locks.is_empty() {
-            drop(engine.commit_internal(Command::LeaseRevoke { id: self.id }).await);
+        if let Some(locks) = &self.locks {
+            locks.release(engine).await;
         }
     }
 
-    /// A lock's key keeps its place in the queue under the rollback's lease, so that no other
-    /// client gets the lock when that of its holder ends.
-    async fn take_locks(&self, engine: &Engine) -> Result<(), EngineError> {
-        if self.locks.is_empty() {
-            return Ok(());
-        }
-        engine.commit_internal(Command::LeaseGrant { id: self.id, ttl: LOCK_SECONDS }).await?;
-
-        let take = |lock: &Lock| {
-            let put =
-                Put { key: lock.key.clone(), lease: self.id, ignore_value: true, ..Put::default() };
-            engine.commit_internal(only_if(
-                &lock.key,
-                CompareTarget::Create(lock.created),
-                Op::Put(put),
-            ))
-        };
-        let revoke = |lock: &Lock| engine.commit_internal(Command::LeaseRevoke { id: lock.lease });
-        for locks in self.locks.chunks(256) {
-            futures::future::try_join_all(locks.iter().map(take)).await?;
-        }
-        for locks in self.locks.chunks(256) {
-            futures::future::try_join_all(locks.iter().map(revoke)).await?;
-        }
-        Ok(())
+    /// The warning about clients that still led in `last`, the state that a rollback has replaced.
+    pub(crate) fn missed(&self, last: &View) -> Option<String> {
+        self.locks.as_ref()?.missed(last)
     }
 
     /// Returns for how long a controller from which it has just taken a Lease may go on.
     async fn renew(&self, engine: &Engine) -> Result<Duration, String> {
-        if !self.locks.is_empty() {
-            engine.leases().keep_alive(self.id).await.map_err(|error| error.to_string())?;
+        if let Some(locks) = &self.locks {
+            locks.renew(engine).await.map_err(|error| error.to_string())?;
         }
 
         let name = self.name();
@@ -301,8 +259,6 @@ pub(crate) async fn commit_if_unchanged(
     }
 }
 
-fn only_if(key: &Bytes, target: CompareTarget, op: Op) -> Command {
-    let range = KeyRange::point(key.clone());
-    let compare = vec![Compare { range, result: CompareResult::Equal, target }];
-    Command::Txn(Txn { compare, success: vec![op], failure: Vec::new() })
+fn not_taken(why: impl std::fmt::Display) -> String {
+    format!("its clients' Leases and locks cannot be taken: {why}")
 }

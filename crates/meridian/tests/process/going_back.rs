@@ -239,6 +239,32 @@ async fn the_holder_of_a_lock_loses_its_lease_and_the_term_does_not_fall() {
     assert!(header(&site.server).await.raft_term > before.raft_term);
 }
 
+/// Vault does this: it unlocks when its session has ended, and asks for the lock again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_unlocks_during_a_rollback_does_not_get_the_lock_again() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    grant(&mut client, 1, 60).await;
+    let good = put(&mut client, "lock/1", "", 1).await;
+    put(&mut client, "key", "later", 0).await;
+    let command = format!("rollback --endpoints={} --revision={good} --yes", site.server.address);
+    let mut rollback = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    let mut rollback = rollback.args(command.split(' ')).spawn().unwrap();
+
+    soon(async { while has_lease(&mut client, 1).await {} }).await;
+    let unlock = pb::DeleteRangeRequest { key: "lock/1".into(), ..Default::default() };
+    let _: pb::DeleteRangeResponse =
+        client.call("/etcdserverpb.KV/DeleteRange", unlock).await.unwrap();
+    grant(&mut client, 2, 60).await;
+    let queued = put(&mut client, "lock/2", "", 2).await;
+    let queue = pb::RangeRequest { key: "lock/".into(), range_end: "lock0".into(), ..everything() };
+    let queue: pb::RangeResponse = client.call("/etcdserverpb.KV/Range", queue).await.unwrap();
+
+    rollback.kill().unwrap();
+    rollback.wait().unwrap();
+    assert!(queue.kvs.iter().any(|kv| kv.create_revision < queued), "{queue:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn status_shows_a_rollback_also_after_a_restart_with_the_command_that_undoes_it() {
     let site = Site::start(&[]);

@@ -193,7 +193,7 @@ impl Partial {
     /// # Errors
     /// If the store refuses a write or does not answer. Some of the others may have been made.
     pub async fn write(
-        self,
+        mut self,
         engine: &Engine,
         is_wanted: &dyn Fn() -> bool,
         begins: impl AsyncFnOnce(Revision),

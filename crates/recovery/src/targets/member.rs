@@ -73,15 +73,19 @@ impl Target for Member {
             let last =
                 member.roll_back(&bases, &earlier, delivery.first.revision, || is_wanted())?;
             // The member still shows the keys from just before the entry.
-            let warnings = Vec::from_iter(sessions::overlooked(&earlier, &member.view()));
-            Ok(RolledBack { last, warnings })
+            let replaced = member.view();
+            let warnings = Vec::from_iter(sessions::overlooked(&earlier, &replaced));
+            Ok((RolledBack { last, warnings }, replaced))
         };
         let ended = takeover.during(&engine, encryption::unblock(roll_back)).await;
         let ended = ended.unwrap_or_else(|error| Err(RollbackError::Refused(error.to_string())));
         if let Err(RollbackError::Refused(_) | RollbackError::HeldBack(_)) = ended {
             takeover.end(&engine).await;
         }
-        ended
+
+        let (mut rolled_back, replaced) = ended?;
+        rolled_back.warnings.extend(takeover.missed(&replaced));
+        Ok(rolled_back)
     }
 }
 
