@@ -971,6 +971,9 @@ components:
       additionalProperties: false
       description: "Asks for a move of the default backend."
       properties:
+        target_lost:
+          description: "Gives up the target of the move that is under way. The accounts that had arrived there are stopped until they are restored. Refused if that target answers and still has the move."
+          type: "boolean"
         to:
           description: "The new backend, as `--journal` names it. Its files and variables are those of the hosts."
           type: "string"

@@ -19,7 +19,7 @@ from .action import Action, only_if
 NEW_NAME = "x1"
 EXIT_CODE_OF_AN_OUTDATED_STORE = 3
 BEHIND_ITS_ARCHIVE = "the store is behind its archive"
-QUESTION_ABOUT_A_DRILL = "may be that of a drill"
+QUESTION_ABOUT_A_DRILL = "may be that of a "
 
 
 def start_copy(stage: Stage, words: list[str]) -> None:

@@ -173,9 +173,11 @@ fn check_no_host_has_another(
 
 /// `POST /v1/move`
 pub(crate) async fn relocate(call: Call) -> Result<Reply, ApiError> {
-    let request: MoveRequest = call.json()?;
+    let mut request: MoveRequest = call.json()?;
     let target = target(&request)?;
     let api = &call.api;
+    // The other hosts only test the new target.
+    let is_target_lost = std::mem::take(&mut request.target_lost);
 
     let prepare_all = async {
         let contents = api.host.catalogue().contents();
@@ -191,7 +193,11 @@ pub(crate) async fn relocate(call: Call) -> Result<Reply, ApiError> {
         let asked: Vec<_> = running.map(|host| prepare(&host.name)).collect();
         try_join_all(asked).await.map(drop)
     };
-    moves::begin(&api.life, &target, prepare_all).await?;
+    if is_target_lost {
+        moves::replace_target(&api.life, &target, prepare_all).await?;
+    } else {
+        moves::begin(&api.life, &target, prepare_all).await?;
+    }
 
     tracing::info!(to = %target, by = %call.caller, "asked for a move of the service");
     list(call).await

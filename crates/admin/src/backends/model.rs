@@ -72,4 +72,8 @@ pub struct MoveView {
 pub struct MoveRequest {
     /// The new backend, as `--journal` names it. Its files and variables are those of the hosts.
     pub to: String,
+    /// Gives up the target of the move that is under way. The accounts that had arrived there are
+    /// stopped until they are restored. Refused if that target answers and still has the move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub target_lost: bool,
 }

@@ -61,7 +61,7 @@ fn check_due(contents: &Contents, observation: &Observation, out: &mut Findings)
     report(
         &observation.without_backup,
         Check::Backup,
-        "Its backup is missing, outdated or perhaps a drill's.",
+        "Its backup is missing, outdated or perhaps from a copy of the service.",
         "",
     );
     report(

@@ -40,7 +40,7 @@ pub(super) fn check(settings: &Settings, runtime: &Runtime, member: &Subject, ou
     if let Some([own, other]) = archive.fork {
         let problem = format!(
             "The archive has forked: this store writes timeline {own}, and another store, such as \
-             that of a drill, has written timeline {other}. A restore asks which one counts."
+             a restored copy, has written timeline {other}. A restore asks which one counts."
         );
         let remedy = "`meridian backup list URL` shows both. Stop the store that does not count, \
                       and run `meridian backup abandon URL --timeline N` for its timeline.";

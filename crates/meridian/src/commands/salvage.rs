@@ -185,7 +185,7 @@ async fn salvage(
     let question = "Give these values up for good?";
     let consent = arguments.consent;
     if consent == Consent::PreviewOnly || consent.confirm(&mut io::stderr(), question).is_err() {
-        return print("Nothing was given up. To do so, add --yes.")
+        return print("Nothing was changed. To give that up, add --yes.")
             .map(|()| (Status::Damaged, json));
     }
     if let Some(Assumed { state, revision, history }) = salvage.give_up().await? {

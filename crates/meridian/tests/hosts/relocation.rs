@@ -105,6 +105,38 @@ async fn a_move_goes_on_after_a_crash_and_nobody_takes_its_target_meanwhile() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_move_whose_target_is_lost_goes_to_another_and_its_accounts_come_back() {
+    let [kept, lost] = [Bucket::start().await, Bucket::start().await];
+    let host = Host::start(&[REGION, &kept.archive_flag()]);
+    let (quick, held) = (with_key(&host, "a-quick").await, with_key(&host, "b-held").await);
+    let id = host.until("b-held", |_| true).await["id"].take();
+    lost.deny(Some(format!("{}/", id.as_str().unwrap()).leak()));
+    host.call("POST", "/v1/move", json!({ "to": lost.journal("log") })).await;
+    let moved =
+        async || host.call("GET", "/v1/backends", Value::Null).await["relocation"]["moved"].take();
+    soon(async { while moved().await == 0 {} }).await;
+    host.connect(&quick).await.put("later", "in the target").await;
+
+    let elsewhere = format!("{} --target-lost", kept.journal("new"));
+    let refusal = |flags: &str| move_to(&host, &format!("{elsewhere}{flags}")).unwrap_err();
+    assert!(refusal(" --yes").contains("still has the move"));
+    lost.set_silent(true);
+    assert!(refusal("").contains("add --yes"));
+    move_to(&host, &format!("{elsewhere} --yes")).unwrap();
+    assert_has_key(&host, "b-held", &held).await;
+
+    // The former target was only unreachable, and must get no further write.
+    lost.set_silent(false);
+    host.until("a-quick", |it| it["state"] == "filling").await;
+    meridian(&host, &format!("recover --admin=http://{} --yes", host.setup.admin)).unwrap();
+    lost.set_silent(true);
+    let host = host.stop("KILL").start();
+    assert_has_key(&host, "a-quick", &quick).await;
+    let later = get(&mut host.connect(&quick).await, "later").await;
+    assert_eq!(later.as_deref(), Some("in the target"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_more() {
     let (old, new) = (Bucket::start().await, Bucket::start().await);
     let hosts = ["--name=one", "--name=two"].map(|name| Host::start_on(&old, &[name, REGION]));

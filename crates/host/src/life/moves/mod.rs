@@ -6,11 +6,14 @@
 //! has got to, and does the rest.
 //!
 //! `account` has the steps for one account, and `service` those for the catalogue, which goes last.
+//! `lost_target` sends a move elsewhere.
 
 mod account;
+mod lost_target;
 mod service;
 mod store;
 
 pub(super) use self::account::{clean_up, go};
+pub use self::lost_target::replace_target;
 pub(super) use self::service::advance;
 pub use self::service::{begin, prepare};

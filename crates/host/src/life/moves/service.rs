@@ -15,7 +15,7 @@ use crate::life::records::check_backend;
 use crate::life::schedule::{Attempt, has_trace_of_move};
 
 /// The records that one change of the catalogue has. One can have 16 KiB of certificates.
-const RECORDS_AT_ONCE: usize = 32;
+pub(super) const RECORDS_AT_ONCE: usize = 32;
 
 /// Checks that this host could take part in a move to `target`, which one host has reserved.
 pub async fn prepare(life: &Life, target: &JournalAddress) -> Result<(), LifeError> {
@@ -49,19 +49,11 @@ fn plan(
     target: &JournalAddress,
 ) -> Result<Option<Relocation>, LifeError> {
     let refuse = |why: String| Err(LifeError::conflict(why));
-    if !target.place().is_shared() {
-        return refuse("a service cannot move into files: name a database or a bucket".to_owned());
-    }
     let from = life.site.backends().home();
-    if from == target.to_string() {
+    if from == target.to_string() && target.place().is_shared() {
         return Ok(None);
     }
-
-    if life.site.backends().default_address().place().to_string() == target.place().to_string() {
-        return refuse(
-            "a move needs another name: choose another database, or another prefix".to_owned(),
-        );
-    }
+    check_target(life, target)?;
 
     let has_arrivals = contents.accounts().any(|account| has_trace_of_move(account));
     match contents.relocation() {
@@ -69,7 +61,8 @@ fn plan(
         Some(Relocation { to, .. }) if has_arrivals => {
             let to = to.split('?').next().unwrap_or_default();
             return refuse(format!(
-                "the service is moving to {to} already, with that --to: let that move end first"
+                "the service is moving to {to} already, with that --to: let that move end first, or \
+                 add --target-lost if that backend is lost for good"
             ));
         }
         None if has_arrivals => {
@@ -89,7 +82,25 @@ fn plan(
     Ok(Some(Relocation { from, to: target.text().to_owned() }))
 }
 
-fn with_relocation(contents: &Contents, relocation: Option<Relocation>) -> Option<Change> {
+/// Refuses an address to which no service could move from here.
+pub(super) fn check_target(life: &Life, target: &JournalAddress) -> Result<(), LifeError> {
+    if !target.place().is_shared() {
+        return Err(LifeError::conflict(
+            "a service cannot move into files: name a database or a bucket",
+        ));
+    }
+    if life.site.backends().default_address().place().to_string() == target.place().to_string() {
+        return Err(LifeError::conflict(
+            "a move needs another name: choose another database, or another prefix",
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn with_relocation(
+    contents: &Contents,
+    relocation: Option<Relocation>,
+) -> Option<Change> {
     Some(Change::Service(Service { relocation, ..Service::clone(contents.service.as_ref()?) }))
 }
 

@@ -179,7 +179,7 @@ impl StoppedStore {
                 warnings.extend(source.set_newest(newest));
             }
             (Origin::Archive, Some((timeline, time))) => {
-                self.check_not_of_drill(timeline, time, &journal).await?;
+                self.check_not_of_copy(timeline, time, &journal).await?;
             }
             _ => warnings.clear(),
         }
@@ -202,7 +202,7 @@ impl StoppedStore {
     /// Asks before it takes a state that was archived while the service was on a timeline of the
     /// catalogue that has been abandoned. A copy of the whole service writes under the same name,
     /// so only the time connects the two.
-    async fn check_not_of_drill(
+    async fn check_not_of_copy(
         &self,
         timeline: TimelineId,
         time: Timestamp,
@@ -217,11 +217,11 @@ impl StoppedStore {
             let abandon = self.site.command_to_abandon(self.name, timeline);
             format!("To keep what the journal has, run {abandon}")
         } else {
-            "To go back before the drill, add --at with a moment before it".to_owned()
+            "To restore a moment before the copy ran, add --at".to_owned()
         };
         Err(HistoryError::Refused(format!(
-            "nothing has changed, because the archive's newest state may be that of a drill: it is \
-             from the time of a timeline of the catalogue that was abandoned. {otherwise}. To go \
+            "nothing has changed, because the archive's newest state may be that of a copy of the \
+             service, which ran at that time and was abandoned. {otherwise}. To go \
              on with the archive's state, restore this account by its name with \
              --timeline {timeline}"
         )))

@@ -350,6 +350,32 @@ mod tests {
     }
 
     #[test]
+    fn the_spending_of_an_account_is_that_of_its_leader_and_its_followers() {
+        let id = "00000000000000ff";
+        let member = |requests: u64| {
+            let spending = json!({ "requests": requests, "request_units": 70.0, "request_units_per_second": 1.5 });
+            let store = json!({
+                "is_leader": true, "revision": 1, "keys": 0, "size_bytes": 0, "alarms": [],
+                "spending": spending,
+            });
+            json!({
+                "id": id, "name": "shop", "state": "serving", "connections": 1, "store": store,
+                "throttling": Throttling::default(),
+            })
+        };
+        let account = json!({
+            "id": id, "name": "shop", "state": "serving", "created": "", "endpoints": [],
+            "document": Written::from(&Document::new("shop".parse().unwrap())),
+            "is_encrypted": false, "is_rotating": false, "placement": ["h1"], "warnings": [],
+            "members": { "h1": member(5) }, "followers": { "h2": member(2) },
+        });
+        assert_eq!(
+            spending(&serde_json::from_value(account).unwrap()).as_deref(),
+            Some("3.0 RU/s; 140 RU for 7 requests since it was loaded")
+        );
+    }
+
+    #[test]
     fn an_account_that_only_followers_serve_is_said_to_lack_its_leader() {
         let document = Written::from(&Document::new("shop".parse().unwrap()));
         let lacks_leader = |is_leader| {

@@ -106,7 +106,7 @@ enum ActionFlags {
         selection: SelectionFlags,
     },
 
-    /// Give up a timeline that does not count, such as that of a drill
+    /// Give up a timeline that does not count, such as that of a rehearsal
     ///
     /// A restore no longer chooses it by itself, no store is refused for being behind it, and it
     /// expires with the retention. Until then, --timeline still restores it. A timeline that a

@@ -32,8 +32,8 @@ struct Outcome {
 }
 
 const ABANDONS_ACCESS: &str = "\
-    warning: a store that is behind these timelines goes on without their writes, and with the \
-    users and the authentication that it had. `meridian recover --keep=journal` names those users, \
+    warning: a store that lacks the writes of these timelines goes on without them, even if they \
+    deleted users or turned authentication on. `meridian recover --keep=journal` names such users, \
     and keeps authentication on.";
 
 enum BackupError {

@@ -8,6 +8,7 @@ use config::backends::JournalAddress;
 pub(in crate::commands) use self::service::describe_move;
 use super::admin_flags::AdminFlags;
 use super::admin_task::AdminJob;
+use super::consent::{Consent, Unattended};
 use super::contract::{Job, Sources, Subcommand, UsageError};
 use super::output::Console;
 use super::remote_flags::RemoteFlags;
@@ -23,8 +24,7 @@ Examples:
 /// The leader copies the store to an empty journal, has every member check that it reaches that,
 /// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
 /// remember the new journal, so they need no restart; change their --journal before one loses its
-/// data directory. A move that fails or is
-/// interrupted before the seal changes nothing.
+/// data directory. A move that fails or is interrupted before the seal changes nothing.
 ///
 /// It needs a client certificate, the root user, or a loopback endpoint.
 ///
@@ -38,6 +38,15 @@ pub(crate) struct MoveFlags {
     /// The new journal, as --journal names it. Its files and variables are those of the members
     #[arg(long, value_name = "JOURNAL")]
     to: String,
+
+    /// With --admin: the target of the move that is under way is lost for good, so go to --to
+    /// instead. The accounts that had arrived there stop until `meridian recover` restores them
+    #[arg(long, requires = "admin")]
+    target_lost: bool,
+
+    /// Do not ask before the target is given up
+    #[arg(long, requires = "target_lost")]
+    yes: bool,
 
     #[command(flatten)]
     remote: RemoteFlags,
@@ -65,7 +74,8 @@ impl Subcommand for MoveFlags {
         if self.remote.has_endpoints() {
             return Err("give --endpoints for a store or --admin for a service, not both".into());
         }
-        let task = Box::new(service::MoveService { target });
+        let loss = self.target_lost.then(|| Consent::of(self.yes, Unattended::Refuses));
+        let task = Box::new(service::MoveService { target, loss });
         Ok(Subject::Service(AdminJob { admin: self.admin.resolve(sources)?, task }))
     }
 }

@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use account::place::DEFAULT;
 use admin::backends::model::{BackendList, MoveRequest, MoveView};
 use admin::{AdminClient, Request};
-use basics::{human_size, without_controls};
+use basics::{counted, human_size, without_controls};
 use config::backends::JournalAddress;
 use serde_json::json;
 
 use crate::commands::admin_task::Task;
+use crate::commands::consent::{Consent, Declined};
 use crate::commands::output::Console;
 
 const POLL: Duration = Duration::from_millis(250);
@@ -25,12 +26,26 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct MoveService {
     pub(super) target: JournalAddress,
+    /// `Some` if the target of the move that is under way is to be given up.
+    pub(super) loss: Option<Consent>,
 }
 
 impl Task for MoveService {
     fn run(&self, admin: &AdminClient, console: &mut Console<'_>) -> Result<(), String> {
-        let body = MoveRequest { to: self.target.text().to_owned() };
+        let lost_accounts = match self.loss {
+            Some(consent) => confirm_loss(admin, consent, console)?,
+            None => 0,
+        };
+        let body =
+            MoveRequest { to: self.target.text().to_owned(), target_lost: self.loss.is_some() };
         let first = admin.call(Request::post("/v1/move").json(&body).within(BEGIN_TIMEOUT))?;
+        if lost_accounts > 0 {
+            console.say(&format!(
+                "the accounts of the lost target are stopped; restore them now, in another \
+                 terminal or after this command, with: meridian recover{}",
+                admin.flags()
+            ));
+        }
         let list = follow(admin, first, console)?;
 
         let to = self.target.to_string();
@@ -51,6 +66,28 @@ impl Task for MoveService {
         console.result(&text, &json!({ "to": to, "accounts": default.accounts }));
         Ok(())
     }
+}
+
+/// Asks whether the present target is to be given up. Returns how many accounts are there.
+fn confirm_loss(
+    admin: &AdminClient,
+    consent: Consent,
+    console: &mut Console<'_>,
+) -> Result<u64, String> {
+    let list: BackendList = admin.call(Request::get("/v1/backends"))?;
+    let Some(relocation) = list.relocation else { return Ok(0) };
+
+    console.say(&format!(
+        "{} is given up, with {}. Each goes on from its archive or from what its host has saved, \
+         and loses any later write.",
+        without_controls(&relocation.to),
+        counted(relocation.moved, "account")
+    ));
+    consent.confirm(console.err, "Is it lost for good?").map_err(|declined| match declined {
+        Declined::NoTerminal => "nothing was changed: add --yes to do it".to_owned(),
+        declined => declined.unchanged(),
+    })?;
+    Ok(relocation.moved)
 }
 
 /// Returns the list that shows the end of the move.
@@ -90,7 +127,8 @@ fn follow(
         {
             return Err(format!(
                 "the move is held up: {}\nThe accounts serve where they are, and the hosts go on \
-                 with the move once that is mended. To follow them, run this command again",
+                 with the move once that is mended. To follow them, run this command again. If \
+                 the target is lost for good, give an empty database as --to, with --target-lost",
                 without_controls(obstacle)
             ));
         }
