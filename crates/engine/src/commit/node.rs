@@ -239,7 +239,7 @@ impl Node {
         // A timeline with a base replaces this state, so nothing more may be applied to it. The
         // commit loop ends the member only after the entry's own client has its response.
         self.stopped |= self.state().superseded().is_some();
-        self.quota.applied(&self.shared.raising_alarm, &entry.commands, &outcomes);
+        self.quota.applied(&entry.commands, &outcomes);
         outcomes
     }
 

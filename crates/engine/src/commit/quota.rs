@@ -5,15 +5,14 @@
 //! follows it if the store is still at its quota. A store that is below its quota, because the
 //! write that would have passed it was refused, is not compacted: its alarm just ends.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use basics::EngineError;
 use budget::MemoryBudget;
 use journal::file::Shortage;
 use state::{
-    Alarm, AlarmAction, AlarmType, Command, MemberId, OpReply, Outcome, Refusal, Reply, Revision,
-    State, TxnReply,
+    Alarm, AlarmAction, AlarmType, Command, Identity, MemberId, OpReply, Outcome, Refusal, Reply,
+    Revision, State, TxnReply,
 };
 use storage::values::Pressure;
 
@@ -77,14 +76,8 @@ async fn raise_alarm(shared: &Shared, bytes: u64) -> Result<bool, EngineError> {
     let member = shared.status.lock().member;
     let alarm = Command::Alarm { action: AlarmAction::Activate, member, alarm: AlarmType::NoSpace };
 
-    // The command looks just like a client's. This flag tells `Quota` that it may clear the alarm
-    // by itself.
-    shared.raising_alarm.store(true, Ordering::Release);
-    let raised = shared.commit_internal(alarm).await;
-    if !matches!(&raised, Ok(Outcome { result: Ok(_), .. })) {
-        shared.raising_alarm.store(false, Ordering::Release);
-    }
-    raised.map(|_| false)
+    // The sender tells the leader, which may be another member, that it may clear the alarm.
+    shared.commit_internal(alarm.by(Identity::Server)).await.map(|_| false)
 }
 
 /// Holds a write back while values arrive faster than the disk takes them.
@@ -150,15 +143,10 @@ impl Quota {
         self.limit = limit;
     }
 
-    /// Notes what the commands of a batch mean for the alarm. `raised_here` is set while the engine
-    /// raises it itself.
-    pub(super) fn applied(
-        &mut self,
-        raised_here: &AtomicBool,
-        commands: &[Command],
-        outcomes: &[Outcome],
-    ) {
-        for (command, outcome) in commands.iter().map(Command::bare).zip(outcomes) {
+    /// Notes what the commands of a batch mean for the alarm.
+    pub(super) fn applied(&mut self, commands: &[Command], outcomes: &[Outcome]) {
+        for (sent, outcome) in commands.iter().zip(outcomes) {
+            let command = sent.bare();
             if self.proposed.as_ref() == Some(command) {
                 self.proposed = None;
                 // A retry would be refused too, unless authentication was enabled after the
@@ -171,7 +159,7 @@ impl Quota {
                 {
                     self.recheck = false;
                     self.deleted = false;
-                    self.manual = !raised_here.swap(false, Ordering::AcqRel);
+                    self.manual = sent.identity() != Some(&Identity::Server);
                 }
                 (Command::Compact { .. }, Ok(_)) => self.recheck = true,
                 (Command::Import(_), Ok(_)) if is_compaction(command) => self.recheck = true,

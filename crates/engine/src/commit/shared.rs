@@ -46,8 +46,6 @@ pub(crate) struct Shared {
     pub(super) alarm_gate: tokio::sync::Mutex<()>,
     /// Held by the one change of users or roles that is taking memory.
     auth_gate: tokio::sync::Mutex<()>,
-    /// Set if the next NOSPACE alarm comes from the quota and not from a client.
-    pub(super) raising_alarm: AtomicBool,
     /// Set once the journal is known to have lost applied entries. No read is served afterwards.
     pub(crate) diverged: OnceLock<String>,
     /// Set once the entry of a timeline with a base is applied. The published view is out of date
@@ -111,7 +109,6 @@ impl Shared {
             next_append: AtomicU64::new(state.slot().0 + 1),
             alarm_gate: tokio::sync::Mutex::default(),
             auth_gate: tokio::sync::Mutex::default(),
-            raising_alarm: AtomicBool::new(false),
             diverged: OnceLock::new(),
             superseded: AtomicBool::new(false),
             lacks_shared_checkpoint: AtomicBool::new(false),

@@ -260,3 +260,17 @@ async fn many_small_entries_bring_shared_checkpoints_where_a_replay_is_slow() {
     let fourth = cluster.start(4).await;
     assert_agree(&[&first, &second, &third, &fourth]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_ends_an_alarm_that_a_follower_has_raised() {
+    let mut cluster = Cluster::new(Arc::new(MemoryJournal::default()));
+    cluster.options.quota = Some(100_000);
+    let members = cluster.three().await;
+    let leader = super::cluster::wait_for_leader(&members.each_ref()).await;
+    let follower = &members.iter().find(|it| it.member != leader).unwrap().engine;
+    follower.commit(put("large", &"v".repeat(100_000))).await.unwrap();
+    assert_eq!(follower.check_quota(10).await, Ok(false));
+
+    follower.commit(crate::support::delete("large")).await.unwrap();
+    crate::support::until("the alarm ends", || follower.status().alarms.is_empty()).await;
+}
