@@ -22,8 +22,8 @@ const AT_ONCE: usize = 8;
 
 const RETRY: Retry = Retry { within: SOON, deadline: Duration::from_secs(30) };
 
-/// Deletes the log, if it exists. This is background work, so it leaves the service's throughput to
-/// the appends of other logs.
+/// Deletes the log, if it exists. A restore or a move may be waiting for that, so it goes at the
+/// pace of [awaited work](Items::awaited_turn), which leaves a share to the appends of other logs.
 ///
 /// # Errors
 /// If the service does not answer, or an item is damaged and cannot be listed.
@@ -109,7 +109,7 @@ impl Erasure<'_> {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        self.items.background_turn().await;
+        self.items.awaited_turn().await;
         let attempt = |within: Duration| {
             let response = timeout(within, send());
             async move {
