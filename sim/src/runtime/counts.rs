@@ -102,6 +102,8 @@ counts! {
     divergences: "member stopped because the database had lost its entries",
     repairs_from_member: "repair with --keep=member",
     repairs_from_database: "repair with --keep=database",
+    batches: "slot created in a batch with its head",
+    batches_late: "such a batch landed seconds late",
     rollbacks: "rollback",
     rollbacks_undone: "rollback undone",
     restores: "restore into an empty journal",

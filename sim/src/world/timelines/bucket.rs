@@ -101,6 +101,41 @@ impl Client {
         self.bucket.client(&self.context, &self.line)
     }
 
+    pub(super) fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// Looks at the objects in one request.
+    pub(super) async fn read<T>(
+        &self,
+        look: impl FnOnce(&Objects) -> T,
+    ) -> Result<T, ErrorResponse> {
+        self.send(|state| Ok(look(&state.objects))).await
+    }
+
+    /// Changes the objects with these keys in one request. `change` gets a new version for them.
+    pub(super) async fn write<T>(
+        &self,
+        keys: &[String],
+        change: impl FnOnce(&mut Objects, String) -> Result<T, ErrorResponse>,
+    ) -> Result<T, ErrorResponse> {
+        let response = self.send(|state| {
+            if let Some(refusal) = state.refusal {
+                return Err(refusal);
+            }
+            if keys.iter().any(|key| is_slot(key)) && !self.may_append_to(state.incarnation) {
+                return Err(UNAVAILABLE);
+            }
+            change(&mut state.objects, self.context.unique().to_string())
+        });
+        let response = response.await;
+
+        // Others can read an object before its writer knows of it. Each timer costs, so reads are
+        // answered at once.
+        sleep(self.context.millis(1, 4)).await;
+        self.travel().await.and(response)
+    }
+
     /// Carries out a request. One that fails may have had its effect.
     async fn send<T>(
         &self,
@@ -156,25 +191,13 @@ fn is_slot(key: &str) -> bool {
 
 impl Service for Client {
     fn put(&self, key: String, bytes: Bytes, condition: Condition) -> Response<'_, ()> {
-        let write = self.send(move |state| {
-            if let Some(refusal) = state.refusal {
-                return Err(refusal);
-            }
-            if is_slot(&key) && !self.may_append_to(state.incarnation) {
-                return Err(UNAVAILABLE);
-            }
-
-            state.objects.check(&key, condition)?;
-            state.objects.0.insert(key, Blob { bytes, version: self.context.unique().to_string() });
-            Ok(())
-        });
-
-        // Others can read an object before its writer knows of it. Each timer costs, so reads are
-        // answered at once.
         async move {
-            let response = write.await;
-            sleep(self.context.millis(1, 4)).await;
-            self.travel().await.and(response)
+            let write = |objects: &mut Objects, version| {
+                objects.check(&key, condition)?;
+                objects.0.insert(key.clone(), Blob { bytes, version });
+                Ok(())
+            };
+            self.write(std::slice::from_ref(&key), write).await
         }
         .boxed()
     }

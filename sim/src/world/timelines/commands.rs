@@ -9,7 +9,7 @@ use backup::owner::Owner;
 use backup::{Restored, Selection, Store, Target, TimelineId};
 use engine::Clock;
 use journal::FailureSignal;
-use object_journal::{BucketJournal, service};
+use object_journal::service;
 use offline::restore::{Destination, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
 use recovery::repair::{Keep, MemberSide, Repair};
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use super::bucket::{Bucket, Client};
 use super::context::Context;
+use super::documents::SiteJournal;
 use super::ledger::{self, KEYS};
 use super::machine::Machine;
 use super::member::{CLUSTER, Spec};
@@ -281,9 +282,9 @@ impl Terminal {
     async fn open_journal(
         &self,
         database: &Bucket,
-    ) -> Result<(Arc<Client>, Arc<BucketJournal>), String> {
+    ) -> Result<(Arc<Client>, Arc<SiteJournal>), String> {
         let client = database.client(&self.context, &self.line);
-        let opened = service::open_journal(client.clone(), CLUSTER, FailureSignal::default()).await;
+        let opened = SiteJournal::open(client.clone(), CLUSTER, FailureSignal::default()).await;
         Ok((client, Arc::new(opened.map_err(text)?)))
     }
 }

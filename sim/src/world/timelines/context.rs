@@ -56,6 +56,8 @@ pub(super) struct Settings {
     pub(super) recent_bytes: Option<u64>,
     /// The requests to a bucket that fail, per thousand.
     pub(super) failing_requests: u64,
+    /// The databases are document stores with batches, and not buckets.
+    pub(super) has_batches: bool,
 }
 
 /// What the clients have done.
@@ -78,6 +80,7 @@ impl Context {
             checkpoint_after: *rng.pick(&[1 << 10, 4 << 10, 64 << 20]),
             recent_bytes: *rng.pick(&[None, None, Some(512)]),
             failing_requests: *rng.pick(&[0, 0, 2, 10]),
+            has_batches: Rng::new(plan.seed, 11).chance(500),
         };
         let is_encrypted = rng.chance(500);
 

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, ready};
 use futures::{FutureExt, StreamExt, stream};
 use journal::{FailureSignal, JournalError, Object, Objects, Pieces};
-use object_journal::{BucketJournal, service};
 use tokio::runtime::{Builder, RngSeed};
 
 use super::bucket::Client;
 use super::context::Context;
+use super::documents::SiteJournal;
 use crate::machine::journal::is_fetching;
 
 /// The objects beside a member's journal.
 pub(super) struct MemberObjects {
-    pub(super) journal: Arc<BucketJournal>,
+    pub(super) journal: Arc<SiteJournal>,
     pub(super) database: Arc<Client>,
     pub(super) cluster: &'static str,
     pub(super) context: Arc<Context>,
@@ -29,7 +29,7 @@ impl MemberObjects {
     /// Carries out `request` without the run's runtime.
     fn on_this_thread<T>(
         &self,
-        request: impl AsyncFnOnce(BucketJournal) -> Result<T, JournalError>,
+        request: impl AsyncFnOnce(SiteJournal) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
         let runtime = Builder::new_current_thread()
             .enable_time()
@@ -39,7 +39,7 @@ impl MemberObjects {
             .expect("a runtime without I/O");
         runtime.block_on(async {
             let client = self.database.another();
-            let opened = service::open_journal(client, self.cluster, FailureSignal::default());
+            let opened = SiteJournal::open(client, self.cluster, FailureSignal::default());
             request(opened.await?).await
         })
     }

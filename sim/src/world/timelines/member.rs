@@ -28,6 +28,7 @@ use super::bucket::Bucket;
 use super::clock::MachineClock;
 use super::context::Context;
 use super::dialer::Dialer;
+use super::documents::SiteJournal;
 use super::fetches::MemberObjects;
 use super::ledger::lacks_values;
 use super::network::{Endpoint, Line};
@@ -181,8 +182,7 @@ impl Supplier for Backends {
         Box::pin(async move {
             let context = Arc::clone(&self.spec.context);
             let database = self.spec.database.client(&context, &self.line);
-            let journal =
-                Arc::new(service::open_journal(database.clone(), CLUSTER, failure).await?);
+            let journal = Arc::new(SiteJournal::open(database.clone(), CLUSTER, failure).await?);
             let objects = Arc::new(MemberObjects {
                 journal: journal.clone(),
                 database: database.clone(),

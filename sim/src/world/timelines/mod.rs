@@ -5,8 +5,9 @@
 //! collects what any client has learned about any revision, and what each command has promised, and
 //! finds the first contradiction.
 //!
-//! Members are engines with an archiver and a key rotation, on the real client of a bucket. All
-//! share one runtime whose clock skips to the next timer, and their threads take [`turns`].
+//! Members are engines with an archiver and a key rotation, on the real client of a bucket or of a
+//! document store. All share one runtime whose clock skips to the next timer, and their threads
+//! take [`turns`].
 
 mod bucket;
 mod clients;
@@ -15,6 +16,7 @@ mod commands;
 mod context;
 mod dialer;
 mod disasters;
+mod documents;
 mod fetches;
 mod ledger;
 mod machine;
