@@ -78,6 +78,11 @@ install_deploy_tools() {
   conformance/alerts/install.sh
 }
 
+install_vm_tools() {
+  debian debootstrap e2fsprogs qemu-system-x86
+  deploy/release/vm/run.sh --install
+}
+
 # Debian has only one major version. This needs micromamba.
 install_newest_postgres() {
   [[ -x $newest_postgres/bin/postgres ]] ||
@@ -108,6 +113,13 @@ lint_shell() {
   debian shellcheck
   git ls-files '*.sh' .ci ':!.ci/steps' ':!.ci/paths' conformance/judge dashboard/run |
     xargs shellcheck --external-sources --source-path=SCRIPTDIR:conformance
+}
+
+lint_workflows() {
+  debian shellcheck
+  conformance/build-module.sh github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+  conformance/bin/actionlint
+  deploy/release/publish.sh --check "v$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
 }
 
 lint_dependencies() {

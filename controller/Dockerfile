@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # meridian-controller in an image that holds one static binary. From the repository's root:
 #
-#   docker build -t localhost/meridian-controller:0.1.0 controller
+#   docker build -t localhost/meridian-controller:0.2.0 controller
 #
 # It needs no CA certificates of the system: Kubernetes and --admin-cacert give it their own.
 

@@ -134,7 +134,7 @@ apiServer: {certSANs: [127.0.0.1]}
 etcd:
   local:
     imageRepository: localhost/meridian
-    imageTag: 3.7.1-meridian.0.1.0
+    imageTag: 3.7.1-meridian.0.2.0
     serverCertSANs: [$node]
 END
   mkdir "$work/dry"
@@ -210,6 +210,9 @@ unit_verified() {
   systemd-analyze verify --man=no "$work/meridian.service" 2>&1 | grep -F meridian.service >"$work/complaints" || true
   if [ -s "$work/complaints" ]; then cat "$work/complaints"; return 1; fi
   say "systemd-analyze verify has no complaint"
+  # The unit of a host is that of the server, apart from what it runs.
+  diff <(grep -vE '^(Description|EnvironmentFile|ExecStart)=' "$here/systemd/meridian.service") \
+    <(grep -vE '^(Description|EnvironmentFile|ExecStart)=' "$here/systemd/meridian-host.service") || return
   systemd-analyze security --offline=true --threshold=20 "$work/meridian.service" | tail -1
 }
 

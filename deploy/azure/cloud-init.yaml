@@ -73,7 +73,7 @@ write_files:
       systemctl daemon-reload
       systemctl enable --now meridian-certificates.timer
       systemctl enable meridian-disk.service meridian.service
-      # The same holds for the account, and the unit alone would give up after a few attempts.
+      # The same holds for the account, and the provisioning ends only when the member serves.
       for _ in $(seq 30); do
         systemctl start meridian.service && break
         sleep 20
@@ -154,9 +154,8 @@ write_files:
       # It is not required, because the store goes on while its archive is unavailable.
       After=mnt-backup.mount
       Wants=mnt-backup.mount
-      # A start that fails for good (a port in use, a bad flag, a damaged journal) is not tried forever.
-      StartLimitIntervalSec=300
-      StartLimitBurst=5
+      # A database may come up hours after this machine, so failed starts are tried again without end.
+      StartLimitIntervalSec=0
 
       [Service]
       Type=notify
@@ -168,16 +167,22 @@ write_files:
       StateDirectory=meridian
       StateDirectoryMode=0700
       ConfigurationDirectory=meridian
+      # For a host's admin API at unix:///run/meridian/admin.sock, which only root and this user reach.
+      RuntimeDirectory=meridian
+      RuntimeDirectoryMode=0700
 
       Restart=on-failure
       RestartSec=2s
+      # No restart helps after a wrong flag (2), or when the store needs `meridian recover` (3).
+      RestartPreventExitStatus=2 3
       # Recovery reads the newest checkpoint and the journal behind it; READY=1 is sent after that.
       TimeoutStartSec=15min
       TimeoutStopSec=30s
       # One connection is one file, and an API server opens hundreds.
       LimitNOFILE=1048576
       OOMScoreAdjust=-900
-      TasksMax=512
+      # Several threads for each core, and a fixed number beside them.
+      TasksMax=4096
 
       NoNewPrivileges=true
       CapabilityBoundingSet=
@@ -195,7 +200,6 @@ write_files:
       ProtectKernelModules=true
       ProtectKernelTunables=true
       ProtectProc=invisible
-      ProcSubset=pid
       RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX
       RestrictNamespaces=true
       RestrictRealtime=true
@@ -207,6 +211,8 @@ write_files:
       SystemCallArchitectures=native
       SystemCallFilter=@system-service
       SystemCallFilter=~@privileged @resources
+      # Password checks and restore tests lower their own priority.
+      SystemCallFilter=setpriority
       SystemCallErrorNumber=EPERM
 
       [Install]

@@ -1,8 +1,8 @@
 # syntax=docker/dockerfile:1
 # Meridian in an image that holds one static binary and CA certificates. From the repository's root:
 #
-#   docker build -f deploy/docker/Dockerfile -t meridian:0.1.0 .
-#   docker build -f deploy/docker/Dockerfile --target kubeadm -t localhost/meridian/etcd:3.7.1-meridian.0.1.0 .
+#   docker build -f deploy/docker/Dockerfile -t meridian:0.2.0 .
+#   docker build -f deploy/docker/Dockerfile --target kubeadm -t localhost/meridian/etcd:3.7.1-meridian.0.2.0 .
 #
 # The second runs as root, as etcd's own image does: kubeadm's keys and data directory are root's.
 # It also has etcdctl, etcdutl and a shell, for the jobs that were written for that image.

@@ -5,6 +5,8 @@ umask 022
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=deploy/release/common.sh
 . "$here/common.sh"
+# shellcheck source=deploy/release/packages.sh
+. "$here/packages.sh"
 
 usage="usage: $0 [--arch x86_64|aarch64] [--profile CARGO_PROFILE] [--optimise guided|plain] [--out DIRECTORY]"
 profile=release optimise=guided
@@ -30,7 +32,7 @@ check_tools() {
       fail "Rust has no standard library for $arch: rustup target add $target"
     is_native "$arch" || need "qemu-$arch:qemu-user"
   done
-  "$root/conformance/build-module.sh" github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+  build_nfpm
   build_helm
 }
 
@@ -64,38 +66,6 @@ build_controller() {
   local binary
   binary=$(compile --manifest-path controller/Cargo.toml)
   cp "$binary" meridian-controller
-}
-
-build_documentation() {
-  local emulator=() doc=usr/share/doc/meridian
-  is_native "$arch" || emulator=("qemu-$arch")
-  local meridian=("${emulator[@]}" usr/bin/meridian)
-
-  "${meridian[@]}" man usr/share/man/man1 >/dev/null
-  gzip -9nf usr/share/man/man1/*.1
-  mkdir -p usr/share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
-  "${meridian[@]}" completion bash >usr/share/bash-completion/completions/meridian
-  "${meridian[@]}" completion zsh >usr/share/zsh/site-functions/_meridian
-  "${meridian[@]}" completion fish >usr/share/fish/vendor_completions.d/meridian.fish
-
-  install -D -m 0644 "$root/LICENSE" "$doc/copyright"
-  install -m 0644 "$root/deploy/prometheus/alerts.yaml" "$doc"
-  python3 "$here/sbom.py" "$root/Cargo.toml" "$arch" usr/bin/meridian "$doc"
-  cp "$doc/sbom.cdx.json" "$staged/$name-$arch.cdx.json"
-}
-
-build_packages() {
-  local format
-  archive -zf "$staged/$name-$arch.tar.gz" -C usr bin share
-  cp "$root/deploy/systemd/meridian.sysusers" "$here"/scripts/* .
-  sed 's#/usr/local/bin/#/usr/bin/#' "$root/deploy/systemd/meridian.service" >meridian.service
-  # A new installation has no certificates, so it starts with plain HTTP on loopback.
-  sed -E '/^ETCD_/s#https://#http://#; s/^ETCD_(CERT_FILE|KEY_FILE|TRUSTED_CA_FILE|CLIENT_CERT_AUTH)=/#&/' \
-    "$root/deploy/systemd/meridian.env" >meridian.env
-  for format in deb rpm; do
-    ARCH=$(debian_arch "$arch") VERSION=$version \
-      nfpm package --config "$here/nfpm.yaml" --packager "$format" --target "$staged/$name-$arch.$format" >/dev/null
-  done
 }
 
 build_images() {

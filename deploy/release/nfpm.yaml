@@ -1,4 +1,4 @@
-# The .deb and the .rpm. Sources are relative to the directory that build.sh prepares.
+# The .deb and the .rpm. Sources are relative to the directory that packages.sh prepares.
 # The package does not own /var/lib/meridian, so neither removing nor purging it deletes data.
 name: meridian
 arch: ${ARCH}
@@ -17,10 +17,12 @@ rpm: {buildhost: localhost}
 contents:
   - {src: usr/bin/meridian, dst: /usr/bin/meridian}
   - {src: meridian.service, dst: /usr/lib/systemd/system/meridian.service}
+  - {src: meridian-host.service, dst: /usr/lib/systemd/system/meridian-host.service}
   - {src: meridian.sysusers, dst: /usr/lib/sysusers.d/meridian.conf, file_info: {mode: 0644}}
   - {dst: /etc/meridian, type: dir}
-  # The file may hold credentials. systemd reads it as root.
+  # These files may hold credentials. systemd reads them as root.
   - {src: meridian.env, dst: /etc/meridian/meridian.env, type: config|noreplace, file_info: {mode: 0600}}
+  - {src: host.env, dst: /etc/meridian/host.env, type: config|noreplace, file_info: {mode: 0600}}
   - {dst: /usr/share/doc/meridian, type: dir}
   - {src: usr/share/doc/meridian/*, dst: /usr/share/doc/meridian/}
   - {src: usr/share/man/man1/*, dst: /usr/share/man/man1/}

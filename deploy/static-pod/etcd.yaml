@@ -24,7 +24,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: localhost/meridian/etcd:3.7.1-meridian.0.1.0
+      image: localhost/meridian/etcd:3.7.1-meridian.0.2.0
       imagePullPolicy: IfNotPresent
       command:
         - meridian

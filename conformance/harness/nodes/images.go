@@ -21,8 +21,8 @@ import (
 
 // The images of this tree, and the tag that they have if they hold the earlier release.
 const (
-	ServerImage  = "localhost/meridian:0.1.0"
-	KubeadmImage = "localhost/meridian/etcd:3.7.1-meridian.0.1.0"
+	ServerImage  = "localhost/meridian:0.2.0"
+	KubeadmImage = "localhost/meridian/etcd:3.7.1-meridian.0.2.0"
 	OldTag       = "c723b8ad"
 	// BusyboxImage has Debian's BusyBox.
 	BusyboxImage = "localhost/busybox:1"

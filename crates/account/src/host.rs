@@ -17,6 +17,9 @@ pub struct Host {
     pub region: String,
     /// The program's version.
     pub version: String,
+    /// The commit that the program is built from; `None` if it does not tell that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// A random number for each start, so that a verdict on one process cannot hit the next.
     pub process: u64,
     /// Whether it runs.
@@ -73,6 +76,7 @@ impl Host {
             client_urls: Vec::new(),
             region: String::new(),
             version: String::new(),
+            commit: None,
             process: 0,
             presence: Presence::Up,
             is_drained: false,

@@ -181,6 +181,7 @@ async fn describe(api: &Api, contents: &Contents) -> Vec<HostView> {
             is_observer: host.is_observer,
             journal_distance_seconds: None,
             version: host.version.clone(),
+            commit: host.commit.clone(),
             level: api.host.catalogue().level_of(&host.name).map(|level| level.0),
             client_urls: host.client_urls.clone(),
             peer_url: host.peer_url.clone(),

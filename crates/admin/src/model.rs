@@ -496,6 +496,9 @@ pub struct HostView {
     pub journal_distance_seconds: Option<f64>,
     /// The version of its program.
     pub version: String,
+    /// The commit that its program is built from. Releases before 0.2.0 do not tell it.
+    #[serde(default)]
+    pub commit: Option<String>,
     /// The highest level that it can apply. A host on files has none, and one that is down may not.
     #[serde(default)]
     pub level: Option<u32>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
 
-use journal::{FailureSignal, OnDemand};
+use journal::{FailureSignal, OnDemand, ThreadPool};
 use observe::exposition::Exposition;
 use observe::series;
 use parking_lot::{Condvar, Mutex};
@@ -142,8 +142,13 @@ impl AuditLog {
     ) -> Self {
         let shared = Arc::<Shared>::default();
         let queue = Arc::clone(&shared);
-        let work = move || queue.write_loop(&mut output, ends);
-        let writer = OnDemand::new("audit", "the audit log's writer", failure, work);
+        let work = move || {
+            queue.write_loop(&mut output, ends);
+            None
+        };
+        // An output may block for ever, so no log shares its thread with another.
+        let thread = ThreadPool::new("audit", 1, Duration::ZERO);
+        let writer = OnDemand::new(thread, "the audit log's writer", failure, work);
         if ends == WriterEnds::WithTheLog {
             writer.wake();
         }

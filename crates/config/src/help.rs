@@ -53,9 +53,11 @@ pub fn version() -> String {
          Git SHA: none (Meridian, not etcd's own source)\n\
          Go Version: none (Meridian is written in Rust)\n\
          Go OS/Arch: {}\n\
-         Meridian Version: {}\n",
+         Meridian Version: {}\n\
+         Meridian Commit: {}\n",
         platform(),
         env!("CARGO_PKG_VERSION"),
+        crate::build::commit().unwrap_or("unknown"),
     )
 }
 

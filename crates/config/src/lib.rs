@@ -8,6 +8,7 @@ mod aliases;
 mod archive;
 mod auth;
 pub mod backends;
+mod build;
 mod command_line;
 mod compaction;
 mod dashboard;
@@ -52,6 +53,7 @@ use std::time::Duration;
 
 pub use archive::{ArchiveSettings, ArchiveUrl};
 pub use auth::{AuthToken, JwtOptions, SignMethod};
+pub use build::{commit, set_commit};
 pub use command_line::{Parsed, from_process, host_from_process, program_name};
 pub use compaction::AutoCompaction;
 pub use dashboard::command_dashboard;

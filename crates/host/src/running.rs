@@ -273,6 +273,7 @@ fn identity(settings: &HostSettings) -> account::Host {
         client_urls: config.flags.advertise_client_urls.iter().map(Url::to_string).collect(),
         region: config.region.clone(),
         version: VERSION.to_owned(),
+        commit: config::commit().map(str::to_owned),
         process: rand::random(),
         presence: Presence::Up,
         is_drained: false,

@@ -16,6 +16,7 @@ mod on_demand;
 mod pointers;
 pub mod remote;
 pub mod stored;
+mod thread_pool;
 
 pub use continuation::{Continuation, Evidence};
 pub use contract::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor, Writers};
@@ -27,3 +28,4 @@ pub use memory::MemoryJournal;
 pub use objects::{MemoryObjects, Object, Objects, Pieces, Visitor, cut_to, if_shared};
 pub use on_demand::OnDemand;
 pub use pointers::FollowingPointers;
+pub use thread_pool::ThreadPool;

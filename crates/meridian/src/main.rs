@@ -20,6 +20,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 static ALLOCATOR_SETTINGS: &[u8; 19] = b"dirty_decay_ms:500\0";
 
 fn main() -> ExitCode {
+    config::set_commit(env!("BUILT_FROM"));
     server::resolver::configure();
     server::descriptors::limit_value_files();
     let invocation = cli::this_process();

@@ -35,10 +35,10 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use disk::{
     Access, Advice, Disk, DiskFile, Lock, Metadata, SyncDir, is_full, lacks_descriptors,
@@ -68,6 +68,7 @@ use crate::failure::FailureSignal;
 use crate::on_demand::OnDemand;
 use crate::remote::{Known, Observed};
 use crate::stored;
+use crate::thread_pool::ThreadPool;
 use crate::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successor};
 
 /// The smallest segment: the header and one page of frames.
@@ -196,6 +197,11 @@ struct Workers {
     segments: OnDemand,
 }
 
+/// The threads that write for all small journals of the process, which are those of a host's
+/// accounts. A disk gains nothing from more syncs at a time.
+static WRITERS: LazyLock<Arc<ThreadPool>> =
+    LazyLock::new(|| ThreadPool::new("journal", 48, Duration::from_secs(1)));
+
 /// A locked and recovered log whose writer has not started.
 struct OpenedLog {
     disk: Arc<dyn Disk>,
@@ -226,8 +232,9 @@ impl OpenedLog {
 
         // After a crash, the last batch lacks its confirmation.
         let has_work = writer.lacks_confirmation();
-        let work = move || writer.run_until_idle();
-        let writer = OnDemand::new("journal", "the journal's writer", failure, work);
+        let mut last_batch = Instant::now();
+        let work = move || writer.take_turn(&mut last_batch);
+        let writer = OnDemand::new(Arc::clone(&WRITERS), "the journal's writer", failure, work);
         if has_work {
             writer.wake();
         }
@@ -373,6 +380,8 @@ impl Drop for FileJournal {
             drop(thread.join());
         }
         if let Some(Workers { writer, segments }) = &self.on_demand {
+            // The writer confirms its last batch when it finds the queue closed.
+            writer.wake();
             writer.finish();
             segments.finish();
         }

@@ -7,8 +7,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, LazyLock, mpsc};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use futures::channel::oneshot;
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ use crate::JournalError;
 use crate::failure::FailureSignal;
 use crate::on_demand::OnDemand;
 use crate::stored;
+use crate::thread_pool::ThreadPool;
 
 /// The name of a spare until it becomes a segment.
 pub(crate) const SPARE: &str = stored::SPARE_SEGMENT;
@@ -127,11 +129,16 @@ pub(crate) fn start(
     Ok((spares, remover, thread))
 }
 
+/// The threads for the segments of all small journals. Writers wait for them, so they have a pool
+/// of their own.
+static WORKERS: LazyLock<Arc<ThreadPool>> =
+    LazyLock::new(|| ThreadPool::new("journal-spare", 16, Duration::ZERO));
+
 /// Like [`start`], but the worker has a thread only while it has jobs.
 pub(crate) fn on_demand(place: Place, failure: FailureSignal) -> (Spares, Remover, OnDemand) {
     let (mut spares, mut remover, worker) = handles(place);
-    let work = move || while worker.step() {};
-    let worker = OnDemand::new("journal-spare", "the journal's segment worker", failure, work);
+    let work = move || worker.step().then_some(Duration::ZERO);
+    let worker = OnDemand::new(Arc::clone(&WORKERS), "the journal's segment worker", failure, work);
     spares.jobs.on_demand = Some(worker.clone());
     remover.jobs.on_demand = Some(worker.clone());
     (spares, remover, worker)

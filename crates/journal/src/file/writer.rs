@@ -184,20 +184,28 @@ impl Writer {
         self.confirm();
     }
 
-    /// Writes until the queue is closed or has been empty for a while, and confirms the last batch.
-    pub(super) fn run_until_idle(&mut self) {
-        loop {
-            let wait = if self.lacks_confirmation() {
-                self.parts.options.confirm_after
-            } else {
-                Duration::ZERO
-            };
-            let Taken::Batch(requests) = self.parts.queue.take(Some(wait)) else { break };
-            self.process_batch(requests);
+    /// Writes one batch, or confirms the last one once the queue is closed or has been empty for a
+    /// while. `last_batch` is the time of that. Returns when the next call is due.
+    pub(super) fn take_turn(&mut self, last_batch: &mut Instant) -> Option<Duration> {
+        match self.parts.queue.take(Some(Duration::ZERO)) {
+            Taken::Batch(requests) => {
+                self.process_batch(requests);
+                *last_batch = Instant::now();
+                return Some(Duration::ZERO);
+            }
+            Taken::Idle if self.lacks_confirmation() => {
+                let left = self.parts.options.confirm_after.checked_sub(last_batch.elapsed());
+                if left.is_some() {
+                    return left;
+                }
+            }
+            Taken::Idle | Taken::Closed => {}
         }
+
         self.confirm();
         self.buffer.shrink_to_fit();
         self.frames.shrink_to_fit();
+        None
     }
 
     /// True if no frame declares the last batch durable yet.

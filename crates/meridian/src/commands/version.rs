@@ -13,7 +13,7 @@ Examples:
 /// Print the version of this program
 ///
 /// The text is that of --version, in the layout of etcd. It names the version of etcd that clients
-/// see, and that of Meridian.
+/// see, that of Meridian, and the commit that it is built from.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct VersionFlags {}
@@ -23,6 +23,8 @@ pub(crate) struct VersionFlags {}
 struct Document {
     /// The version of Meridian.
     version: &'static str,
+    /// The commit that it is built from, if that is known.
+    commit: Option<&'static str>,
     /// The version of etcd that clients see.
     etcd_version: &'static str,
     /// The operating system and the architecture, as Go names them.
@@ -41,6 +43,7 @@ impl Job for VersionFlags {
     fn run(&self, console: &mut Console<'_>) -> u8 {
         let json = Document {
             version: env!("CARGO_PKG_VERSION"),
+            commit: config::commit(),
             etcd_version: config::ETCD_VERSION,
             platform: config::platform(),
         };

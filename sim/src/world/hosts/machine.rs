@@ -171,6 +171,7 @@ impl Machine {
             process: rng.number(),
             presence: Presence::Up,
             is_drained: false,
+            commit: None,
             is_observer: false,
             detour_ms: None,
             ailment: None,

@@ -142,6 +142,7 @@ fn identity(settings: &HostSettings) -> account::Host {
         process: rand::random(),
         presence: Presence::Up,
         is_drained: false,
+        commit: None,
         is_observer: false,
         detour_ms: None,
         ailment: None,

@@ -14,8 +14,10 @@ Examples:
   meridian host list
   meridian host list -w json | jq -r '.hosts[].name'";
 
-const HEADINGS: [&str; 9] =
-    ["NAME", "STATE", "REGION", "DISTANCE", "PLACED", "LOADED", "CLIENTS", "VERSION", "LEVEL"];
+const HEADINGS: [&str; 10] = [
+    "NAME", "STATE", "REGION", "DISTANCE", "PLACED", "LOADED", "CLIENTS", "VERSION", "LEVEL",
+    "COMMIT",
+];
 
 /// List the hosts, with their state and load
 ///
@@ -40,7 +42,7 @@ impl Task for List {
     }
 }
 
-fn row(host: &HostView) -> [Cell; 9] {
+fn row(host: &HostView) -> [Cell; 10] {
     let plain = |text: &str| Cell::new(if text.is_empty() { "-" } else { text }, PLAIN);
     let if_known = |count: Option<u64>| plain(&count.map(|it| it.to_string()).unwrap_or_default());
     [
@@ -53,6 +55,7 @@ fn row(host: &HostView) -> [Cell; 9] {
         if_known(host.connections),
         plain(&host.version),
         if_known(host.level.map(u64::from)),
+        plain(host.commit.as_deref().unwrap_or_default()),
     ]
 }
 
