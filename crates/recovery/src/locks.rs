@@ -3,9 +3,10 @@
 //! A lock is a queue of keys below one prefix, and the oldest key holds it. The rollback puts a key
 //! of its own into each queue, and ends the leases of all that are ahead of it. It needs that key
 //! because a client which has lost its session still unlocks, as Vault does: it deletes its old
-//! key, and would be first in the empty queue again.
+//! key, and would be first in the empty queue again. It also joins the queues that are empty now
+//! and were used before, because their clients may start at any moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use basics::counted;
@@ -19,22 +20,66 @@ use state::{
 use crate::kubernetes;
 use crate::sessions::{self, MAX_LOCK_WAIT};
 
-/// The time to live of the lease by which the rollback holds locks.
-const LEASE_SECONDS: i64 = 10;
+/// The time to live of the lease by which the rollback holds locks. If the rollback is interrupted,
+/// their former holders have noticed before anybody else gets them.
+const LEASE_SECONDS: i64 = MAX_LOCK_WAIT.as_secs().cast_signed();
+/// The most empty queues that a rollback joins. Some clients have a lock for each of their objects.
+const MAX_EMPTY_QUEUES: usize = 1000;
 /// How many writes are under way at once.
 const BATCH: usize = 256;
+
+/// Which locks a rollback takes.
+pub(crate) enum Reach {
+    All,
+    /// Those in these [top folders](top_folder). A client keeps its lock beside its other keys.
+    Folders(BTreeSet<Vec<u8>>),
+}
+
+impl Reach {
+    /// The locks whose holders may remember one of `keys`.
+    pub(crate) fn beside<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Self {
+        let folders = BTreeSet::from_iter(keys.filter_map(top_folder));
+        Self::Folders(folders.into_iter().map(<[u8]>::to_vec).collect())
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            Self::All => true,
+            Self::Folders(folders) => top_folder(key).is_some_and(|it| folders.contains(it)),
+        }
+    }
+}
+
+/// `/vault/` for `/vault/core/lock`, and `app/` for `app/lock`.
+fn top_folder(key: &[u8]) -> Option<&[u8]> {
+    let slash = key.iter().skip(1).position(|byte| *byte == b'/')?;
+    Some(&key[..slash + 2])
+}
 
 /// The locks that one rollback holds. All its keys are on one lease, so they end together if the
 /// rollback is interrupted.
 pub(crate) struct HeldLocks {
     lease: LeaseId,
+    reach: Reach,
+    /// The keys that the rollback has yet to put into queues that were used before, with values.
+    used_queues: BTreeMap<Bytes, Bytes>,
     is_granted: bool,
 }
 
 impl HeldLocks {
-    /// Holds nothing yet.
-    pub(crate) fn new(lease: LeaseId) -> Self {
-        Self { lease, is_granted: false }
+    /// For a store that goes back from `present` to `earlier`. Holds nothing yet.
+    pub(crate) fn new(lease: LeaseId, reach: Reach, present: &View, earlier: &View) -> Self {
+        let mut locks = Self { lease, reach, used_queues: BTreeMap::new(), is_granted: false };
+        let used = sessions::locks(earlier).chain(present.records().filter(sessions::is_lock));
+        let mut queues = BTreeMap::new();
+        for kv in used.filter(|kv| locks.reach.contains(kv.key)) {
+            if queues.len() == MAX_EMPTY_QUEUES {
+                break;
+            }
+            queues.entry(locks.key_beside(kv.key)).or_insert_with(|| value_of(&kv));
+        }
+        locks.used_queues = queues;
+        locks
     }
 
     /// Takes every lock that a client holds now. Returns how long such a client may take to notice,
@@ -43,9 +88,10 @@ impl HeldLocks {
         let view = engine.linearizable_view().await?;
         let mut queues = BTreeMap::new();
         for kv in self.ahead(&view) {
-            // Those who ask for the leader of an election go on getting a value that they know.
-            let value = || kv.read_value().map(|it| it.into_owned().into()).unwrap_or_default();
-            queues.entry(self.key_beside(kv.key)).or_insert_with(value);
+            queues.entry(self.key_beside(kv.key)).or_insert_with(|| value_of(&kv));
+        }
+        for (key, value) in std::mem::take(&mut self.used_queues) {
+            queues.entry(key).or_insert(value);
         }
         drop(view);
         if queues.is_empty() {
@@ -91,13 +137,40 @@ impl HeldLocks {
         }
     }
 
+    /// What the preview of a rollback from `present` says about locks.
+    pub(crate) fn warnings(&self, present: &Checkpoint) -> Vec<String> {
+        let locks = Vec::from_iter(self.ahead(present.view()));
+        let waits = locks.iter().map(|kv| (kv.lease, sessions::time_to_notice(present, kv.lease)));
+        let (awaited, slow): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            waits.partition(|(_, wait)| *wait <= MAX_LOCK_WAIT);
+
+        let mut warnings = Vec::new();
+        if !locks.is_empty() {
+            warnings.push(format!(
+            "the rollback first takes {} of locks or elections and ends their leases, and waits \
+             {} s for the holders to notice: {}",
+            counted(locks.len(), "key"),
+            awaited.into_values().max().unwrap_or_default().as_secs(),
+            kubernetes::names(locks.iter().map(|kv| kv.key), usize::MAX)
+        ));
+        }
+        if !slow.is_empty() {
+            warnings.push(format!(
+            "it does not wait for {} of more than a minute: such a holder learns only at its next \
+             renewal that its lock is gone, so stop it first",
+            counted(slow.len(), "lease")
+        ));
+        }
+        warnings
+    }
+
     /// The warning about clients that held a lock in `last`, the state that a rollback has replaced.
     pub(crate) fn missed(&self, last: &View) -> Option<String> {
         let keys = Vec::from_iter(self.ahead(last).map(|kv| kv.key));
         (!keys.is_empty()).then(|| {
             format!(
-                "clients have taken {} during the rollback, and learn only at their next renewal \
-                 that those are gone; restart any of them that caches what it has read: {}",
+                "clients have taken {} during the rollback, and may remember what it has taken \
+                 back; restart any of them that caches what it has read: {}",
                 counted(keys.len(), "new lock"),
                 kubernetes::names(keys.into_iter(), 10)
             )
@@ -110,7 +183,8 @@ impl HeldLocks {
             let own = view.get(&self.key_beside(kv.key));
             own.is_some_and(|own| own.create_revision < kv.create_revision)
         };
-        sessions::locks(view).filter(move |kv| kv.lease != self.lease && !is_behind(kv))
+        let is_foreign = |kv: &KvRef<'_>| kv.lease != self.lease && self.reach.contains(kv.key);
+        sessions::locks(view).filter(move |kv| is_foreign(kv) && !is_behind(kv))
     }
 
     /// The rollback's key in the queue of a client's `key`.
@@ -127,31 +201,9 @@ impl HeldLocks {
     }
 }
 
-/// What the preview of a rollback from `present` says about locks.
-pub(crate) fn warnings(present: &Checkpoint) -> Vec<String> {
-    let locks = Vec::from_iter(sessions::locks(present.view()));
-    let waits = locks.iter().map(|kv| (kv.lease, sessions::time_to_notice(present, kv.lease)));
-    let (awaited, slow): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        waits.partition(|(_, wait)| *wait <= MAX_LOCK_WAIT);
-
-    let mut warnings = Vec::new();
-    if !locks.is_empty() {
-        warnings.push(format!(
-            "the rollback first takes {} of locks or elections and ends their leases, and waits \
-             {} s for the holders to notice: {}",
-            counted(locks.len(), "key"),
-            awaited.into_values().max().unwrap_or_default().as_secs(),
-            kubernetes::names(locks.iter().map(|kv| kv.key), usize::MAX)
-        ));
-    }
-    if !slow.is_empty() {
-        warnings.push(format!(
-            "it does not wait for {} of more than a minute: such a holder learns only at its next \
-             renewal that its lock is gone, so stop it first",
-            counted(slow.len(), "lease")
-        ));
-    }
-    warnings
+/// Those who ask for the leader of an election go on getting a value that they know.
+fn value_of(kv: &KvRef<'_>) -> Bytes {
+    kv.read_value().map(|value| value.into_owned().into()).unwrap_or_default()
 }
 
 async fn commit_all(engine: &Engine, commands: Vec<Command>) -> Result<(), EngineError> {

@@ -205,7 +205,7 @@ pub fn plan(
 
         let view = state.view();
         if let Present::Served(present) = &present {
-            takeover = Takeover::of_whole(present, &mut warnings);
+            takeover = Takeover::of_whole(present, &view, &mut warnings);
         } else if !kubernetes::roots(&view).is_empty() {
             warnings.push(kubernetes::STOP_CONTROLLERS.to_owned());
         }

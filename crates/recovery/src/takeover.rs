@@ -18,7 +18,7 @@ use state::{Checkpoint, CompareTarget, LeaseId, Op, Put, Refusal, Reply, Revisio
 use tokio::time::{Instant, sleep};
 
 use crate::kubernetes::{self, Election};
-use crate::locks::{self, HeldLocks, only_if};
+use crate::locks::{HeldLocks, Reach, only_if};
 
 const RENEWAL: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ const POLL: Duration = Duration::from_millis(100);
 const MAX_CONTROLLER_WAIT: Duration = Duration::from_secs(180);
 /// Clients may take locks of other names while the rollback waits, so it takes those too. Some
 /// clients never cease to, and the result names the locks that are left.
-const LOCK_ROUNDS: usize = 2;
+const LOCK_ROUNDS: usize = 3;
 /// The holder of a Lease may renew it between a read and the write that takes it.
 const ATTEMPTS: usize = 20;
 
@@ -35,22 +35,36 @@ const ATTEMPTS: usize = 20;
 pub(crate) struct Takeover {
     /// The keys of the Leases of Kubernetes' controllers.
     controllers: Vec<Bytes>,
-    /// `None` if only some keys go back, which leaves locks alone.
     locks: Option<HeldLocks>,
     /// Names this rollback in the Leases.
     id: LeaseId,
 }
 
 impl Takeover {
-    /// For a store that goes back from `present` as a whole.
-    pub(crate) fn of_whole(present: &Checkpoint, warnings: &mut Vec<String>) -> Self {
+    /// For a store that goes back from `present` to `earlier` as a whole.
+    pub(crate) fn of_whole(
+        present: &Checkpoint,
+        earlier: &View,
+        warnings: &mut Vec<String>,
+    ) -> Self {
         let view = present.view();
         let roots = kubernetes::roots(view);
         let leases = roots.iter().flat_map(|root| kubernetes::leases(view, root));
         let takeover = Self::of_controllers(view, &roots, leases.collect(), warnings);
+        takeover.with_locks(Reach::All, present, earlier, warnings)
+    }
 
-        warnings.extend(locks::warnings(present));
-        Self { locks: Some(HeldLocks::new(takeover.id)), ..takeover }
+    /// Also takes the locks within `reach`.
+    pub(crate) fn with_locks(
+        self,
+        reach: Reach,
+        present: &Checkpoint,
+        earlier: &View,
+        warnings: &mut Vec<String>,
+    ) -> Self {
+        let locks = HeldLocks::new(self.id, reach, present.view(), earlier);
+        warnings.extend(locks.warnings(present));
+        Self { locks: Some(locks), ..self }
     }
 
     /// For a change of some objects below each of `roots`.
@@ -107,17 +121,14 @@ impl Takeover {
         self.controllers.iter().any(|lease| lease == key)
     }
 
-    /// Takes all leaderships, and returns once their holders must have noticed.
+    /// Takes all leaderships, and returns once their holders must have noticed. After a failure
+    /// they are left to expire: a holder that has not noticed yet must not get a rival.
     pub(crate) async fn begin(
         &mut self,
         engine: &Engine,
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<(), RollbackError> {
-        let waited = self.take_and_wait(engine, is_wanted).await;
-        if waited.is_err() {
-            self.end(engine).await;
-        }
-        waited.map_err(RollbackError::Refused)
+        self.take_and_wait(engine, is_wanted).await.map_err(RollbackError::Refused)
     }
 
     async fn take_and_wait(

@@ -224,7 +224,7 @@ fn a_partial_rollback_does_not_give_a_leased_key_back_to_its_former_holder() {
     let states = history(&first, &[put("a/leader", "two", 2), put("a/config", "bad", 0)]);
     let planned = partial(&states, &Scope::Prefix("a/".to_owned()), None).unwrap();
     assert_eq!(planned.difference.total, Changes { changed: 1, ..Changes::default() });
-    assert_warns(&planned.warnings, &["present holders", "a/leader"]);
+    assert_warns(&planned.warnings, &["former holder", "a/leader"]);
 }
 
 #[test]

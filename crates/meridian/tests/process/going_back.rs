@@ -239,30 +239,71 @@ async fn the_holder_of_a_lock_loses_its_lease_and_the_term_does_not_fall() {
     assert!(header(&site.server).await.raft_term > before.raft_term);
 }
 
-/// Vault does this: it unlocks when its session has ended, and asks for the lock again.
+/// Begins a rollback to `revision`, and returns once that has ended the lease 1.
+async fn begin_rollback(site: &Site, flags: &str, revision: i64) -> std::process::Child {
+    let address = &site.server.address;
+    let command = format!("rollback --endpoints={address} --revision={revision} --yes {flags}");
+    let mut rollback = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    let rollback = rollback.args(command.split_whitespace()).spawn().unwrap();
+    let mut client = site.server.client().await;
+    soon(async { while has_lease(&mut client, 1).await {} }).await;
+    rollback
+}
+
+/// Asks for a lock as etcd's clients do, and returns true if it is free.
+async fn gets_lock(client: &mut Client, name: &str, lease: i64) -> bool {
+    grant(client, lease, 60).await;
+    let queued = put(client, &format!("{name}/{lease:x}"), "", lease).await;
+    let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
+    let queue = pb::RangeRequest { key, range_end, ..everything() };
+    let queue: pb::RangeResponse = client.call("/etcdserverpb.KV/Range", queue).await.unwrap();
+    queue.kvs.iter().all(|kv| kv.create_revision >= queued)
+}
+
+async fn delete_key(client: &mut Client, key: &'static str) {
+    let request = pb::DeleteRangeRequest { key: key.into(), ..Default::default() };
+    let _: pb::DeleteRangeResponse =
+        client.call("/etcdserverpb.KV/DeleteRange", request).await.unwrap();
+}
+
+/// Vault unlocks when its session has ended, and asks for the lock again.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_unlocks_during_a_rollback_does_not_get_the_lock_again() {
+async fn nobody_gets_a_known_lock_during_a_rollback_or_right_after_its_interruption() {
     let site = Site::start(&[]);
     let mut client = site.server.client().await;
-    grant(&mut client, 1, 60).await;
-    let good = put(&mut client, "lock/1", "", 1).await;
-    put(&mut client, "key", "later", 0).await;
-    let command = format!("rollback --endpoints={} --revision={good} --yes", site.server.address);
-    let mut rollback = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
-    let mut rollback = rollback.args(command.split(' ')).spawn().unwrap();
+    assert!(gets_lock(&mut client, "lock", 1).await);
+    let good = put(&mut client, "key", "earlier", 0).await;
+    assert!(gets_lock(&mut client, "idle", 2).await);
+    delete_key(&mut client, "idle/2").await;
 
-    soon(async { while has_lease(&mut client, 1).await {} }).await;
-    let unlock = pb::DeleteRangeRequest { key: "lock/1".into(), ..Default::default() };
-    let _: pb::DeleteRangeResponse =
-        client.call("/etcdserverpb.KV/DeleteRange", unlock).await.unwrap();
-    grant(&mut client, 2, 60).await;
-    let queued = put(&mut client, "lock/2", "", 2).await;
-    let queue = pb::RangeRequest { key: "lock/".into(), range_end: "lock0".into(), ..everything() };
-    let queue: pb::RangeResponse = client.call("/etcdserverpb.KV/Range", queue).await.unwrap();
-
+    let mut rollback = begin_rollback(&site, "", good).await;
+    delete_key(&mut client, "lock/1").await;
+    let during = [gets_lock(&mut client, "lock", 3).await, gets_lock(&mut client, "idle", 4).await];
     rollback.kill().unwrap();
     rollback.wait().unwrap();
-    assert!(queue.kvs.iter().any(|kv| kv.create_revision < queued), "{queue:?}");
+    assert_eq!(during, [false, false]);
+
+    // A preview gets its turn only when the interrupted rollback has ended.
+    let preview = format!("--revision={good} --dry-run");
+    soon(async { while super::rollback::rollback(&site.server, &preview).0 != 0 {} }).await;
+    delete_key(&mut client, "lock/3").await;
+    assert!(!gets_lock(&mut client, "lock", 5).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_prefix_takes_the_lock_in_its_top_folder_and_no_other() {
+    let site = Site::start(&[]);
+    let mut client = site.server.client().await;
+    assert!(gets_lock(&mut client, "/vault/core/lock", 1).await);
+    assert!(gets_lock(&mut client, "/other/lock", 2).await);
+    let good = put(&mut client, "/vault/logical/secret", "earlier", 0).await;
+    put(&mut client, "/vault/logical/secret", "later", 0).await;
+
+    let mut rollback = begin_rollback(&site, "--prefix=/vault/logical/", good).await;
+    let is_other_held = has_lease(&mut client, 2).await;
+    rollback.kill().unwrap();
+    rollback.wait().unwrap();
+    assert!(is_other_held);
 }
 
 #[tokio::test(flavor = "multi_thread")]

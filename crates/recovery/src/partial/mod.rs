@@ -24,6 +24,7 @@ pub use self::scope::Scope;
 pub use self::since::Previewed;
 use self::since::{Namespace, Since};
 use crate::difference::{Changes, Difference, Pair, Rest, differing};
+use crate::locks::Reach;
 use crate::plan::check_complete;
 use crate::takeover::{Takeover, commit_if_unchanged};
 use crate::{kubernetes, sessions};
@@ -109,7 +110,7 @@ impl Partial {
         let mut warnings = Vec::from_iter(left_alone(later.iter().map(|pair| pair.key)));
         if !locks.is_empty() {
             warnings.push(format!(
-                "locks and elections stay with their present holders, which leaves {} out: {}",
+                "no lock or election goes back to a former holder, which leaves {} out: {}",
                 counted(locks.len(), "key"),
                 kubernetes::names(locks.iter().map(|pair| pair.key), usize::MAX)
             ));
@@ -120,6 +121,8 @@ impl Partial {
             .retain(|root| changes.iter().any(|it| kubernetes::path_below(root, it.key).is_some()));
         let takeover = Takeover::of_objects(old, &roots, &mut warnings);
         changes.retain(|pair| !takeover.holds(pair.key));
+        let reach = Reach::beside(changes.iter().map(|pair| pair.key));
+        let takeover = takeover.with_locks(reach, present, &new, &mut warnings);
         for root in &roots {
             warnings.extend(kubernetes::what_stays_outside(root, old, &changes));
         }
@@ -213,9 +216,10 @@ impl Partial {
             self.write_all(engine, progress).await.map_err(RollbackError::Unfinished)
         };
         let left = self.takeover.during(engine, work).await;
+        let missed = self.takeover.missed(&engine.view());
         self.takeover.end(engine).await;
 
-        let warnings = Vec::from_iter(left_alone(left?.into_iter()));
+        let warnings = Vec::from_iter(left_alone(left?.into_iter()).into_iter().chain(missed));
         Ok(Written { before, revision: engine.view().revision(), warnings })
     }
 

@@ -78,8 +78,11 @@ fn confirm_loss(
     let Some(relocation) = list.relocation else { return Ok(0) };
 
     console.say(&format!(
-        "{} is given up, with {}. Each goes on from its archive or from what its host has saved, \
-         and loses any later write.",
+        "This would give up {}, with {}. Each can be restored from the archive, without its last \
+         writes, or from the state that its host saves if it has the account loaded now.\n\
+         warning: without an archive, every other one of them is lost, such as a deleted account \
+         or one whose host has crashed since. The service cannot use that target again if it comes \
+         back, so wait for it if it may.",
         without_controls(&relocation.to),
         counted(relocation.moved, "account")
     ));
