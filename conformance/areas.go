@@ -28,6 +28,8 @@ import (
 	"conformance/data/survivors"
 	"conformance/harness/runner"
 	"conformance/k8s/chart"
+	"conformance/k8s/cilium"
+	"conformance/k8s/clusterapi"
 	"conformance/k8s/controller"
 	"conformance/k8s/e2e"
 	"conformance/k8s/kubeadm"
@@ -115,6 +117,10 @@ var areas = []runner.Area{
 		with(etcd, apiServer+" kubectl", "k8s/controller/build.sh"), with(database, "k8s/recipes/build-schemas.sh"), recipes.Main},
 	{"kubeadm", "35 min", "5 min", "on real nodes, kubeadm's control planes go from etcd to Meridian and back, and are replaced, upgraded and reset, as the manual says (as root)",
 		with(realNodes+" curl", etcd, database), nil, kubeadm.Main},
+	{"cluster-api", "30 s", "30 s", "Cluster API's controller judges the members' health and replaces each, the leader too; no acknowledged write is lost",
+		with(database, "k8s/clusterapi/build.sh"), nil, clusterapi.Main},
+	{"cilium", "3 min", "3 min", "Cilium's kvstore client keeps its view, leased keys, locks and heartbeat while each member is killed as leader, and through a rollback",
+		with(database, "k8s/cilium/build.sh"), nil, cilium.Main},
 	{"kubernetes-move", "5 min", "3 min", "that control plane goes on while its store moves from etcd and back", with(tools, apiServer), with(controlPlane), kubernetes.Move},
 	{"kubernetes-rollback", "4 min", "1 min", "API servers, informers and controllers are right after `meridian rollback`, of the store or of one namespace", with(apiServer), with(controlPlane), kubernetes.AfterRollback},
 	{"postgres-faults", "15 min", "2 min", "three members with each fault of members, disks, clocks, connections and database; -draw N has several at once", with(database), nil, faults.Main},
