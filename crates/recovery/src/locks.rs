@@ -63,13 +63,21 @@ pub(crate) struct HeldLocks {
     reach: Reach,
     /// The keys that the rollback has yet to put into queues that were used before, with values.
     used_queues: BTreeMap<Bytes, Bytes>,
+    /// The top folders of the locks that it has taken from a client.
+    taken_folders: BTreeSet<Vec<u8>>,
     is_granted: bool,
 }
 
 impl HeldLocks {
     /// For a store that goes back from `present` to `earlier`. Holds nothing yet.
     pub(crate) fn new(lease: LeaseId, reach: Reach, present: &View, earlier: &View) -> Self {
-        let mut locks = Self { lease, reach, used_queues: BTreeMap::new(), is_granted: false };
+        let mut locks = Self {
+            lease,
+            reach,
+            used_queues: BTreeMap::new(),
+            taken_folders: BTreeSet::new(),
+            is_granted: false,
+        };
         let used = sessions::locks(earlier).chain(present.records().filter(sessions::is_lock));
         let mut queues = BTreeMap::new();
         for kv in used.filter(|kv| locks.reach.contains(kv.key)) {
@@ -117,9 +125,16 @@ impl HeldLocks {
         // the key before its own go, and lead until it has noticed the end of its session.
         let keeps = ahead.iter().map(|kv| self.keep(kv)).collect();
         let revokes = ahead.iter().map(|kv| Command::LeaseRevoke { id: kv.lease }).collect();
+        let folders = ahead.iter().filter_map(|kv| top_folder(kv.key));
+        self.taken_folders.extend(folders.map(<[u8]>::to_vec).collect::<Vec<_>>());
         commit_all(engine, keeps).await?;
         commit_all(engine, revokes).await?;
         Ok(Some(wait))
+    }
+
+    /// True if a client has lost a lock in the top folder of `key`.
+    pub(crate) fn has_taken_beside(&self, key: &[u8]) -> bool {
+        top_folder(key).is_some_and(|folder| self.taken_folders.contains(folder))
     }
 
     /// Keeps the locks for another [`LEASE_SECONDS`].
@@ -153,6 +168,13 @@ impl HeldLocks {
             awaited.into_values().max().unwrap_or_default().as_secs(),
             kubernetes::names(locks.iter().map(|kv| kv.key), usize::MAX)
         ));
+        }
+        if !locks.is_empty() && matches!(self.reach, Reach::Folders(_)) {
+            warnings.push(
+                "beside those locks, it also takes back what clients write below the prefix until \
+                 that wait has ended"
+                    .to_owned(),
+            );
         }
         if !slow.is_empty() {
             warnings.push(format!(

@@ -202,6 +202,11 @@ impl Takeover {
         }
     }
 
+    /// True if a client has lost a lock beside `key`.
+    pub(crate) fn has_taken_lock_beside(&self, key: &[u8]) -> bool {
+        self.locks.as_ref().is_some_and(|locks| locks.has_taken_beside(key))
+    }
+
     /// The warning about clients that still led in `last`, the state that a rollback has replaced.
     pub(crate) fn missed(&self, last: &View) -> Option<String> {
         self.locks.as_ref()?.missed(last)

@@ -291,7 +291,7 @@ async fn nobody_gets_a_known_lock_during_a_rollback_or_right_after_its_interrupt
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_prefix_takes_the_lock_in_its_top_folder_and_no_other() {
+async fn a_prefix_takes_only_the_lock_in_its_top_folder_and_the_last_writes_of_its_holder() {
     let site = Site::start(&[]);
     let mut client = site.server.client().await;
     assert!(gets_lock(&mut client, "/vault/core/lock", 1).await);
@@ -300,10 +300,12 @@ async fn a_prefix_takes_the_lock_in_its_top_folder_and_no_other() {
     put(&mut client, "/vault/logical/secret", "later", 0).await;
 
     let mut rollback = begin_rollback(&site, "--prefix=/vault/logical/", good).await;
-    let is_other_held = has_lease(&mut client, 2).await;
-    rollback.kill().unwrap();
-    rollback.wait().unwrap();
-    assert!(is_other_held);
+    put(&mut client, "/vault/logical/last", "before the holder has noticed", 0).await;
+    assert!(tokio::task::spawn_blocking(move || rollback.wait()).await.unwrap().unwrap().success());
+
+    assert!(has_lease(&mut client, 2).await);
+    assert_eq!(get_at(&mut client, "/vault/logical/secret", 0).await.unwrap().value, "earlier");
+    assert_eq!(get_at(&mut client, "/vault/logical/last", 0).await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -138,10 +138,8 @@ impl Partial {
         };
         let difference = Difference::of(changes.iter().copied(), rest);
 
-        // An owner is older than what it owns, so a garbage collector that starts after an
-        // interruption finds no orphan. The deletions come last.
         let mut writes = Vec::from_iter(changes.iter().map(Write::of));
-        writes.sort_by_key(|write| (write.created.is_none(), write.created));
+        writes.sort_by_key(Write::order);
 
         let has_puts = writes.iter().any(|write| write.created.is_some());
         let begun = since.begun(&new, has_puts);
@@ -204,6 +202,7 @@ impl Partial {
     ) -> Result<Written, RollbackError> {
         self.takeover.begin(engine, is_wanted).await?;
         let view = engine.view();
+        self.include_last_writes_of_holders(&view);
         let before = self.begun.unwrap_or(view.revision());
         let checked = self.check_namespace(&view).map_err(RollbackError::Refused);
         drop(view);
@@ -221,6 +220,24 @@ impl Partial {
 
         let warnings = Vec::from_iter(left_alone(left?.into_iter()).into_iter().chain(missed));
         Ok(Written { before, revision: engine.view().revision(), warnings })
+    }
+
+    /// The holder of a lock has gone on writing until it noticed, and those writes may rest on what
+    /// goes back: Vault encrypts a secret with its newest key. So they go back too. Keys with a
+    /// lease are left to their clients.
+    fn include_last_writes_of_holders(&mut self, present: &View) {
+        let is_concerned = |key: &[u8]| {
+            let has_lease = |view: &View| view.get(key).is_some_and(|kv| kv.lease != LeaseId::NONE);
+            self.takeover.has_taken_lock_beside(key)
+                && self.located.contains(key)
+                && !has_lease(present)
+                && !has_lease(&self.earlier)
+        };
+        let anew = differing(present, &self.earlier, is_concerned).map(|pair| Write::of(&pair));
+        let anew = Vec::from_iter(anew);
+        self.writes.retain(|write| !is_concerned(&write.key));
+        self.writes.extend(anew);
+        self.writes.sort_by_key(Write::order);
     }
 
     /// The controller manager has gone on deleting until it lost its Lease.
@@ -264,9 +281,9 @@ impl Partial {
             self.grant_leases(engine, batch).await?;
             deletions.follow(&engine.view(), &self.located);
             let make = async |write: &Write| {
-                Ok::<_, String>(
-                    !deletions.keys.contains(&write.key) && self.make(engine, write).await?,
-                )
+                let stays_deleted = deletions.keys.contains(&write.key)
+                    && !self.takeover.has_taken_lock_beside(&write.key);
+                Ok::<_, String>(!stays_deleted && self.make(engine, write).await?)
             };
             let made = try_join_all(batch.iter().map(make)).await?;
             left.extend(batch.iter().zip(made).filter(|(_, made)| !made).map(|it| &it.0.key[..]));
@@ -319,6 +336,12 @@ impl Deletions {
 }
 
 impl Write {
+    /// An owner is older than what it owns, so a garbage collector that starts after an
+    /// interruption finds no orphan. The deletions come last.
+    fn order(&self) -> (bool, Option<Revision>) {
+        (self.created.is_none(), self.created)
+    }
+
     fn of(pair: &Pair<'_>) -> Self {
         Self {
             key: Bytes::copy_from_slice(pair.key),
