@@ -758,6 +758,10 @@ components:
               client_urls:
                 $ref: "#/components/schemas/Texts"
                 description: "Where clients reach it."
+              commit:
+                default: null
+                description: "The commit that its program is built from. Releases before 0.2.0 do not tell it."
+                type: ["string","null"]
               connections:
                 description: "The connections of those members' clients."
                 format: "int64"

@@ -42,7 +42,7 @@ function describeJournal(health) {
   if (seconds === null) return h("p", "", "Nothing has been appended lately.");
   const text = ` Recent appends took ${latency(seconds)} on average; the limit is ${latency(limit)}.`;
   if (health.findings.some((it) => it.check === "latency")) return h("p", "", badge("slow", "warning"), text);
-  if (seconds <= limit) return h("p", "", badge("not slow", "ok"), text);
+  if (seconds <= limit) return h("p", "", badge("normal", "ok"), text);
   return h("p", "", badge("was slow", "warning"), text, " Those were too few for a finding, as after one stall.");
 }
 

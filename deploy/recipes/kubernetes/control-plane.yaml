@@ -63,6 +63,35 @@ spec:
   privateKey: {algorithm: ECDSA}
   issuerRef: {name: ca}
 ---
+# Aggregated APIs, such as that of metrics, believe the user whom this certificate's holder names.
+# It therefore has a CA of its own, which signs no user.
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {namespace: TENANT, name: front-proxy-ca}
+spec:
+  secretName: front-proxy-ca
+  isCA: true
+  commonName: front-proxy-ca
+  duration: 87600h
+  privateKey: {algorithm: ECDSA, rotationPolicy: Never}
+  issuerRef: {name: self-signed}
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata: {namespace: TENANT, name: front-proxy-ca}
+spec:
+  ca: {secretName: front-proxy-ca}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {namespace: TENANT, name: front-proxy}
+spec:
+  secretName: front-proxy
+  commonName: front-proxy-client
+  usages: [digital signature, client auth]
+  privateKey: {algorithm: ECDSA}
+  issuerRef: {name: front-proxy-ca}
+---
 # Only its key is used, which signs the tokens of service accounts and so must never change.
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -148,6 +177,13 @@ spec:
             - --kubelet-client-certificate=/pki/admin/tls.crt
             - --kubelet-client-key=/pki/admin/tls.key
             - --kubelet-preferred-address-types=InternalIP
+            - --proxy-client-cert-file=/pki/front-proxy/tls.crt
+            - --proxy-client-key-file=/pki/front-proxy/tls.key
+            - --requestheader-client-ca-file=/pki/front-proxy/ca.crt
+            - --requestheader-allowed-names=front-proxy-client
+            - --requestheader-username-headers=X-Remote-User
+            - --requestheader-group-headers=X-Remote-Group
+            - --requestheader-extra-headers-prefix=X-Remote-Extra-
             - --service-account-issuer=https://kubernetes.default.svc
             - --service-account-key-file=/pki/tokens/tls.key
             - --service-account-signing-key-file=/pki/tokens/tls.key
@@ -163,6 +199,7 @@ spec:
           volumeMounts:
             - {name: store, mountPath: /pki/store}
             - {name: api-server, mountPath: /pki/api-server}
+            - {name: front-proxy, mountPath: /pki/front-proxy}
             - {name: admin, mountPath: /pki/admin}
             - {name: tokens, mountPath: /pki/tokens}
         - name: controller-manager
@@ -198,6 +235,7 @@ spec:
         - {name: kubeconfig, configMap: {name: kubeconfig}}
         - {name: store, secret: {secretName: store, defaultMode: 0440}}
         - {name: api-server, secret: {secretName: api-server, defaultMode: 0440}}
+        - {name: front-proxy, secret: {secretName: front-proxy, defaultMode: 0440}}
         - {name: admin, secret: {secretName: admin, defaultMode: 0440}}
         - {name: ca, secret: {secretName: ca, defaultMode: 0440}}
         - {name: tokens, secret: {secretName: tokens, defaultMode: 0440}}

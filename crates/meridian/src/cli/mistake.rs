@@ -80,7 +80,7 @@ pub(super) fn describe(error: &Error, entry: &Entry) -> String {
 
 /// Takes the name out of `--user <NAME>` or `<SHELL>`, as clap shows an argument.
 fn name_of(argument: &str) -> &str {
-    argument.split([' ', '=', '[', '<', '>']).find(|part| !part.is_empty()).unwrap_or_default()
+    argument.split([' ', '=', '[', ']', '<', '>']).find(|part| !part.is_empty()).unwrap_or_default()
 }
 
 fn suggestion(error: &Error, kind: ContextKind) -> Option<&str> {

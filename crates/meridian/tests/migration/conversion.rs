@@ -287,5 +287,22 @@ async fn the_way_back_needs_a_stopped_server_and_a_converted_directory() {
 async fn without_etcds_log_the_way_back_is_a_snapshot() {
     let dir = serve(etcd_directory(), &[]).await.kill();
     std::fs::remove_dir_all(dir.path().join("etcd-original/wal")).unwrap();
-    revert(dir.path()).said(1, &["--wal-dir", "go back by a snapshot"]);
+    revert(dir.path()).said(1, &["--wal-dir", "use a snapshot"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_member_keeps_the_peer_url_that_only_etcds_database_knows() {
+    let dir = etcd_directory();
+    let database = dir.path().join("member/snap/db");
+    let mut bytes = fs::read(&database).unwrap();
+    while let Some(at) = bytes.windows(14).position(|it| it == b"localhost:2380") {
+        bytes[at..at + 14].copy_from_slice(b"elsewhere:7380");
+    }
+    fs::write(database, bytes).unwrap();
+
+    let mut store = serve(serve(dir, &[]).await.kill(), &[]).await;
+    let request = pb::MemberListRequest::default();
+    let list: pb::MemberListResponse =
+        store.client.call("/etcdserverpb.Cluster/MemberList", request).await.unwrap();
+    assert_eq!(list.members[0].peer_ur_ls, ["http://elsewhere:7380"]);
 }

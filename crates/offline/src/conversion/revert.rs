@@ -124,11 +124,11 @@ fn check_converted(dir: &Path) -> Result<(), StoreError> {
         "holds both Meridian's store and a folder `member`, which an etcd has made since the \
          conversion. Start the server there: it says what to do"
     } else if !DataDir::at(dir).has_segments() {
-        "holds no file journal. Go back by a snapshot, as docs/operate/migrate.md#back-to-etcd \
-         describes"
+        "holds no file journal. Return to etcd by a snapshot, as \
+         docs/operate/migrate.md#back-to-etcd describes"
     } else if !dir.join(ORIGINAL).is_dir() {
-        "has no folder etcd-original: it was not converted from etcd, or that was deleted. Go back \
-         by a snapshot, as docs/operate/migrate.md#back-to-etcd describes"
+        "has no folder etcd-original: it was not converted from etcd, or that was deleted. Return \
+         to etcd by a snapshot, as docs/operate/migrate.md#back-to-etcd describes"
     } else {
         return Ok(());
     };
@@ -142,7 +142,7 @@ fn check_alone(dir: &Path, etcd: &Member) -> Result<(), StoreError> {
         0 => Ok(()),
         others => Err(StoreError(format!(
             "{} was converted with --force-new-cluster, and etcd would rejoin its {others} former \
-             peers with other data. Go back by a snapshot, as \
+             peers with other data. Return to etcd by a snapshot, as \
              docs/operate/migrate.md#back-to-etcd describes",
             dir.display()
         ))),
@@ -157,7 +157,7 @@ fn check_log(dir: &Path, wal_dir: Option<&Path>) -> Result<(), StoreError> {
     }
     Err(StoreError(format!(
         "{} is not there. If that etcd ran with --wal-dir, give the same one here. If its \
-         write-ahead log is lost, go back by a snapshot, as docs/operate/migrate.md#back-to-etcd \
+         write-ahead log is lost, use a snapshot, as docs/operate/migrate.md#back-to-etcd \
          describes",
         log.display()
     )))

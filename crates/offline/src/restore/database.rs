@@ -3,7 +3,7 @@
 
 mod transcribe;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
@@ -34,7 +34,8 @@ pub struct Database {
     /// Held, so that no etcd starts on the file meanwhile.
     _lock: File,
     meta: Meta,
-    voters: BTreeSet<u64>,
+    /// The members that vote, with their entries of the bucket `members`.
+    voters: BTreeMap<u64, Vec<u8>>,
 }
 
 /// A state that was read from another store.
@@ -73,7 +74,7 @@ impl Database {
             reader,
             _lock: lock,
             meta: Meta::default(),
-            voters: BTreeSet::new(),
+            voters: BTreeMap::new(),
         };
         database.read_meta()?;
         database.read_members()?;
@@ -94,8 +95,13 @@ impl Database {
 
     /// The members that vote.
     #[must_use]
-    pub const fn voters(&self) -> &BTreeSet<u64> {
-        &self.voters
+    pub fn voters(&self) -> BTreeSet<u64> {
+        self.voters.keys().copied().collect()
+    }
+
+    /// The JSON by which etcd describes a voter.
+    pub(super) fn description_of(&self, voter: u64) -> Option<&[u8]> {
+        self.voters.get(&voter).map(Vec::as_slice)
     }
 
     /// The revision of the newest compaction, finished or not.
@@ -178,9 +184,9 @@ impl Database {
     }
 
     fn read_members(&mut self) -> Result<(), StoreError> {
-        let mut voters = BTreeSet::new();
+        let mut voters = BTreeMap::new();
         self.each(bucket::MEMBERS, |key, value, _| {
-            voters.extend(member::decode_voter(key, value));
+            voters.extend(member::decode_voter(key, value).map(|id| (id, value.to_vec())));
             Ok(())
         })?;
         self.voters = voters;

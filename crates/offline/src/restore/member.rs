@@ -157,7 +157,7 @@ impl Member {
 
     /// The voters of the database, with the changes of the log up to entry `upto`.
     fn voters(&self, upto: u64) -> Result<BTreeSet<u64>, StoreError> {
-        let mut voters = self.database.voters().clone();
+        let mut voters = self.database.voters();
         self.wal.replay(upto, |entry| {
             match entry.proposal {
                 Proposal::Membership(Some(VoterChange::Joins(member))) => {
@@ -183,6 +183,12 @@ impl Member {
         voters.extend(self.voters(self.wal.last())?);
         voters.remove(&self.owner().member);
         Ok(voters.len())
+    }
+
+    /// The JSON by which the database describes this member, with its name and its URLs.
+    #[must_use]
+    pub fn description(&self) -> Option<&[u8]> {
+        self.database.description_of(self.owner().member)
     }
 
     /// What a database needs in order to take the place of this one, after the whole log.

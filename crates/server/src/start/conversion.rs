@@ -16,6 +16,7 @@ use offline::data_dir::DataDir;
 use offline::restore::{Loaded, Member, StoreError};
 use recovery::targets::Directory;
 use recovery::{Content, Present, Revisions, Source};
+use state::{Command, MemberId, State};
 use tokio::runtime::Handle;
 
 use super::StartError;
@@ -93,9 +94,12 @@ fn convert_blocking(
     let etcd = open_sole_member(config)?;
     tracing::info!(dir = %dir.display(), "converting the data directory of an etcd");
     let reading = &mut report("reading the database");
-    let Loaded { state, notes } =
+    let Loaded { mut state, notes } =
         etcd.load(&mut |request| Ok(etcd_log::command(request)?), reading)?;
     notes.iter().for_each(|note| tracing::info!(note, "read the data of etcd"));
+    if !config.membership.names_peer_urls {
+        keep_peer_urls(&etcd, &mut state);
+    }
 
     let expected = state.sizes().in_use;
     let heritage = archive.map(|archive| archive.heritage(state.revision()));
@@ -125,6 +129,17 @@ fn convert_blocking(
         "converted the data directory of etcd"
     );
     Ok(())
+}
+
+/// etcd needs its peer URLs only at its first start, so its flags may lack them by now. They are
+/// stored as `etcdctl member update` would store them.
+fn keep_peer_urls(etcd: &Member, state: &mut State) {
+    let description = etcd.description().and_then(|json| serde_json::from_slice(json).ok());
+    let read = |json: serde_json::Value| serde_json::from_value(json["peerURLs"].clone()).ok();
+    if let Some(peer_urls) = description.and_then(read) {
+        let update = Command::MemberUpdate { member: MemberId(etcd.owner().member), peer_urls };
+        state.apply_alone(update.by(state::Identity::Server));
+    }
 }
 
 /// Opens etcd's files, unless its cluster has other members. They would go on without this one, and

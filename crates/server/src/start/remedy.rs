@@ -292,7 +292,7 @@ pub fn way_back(config: &Config, host: Option<&HostSettings>) -> String {
         }
     };
     format!(
-        "To find the way back that loses least, run `meridian recover {command}`, which asks \
+        "To bring the store back with the least loss, run `meridian recover {command}`, which asks \
          before it changes anything"
     )
 }

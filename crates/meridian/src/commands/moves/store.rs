@@ -50,8 +50,8 @@ impl Job for Arguments {
 
         let mut text =
             format!("moved from {from} to {to}; writes waited {pause_ms} ms at the seal");
-        text += "\nchange --journal in the flags of every member: only its data directory knows of \
-                 the move";
+        text += "\nchange --journal in the flags of every member: only their data directories know \
+                 of the move";
         if from == "file" {
             text += &format!(
                 "\nfurther members join with this --journal and --initial-cluster-token {token}"

@@ -35,7 +35,7 @@ const WITH_VALUE: [&str; 11] = [
     "--admin-timeout",
 ];
 
-/// Find the way back that loses least, and take it
+/// Bring back a lost or damaged store with the least loss
 ///
 /// Give it the flags of the server, member or host that does not start. It examines the data
 /// directory, the journal and the archive, shows what it has found, what it would do and what would

@@ -21,7 +21,7 @@ pub(in crate::commands) struct Report<'a> {
 impl Report<'_> {
     pub(in crate::commands) fn preview(&self, preview: &Rollback) -> String {
         let later_writes = match self.scope {
-            None => "What clients write from now until the rollback is taken back too.",
+            None => "Whatever clients write before the rollback has ended is also taken back.",
             Some(_) => "All other keys stay, and so do those that clients change from now on.",
         };
         format!(
