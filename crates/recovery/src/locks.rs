@@ -42,7 +42,7 @@ impl Reach {
         Self::Folders(folders.into_iter().map(<[u8]>::to_vec).collect())
     }
 
-    fn contains(&self, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
         match self {
             Self::All => true,
             Self::Folders(folders) => top_folder(key).is_some_and(|it| folders.contains(it)),
@@ -186,7 +186,7 @@ impl HeldLocks {
         warnings
     }
 
-    /// The warning about clients that held a lock in `last`, the state that a rollback has replaced.
+    /// The warning about clients that held a lock in `last`, the state before a rollback's end.
     pub(crate) fn missed(&self, last: &View) -> Option<String> {
         let keys = Vec::from_iter(self.ahead(last).map(|kv| kv.key));
         (!keys.is_empty()).then(|| {

@@ -268,17 +268,24 @@ fn partial(
 }
 
 #[test]
-fn a_partial_rollback_leaves_out_locks_and_what_has_changed_since_the_preview() {
-    let first = [grant(1), put("a/1", "old", 0), put("a/2", "old", 0), put("a/3", "old", 0)];
-    let before_preview = [put("a/1", "bad", 0), put("a/lock/1", "", 1), put("b", "", 0)];
-    let after_preview = [put("a/2", "new", 0), delete("a/3"), put("a/4", "new", 0)];
-    let states = history(&first, &[before_preview, after_preview].concat());
+fn a_partial_rollback_leaves_out_locks_and_later_changes_unless_those_are_beside_a_lock() {
+    let with_lock = |lock: &'static str| {
+        let first = [grant(1), put("a/1", "old", 0), put("a/2", "old", 0), put("a/3", "old", 0)];
+        let before_preview = [put("a/1", "bad", 0), put(lock, "", 1), put("b", "", 0)];
+        let after_preview = [put("a/2", "new", 0), delete("a/3"), put("a/4", "new", 0)];
+        history(&first, &[before_preview, after_preview].concat())
+    };
     let scope = Scope::Prefix("a/".to_owned());
 
+    let beside = partial(&with_lock("a/lock/1"), &scope, Some(7)).unwrap();
+    assert_eq!(beside.difference.total, Changes { added: 1, changed: 2, removed: 1 });
+    assert_warns(&beside.warnings, &["former holder", "a/lock/1"]);
+    assert_warns(&beside.warnings, &["also takes back"]);
+
+    let states = with_lock("other/lock/1");
     let planned = partial(&states, &scope, Some(7)).unwrap();
     assert_eq!(planned.difference.total, Changes { changed: 1, ..Changes::default() });
     assert_warns(&planned.warnings, &["3 keys since the preview", "a/2, a/3, a/4"]);
-    assert_warns(&planned.warnings, &["locks and elections stay"]);
 
     let all = partial(&states, &scope, None).unwrap();
     assert_eq!(all.difference.total, Changes { added: 1, changed: 2, removed: 1 });

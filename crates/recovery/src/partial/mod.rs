@@ -104,8 +104,15 @@ impl Partial {
         };
         let (locks, changes): (Vec<_>, Vec<_>) =
             differing(old, &new, |key| located.contains(key)).partition(is_lock);
+
+        // The plan foresees what `include_last_writes_of_holders` does.
+        let locked = Reach::beside(sessions::locks(old).map(|kv| kv.key));
+        let is_holders = |pair: &Pair<'_>| {
+            let has_lease = pair.old.iter().chain(&pair.new).any(|kv| kv.lease != LeaseId::NONE);
+            locked.contains(pair.key) && !has_lease
+        };
         let (mut changes, later): (Vec<_>, Vec<_>) =
-            changes.into_iter().partition(|pair| since.is_unchanged(pair));
+            changes.into_iter().partition(|pair| since.is_unchanged(pair) || is_holders(pair));
 
         let mut warnings = Vec::from_iter(left_alone(later.iter().map(|pair| pair.key)));
         if !locks.is_empty() {
