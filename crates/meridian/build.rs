@@ -18,7 +18,7 @@ fn main() {
 fn checked_out() -> Option<String> {
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
 
-    // Whatever changes the commit writes one of these. Cargo takes a missing file for a changed one.
+    // Whatever changes the commit writes one of these. To Cargo, a missing file has changed.
     for name in ["HEAD", "logs/HEAD"] {
         let file = git(&["rev-parse", "--git-path", name])?;
         if Path::new(&file).exists() {

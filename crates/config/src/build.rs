@@ -1,6 +1,6 @@
 //! The commit that this program is built from.
 //!
-//! Only the crate of `main` is told that by its build, so that a new commit compiles no other again.
+//! Only the crate of `main` is told that by its build, so a new commit recompiles no other.
 
 use std::sync::OnceLock;
 

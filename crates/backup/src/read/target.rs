@@ -194,8 +194,8 @@ impl Selection {
         match abandoned.find(matters) {
             Some(abandoned) if self.timeline.is_none() => Err(Error::Refused(format!(
                 "{} is in timeline {}, which was abandoned: choose one with --timeline. If a copy \
-                 of the store has written its end, also name a time before that, or the revision at \
-                 which the real store ended when it was refused{}",
+                 of the store has written its end, also name a time before that, or the revision \
+                 at which the real store ended when it was refused{}",
                 self.target,
                 abandoned.id(),
                 ranges(catalog.timelines())

@@ -107,12 +107,21 @@ impl Sheet {
 
     /// Adds aligned rows. The last column is left out if it would make them too wide.
     pub(super) fn table<const COLUMNS: usize>(&mut self, rows: &[[Cell; COLUMNS]]) {
+        self.table_within(WIDTH, rows);
+    }
+
+    /// Adds aligned rows with all their columns.
+    pub(super) fn wide_table<const COLUMNS: usize>(&mut self, rows: &[[Cell; COLUMNS]]) {
+        self.table_within(usize::MAX, rows);
+    }
+
+    fn table_within<const COLUMNS: usize>(&mut self, limit: usize, rows: &[[Cell; COLUMNS]]) {
         const SEPARATOR: &str = "  ";
         let widths: [usize; COLUMNS] = std::array::from_fn(|column| {
             rows.iter().map(|row| row[column].text.width()).max().unwrap_or(0)
         });
         let total = widths.iter().sum::<usize>() + SEPARATOR.len() * (COLUMNS - 1);
-        let shown = if total > WIDTH { COLUMNS - 1 } else { COLUMNS };
+        let shown = if total > limit { COLUMNS - 1 } else { COLUMNS };
 
         for row in rows {
             let cells = row.iter().zip(widths).take(shown);

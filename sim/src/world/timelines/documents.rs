@@ -1,5 +1,5 @@
-//! A simulated document store with transactional batches, as Azure Cosmos DB is. On it the journal's
-//! client appends with a head, and finds the tail from that.
+//! A simulated document store with transactional batches, as Azure Cosmos DB is. On it the
+//! journal's client appends with a head, and finds the tail from that.
 //!
 //! The documents are kept in a [`Bucket`](super::bucket::Bucket), so they meet all that happens to
 //! a database in this world: copies, lost writes, restarts and cut lines.

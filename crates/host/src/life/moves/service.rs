@@ -61,8 +61,8 @@ fn plan(
         Some(Relocation { to, .. }) if has_arrivals => {
             let to = to.split('?').next().unwrap_or_default();
             return refuse(format!(
-                "the service is moving to {to} already, with that --to: let that move end first, or \
-                 add --target-lost if that backend is lost for good"
+                "the service is moving to {to} already, with that --to: let that move end first, \
+                 or add --target-lost if that backend is lost for good"
             ));
         }
         None if has_arrivals => {

@@ -353,7 +353,9 @@ mod tests {
     fn the_spending_of_an_account_is_that_of_its_leader_and_its_followers() {
         let id = "00000000000000ff";
         let member = |requests: u64| {
-            let spending = json!({ "requests": requests, "request_units": 70.0, "request_units_per_second": 1.5 });
+            let spending = json!({
+                "requests": requests, "request_units": 70.0, "request_units_per_second": 1.5,
+            });
             let store = json!({
                 "is_leader": true, "revision": 1, "keys": 0, "size_bytes": 0, "alarms": [],
                 "spending": spending,

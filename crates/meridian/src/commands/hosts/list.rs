@@ -36,7 +36,7 @@ impl Task for List {
         let mut rows = vec![HEADINGS.map(|heading| Cell::new(heading, HEADING))];
         rows.extend(list.hosts.iter().map(row));
         let mut sheet = Sheet::new(Medium::of_stdout());
-        sheet.table(&rows);
+        sheet.wide_table(&rows);
         console.result(&sheet.finish(), &list);
         Ok(())
     }
