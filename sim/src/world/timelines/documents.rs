@@ -21,6 +21,7 @@ use tokio::time::sleep;
 
 use super::bucket::Client;
 use crate::machine::objects::{Objects, UNAVAILABLE};
+use crate::runtime::capture;
 
 /// Small, so that checkpoints and some entries have several chunks.
 const SIZES: ItemSizes = ItemSizes { inline: 16 << 10, chunk: 64 << 10 };
@@ -85,6 +86,7 @@ impl Documents {
             for item in &items {
                 objects.0.insert(key(&item.name), encode(item, &version));
             }
+            check_head(objects, &items[0].name.partition);
             Ok(Some(version))
         });
         written.await.map_err(unknown)
@@ -144,6 +146,19 @@ impl Items for Documents {
 
     fn delete(&self, _: Purpose, name: Name) -> BoxFuture<'_, Result<(), Failure>> {
         service::Service::delete(&*self.0, key(&name)).map(|it| it.map_err(unknown)).boxed()
+    }
+}
+
+/// Fails the run if the proven head of a partition is followed by a slot (invariant 79). A reader
+/// would miss that entry, which no client of this world could tell from a change of timeline.
+fn check_head(objects: &Objects, partition: &str) {
+    let name = Name { partition: partition.to_owned(), id: "head".to_owned() };
+    let Some(blob) = objects.0.get(&key(&name)) else { return };
+    let mut body = decode(name, blob).body;
+    let is_proven = body.get_u8() == 1;
+    let next = Name::of_slot(partition.to_owned(), body.get_u64_le() + 1);
+    if is_proven && objects.0.contains_key(&key(&next)) {
+        capture::fail(format!("{} exists behind a proven head", key(&next)));
     }
 }
 

@@ -20,7 +20,10 @@ const REACH: usize = 200;
 /// restorable.
 pub(super) async fn roll_back(context: &Arc<Context>, site: &mut Site) {
     let Some(archive) = site.archive.clone() else { return };
-    await_archive(context, site, Revision::FIRST).await;
+    // The Timeline service waits for this too. Right after a repair, the archive lacks it.
+    let serving = context.network.of_site(site.id);
+    let present = serving.iter().map(|it| it.engine.view().revision()).max();
+    await_archive(context, site, present.unwrap_or(Revision::FIRST)).await;
     let known = context.ledger.known_up_to(archived(site).unwrap_or_default().revision);
     let recent = &known[known.len().saturating_sub(REACH)..];
 
