@@ -98,8 +98,13 @@ impl Shared {
         state.work = held.take();
         self.rest(&mut state);
 
-        let delay = delay.filter(|_| !std::mem::replace(&mut state.has_timer, true))?;
+        let delay = delay?;
+        if state.has_timer {
+            return None;
+        }
+        state.has_timer = true;
         drop(state);
+
         // This thread belongs to the pool, so the pool refuses no job.
         drop(self.pool.submit(timer(Arc::downgrade(self), delay)));
         None

@@ -139,7 +139,8 @@ mod tests {
             pool.submit(Box::new(repeat)).unwrap();
         }
 
-        let (mut jobs, mut threads) = (HashSet::new(), HashSet::new());
+        let mut jobs = HashSet::new();
+        let mut threads = HashSet::new();
         while jobs.len() < 50 {
             let (number, thread) = reports.recv().unwrap();
             jobs.insert(number);

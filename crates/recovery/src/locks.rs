@@ -31,7 +31,7 @@ const BATCH: usize = 256;
 /// Which locks a rollback takes.
 pub(crate) enum Reach {
     All,
-    /// Those in these [top folders](top_folder). A client keeps its lock beside its other keys.
+    /// The locks in these [top folders](top_folder). A client keeps its lock beside its other keys.
     Folders(BTreeSet<Vec<u8>>),
 }
 
@@ -223,7 +223,8 @@ impl HeldLocks {
     }
 }
 
-/// Those who ask for the leader of an election go on getting a value that they know.
+/// The value for the rollback's key in the queue of `kv`. It is that of `kv`, so that a client
+/// which asks for the leader of an election can still parse the answer.
 fn value_of(kv: &KvRef<'_>) -> Bytes {
     kv.read_value().map(|value| value.into_owned().into()).unwrap_or_default()
 }

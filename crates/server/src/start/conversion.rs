@@ -134,11 +134,18 @@ fn convert_blocking(
 /// etcd needs its peer URLs only at its first start, so its flags may lack them by now. They are
 /// stored as `etcdctl member update` would store them.
 fn keep_peer_urls(etcd: &Member, state: &mut State) {
-    let description = etcd.description().and_then(|json| serde_json::from_slice(json).ok());
-    let read = |json: serde_json::Value| serde_json::from_value(json["peerURLs"].clone()).ok();
-    if let Some(peer_urls) = description.and_then(read) {
-        let update = Command::MemberUpdate { member: MemberId(etcd.owner().member), peer_urls };
-        state.apply_alone(update.by(state::Identity::Server));
+    let Some(description) = etcd.description() else { return };
+    let peer_urls = serde_json::from_slice::<serde_json::Value>(description)
+        .and_then(|member| serde_json::from_value(member["peerURLs"].clone()));
+
+    match peer_urls {
+        Ok(peer_urls) => {
+            let update = Command::MemberUpdate { member: MemberId(etcd.owner().member), peer_urls };
+            state.apply_alone(update.by(state::Identity::Server));
+        }
+        Err(error) => {
+            tracing::warn!(%error, "cannot read the peer URLs; set --initial-advertise-peer-urls");
+        }
     }
 }
 

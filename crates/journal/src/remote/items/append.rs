@@ -102,8 +102,9 @@ async fn prepare_head(
 
 /// Returns true if this request has created `item`. The `head` then has its new tag.
 async fn create(log: &ItemLog, item: &Item, head: Option<&mut Head>) -> Result<bool, Failure> {
-    let head =
-        head.filter(|_| !(basics::planted("slot-without-head") && item.slot.is_multiple_of(7)));
+    if basics::planted("slot-without-head") && item.slot.is_multiple_of(7) {
+        return log.items.create(Purpose::Append, item.clone()).await;
+    }
     let Some(head) = head else { return log.items.create(Purpose::Append, item.clone()).await };
 
     let name = log.layout.head(item.slot);

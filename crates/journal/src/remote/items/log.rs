@@ -251,7 +251,10 @@ impl ItemLog {
         purpose: Purpose,
         known: &[EntryId],
     ) -> Result<Option<Tail>, Failure> {
-        let Some(newest) = known.last().filter(|_| self.uses_heads()) else { return Ok(None) };
+        if !self.uses_heads() {
+            return Ok(None);
+        }
+        let Some(newest) = known.last() else { return Ok(None) };
         let seen = self.tail();
         let item = self.get(purpose, self.layout.head(newest.slot.0)).await?;
         let Some((slot, known)) = item.as_ref().and_then(|it| Head::of_item(it)?.tail(known))
