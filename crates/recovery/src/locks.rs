@@ -162,12 +162,12 @@ impl HeldLocks {
         let mut warnings = Vec::new();
         if !locks.is_empty() {
             warnings.push(format!(
-            "the rollback first takes {} of locks or elections and ends their leases, and waits \
-             {} s for the holders to notice: {}",
-            counted(locks.len(), "key"),
-            awaited.into_values().max().unwrap_or_default().as_secs(),
-            kubernetes::names(locks.iter().map(|kv| kv.key), usize::MAX)
-        ));
+                "the rollback first takes {} of locks or elections and ends their leases, and \
+                 waits {} s for the holders to notice: {}",
+                counted(locks.len(), "key"),
+                awaited.into_values().max().unwrap_or_default().as_secs(),
+                kubernetes::names(locks.iter().map(|kv| kv.key), usize::MAX)
+            ));
         }
         if !locks.is_empty() && matches!(self.reach, Reach::Folders(_)) {
             warnings.push(
@@ -178,10 +178,10 @@ impl HeldLocks {
         }
         if !slow.is_empty() {
             warnings.push(format!(
-            "it does not wait for {} of more than a minute: such a holder learns only at its next \
-             renewal that its lock is gone, so stop it first",
-            counted(slow.len(), "lease")
-        ));
+                "it does not wait for {} of more than a minute: such a holder learns only at its \
+                 next renewal that its lock is gone, so stop it first",
+                counted(slow.len(), "lease")
+            ));
         }
         warnings
     }
