@@ -136,20 +136,23 @@ declare_flags! {
             "memory-limit",
             Text,
             "",
-            "Memory for keys and recent values, such as 4GiB; in a container, 4/5 of its limit.",
+            "Memory for keys and recent values, such as 4GiB. In a container, the default is 4/5 \
+             of the container's limit.",
         ),
         used(
             "checkpoint-bytes",
             Text,
             "",
-            "Journal growth between checkpoints, at the least; 64MiB, and 1MiB for an account.",
+            "Minimum growth of the journal between two checkpoints. The default is 64MiB, or 1MiB \
+             for an account.",
         ),
         used("compression", Text, "zstd", "Compress for the backend and archive: zstd or none."),
         used(
             "gather-writes",
             Text,
             "auto",
-            "How long a busy shared journal's writes gather: 0 is quickest, and 1s cheapest.",
+            "How long writes to a busy shared journal may wait, to be appended together: 0 is \
+             quickest, and 1s cheapest.",
         ),
         used("values-in-memory", Bool, "false", "Write no value files, to allow a downgrade."),
         used(
@@ -175,13 +178,15 @@ declare_flags! {
             "retire-members-after",
             Duration,
             "10m0s",
-            "Take a member that added itself off the list after this silence; 0 is never.",
+            "If a member that joined by itself is silent for this long, take it off the member \
+             list; 0 is never.",
         ),
         used(
             "take-over-client-urls",
             Urls,
             "",
-            "URLs of an etcd that is being imported, to listen on once it has left them.",
+            "Client URLs of an etcd that is being imported. Meridian listens on them once that \
+             etcd has stopped listening.",
         ),
         used(
             "hold-level",
@@ -201,7 +206,12 @@ declare_flags! {
             "7d",
             "History that the archive keeps: an age, a number (10checkpoints), or forever.",
         ),
-        used("archive-lag", Text, "1s", "How long a write may wait for its upload, up to 30s."),
+        used(
+            "archive-lag",
+            Text,
+            "1s",
+            "How long a write may wait for its upload to the archive, up to 30s.",
+        ),
         used(
             "archive-proof-interval",
             Text,
@@ -218,7 +228,12 @@ declare_flags! {
     MEMBER {
         used("name", Text, "default", "Name of this member.") => name: String,
         used("data-dir", Path, "", "Data directory; ${name}.etcd if empty."),
-        used("wal-dir", Path, "", "Where the etcd whose --data-dir is converted had its log.")
+        used(
+            "wal-dir",
+            Path,
+            "",
+            "When converting etcd's --data-dir: the --wal-dir that etcd used.",
+        )
             => wal_dir: Option<PathBuf>,
         ignored("snapshot-count", Uint, "10000", "journal size triggers checkpoints"),
         used(
@@ -531,7 +546,7 @@ declare_flags! {
             "force-new-cluster",
             Bool,
             "false",
-            "Convert the --data-dir of one etcd member although its cluster has others.",
+            "Convert an etcd member's --data-dir even if its cluster has other members.",
         )
             => force_new_cluster: bool,
         used("unsafe-no-fsync", Bool, "false", "Never sync the journal: a system crash loses data.")

@@ -7,7 +7,7 @@ use crate::value::ValueType::{Bool, Duration, List, OneOf, Path, Text, Urls};
 const CHANGED: &[Flag] = &[
     used("data-dir", Path, "", "Directory for all accounts (required)"),
     used("journal", Text, "file", "Database or bucket that hosts share"),
-    used("name", Text, "", "Name of this host; from its peer URL"),
+    used("name", Text, "", "This host's name; default: from its peer URL"),
     used("listen-client-urls", Urls, "https://127.0.0.1:2379", "For the clients of all accounts"),
     used("advertise-client-urls", Urls, "", "Where clients reach this host"),
     used("listen-peer-urls", Urls, "", "For other hosts; port 2380 by default"),
@@ -22,23 +22,63 @@ const CHANGED: &[Flag] = &[
     used("key-file", Path, "", "Key of --cert-file"),
     used("region", Text, "", "Region that accounts can ask for"),
     used("observer", Bool, "false", "Serve accounts, but never lead one"),
+    used(
+        "memory-limit",
+        Text,
+        "",
+        "Memory for the host and all its accounts together, such as 4GiB. In a container, the \
+         default is 4/5 of the container's limit. By default, one account's keys may use about a \
+         quarter of it",
+    ),
+    used(
+        "archive",
+        Text,
+        "",
+        "Back up every account and the list of accounts continuously to file:///DIR, s3://, az:// \
+         or gs://; the same on all hosts. An account's rollback and branch need it",
+    ),
 ];
 
 /// Flags that only a host has.
 pub(crate) const OWN: &[Flag] = &[
-    used("service", Text, "meridian", "Tells apart services on one journal"),
+    used(
+        "service",
+        Text,
+        "meridian",
+        "Name of the service, so that several can share one --journal",
+    ),
     used("backends", Path, "", "File that names further backends"),
-    used("forget-archive", Bool, "false", "Go on without the former --archive"),
-    used("domain", Text, "", "Makes ACCOUNT.DOMAIN select an account"),
-    used("unload-after", Duration, "5m", "Unload an account without connections"),
-    used("access-timeout", Duration, "15s", "A host that is cut off serves this long"),
-    used("warm-followers", Bool, "true", "Keep replicas where clients enter"),
+    used(
+        "forget-archive",
+        Bool,
+        "false",
+        "Stop using the previous --archive; give it once, in place of that flag",
+    ),
+    used("domain", Text, "", "Let clients select an account by the host name ACCOUNT.DOMAIN"),
+    used("unload-after", Duration, "5m", "Unload an account after this long without connections"),
+    used(
+        "access-timeout",
+        Duration,
+        "15s",
+        "How long a host keeps serving while it cannot learn of revoked access",
+    ),
+    used(
+        "warm-followers",
+        Bool,
+        "true",
+        "Keep a replica of an account on the hosts that its clients connect to",
+    ),
     used("listen-admin-urls", Urls, "http://127.0.0.1:2383", "For the admin API"),
     used("admin-cert-file", Path, "", "Certificate of an https admin URL"),
     used("admin-key-file", Path, "", "Key of --admin-cert-file"),
     used("admin-trusted-ca-file", Path, "", "CAs of administrators"),
     used("admin-allowed-cn", List, "", "Admit only these common names"),
-    used("admin-grants", List, "", "As NAME=read|manage|write[:ACCOUNT]"),
+    used(
+        "admin-grants",
+        List,
+        "",
+        "Rights by common name, each as NAME=read|manage|write[:ACCOUNT]",
+    ),
     used("admin-crl-file", Path, "", "Revocation list for administrators"),
 ];
 

@@ -19,9 +19,9 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// shell they have the credentials of an account.
 #[derive(clap::Args, Debug, Default, PartialEq)]
 pub(crate) struct AdminFlags {
-    /// Any host [default: http://127.0.0.1:2383]
+    /// Admin API URL [default: http://127.0.0.1:2383]
     ///
-    /// One of its --listen-admin-urls. The variable is MERIDIAN_ADMIN.
+    /// One of the --listen-admin-urls of any host. The variable is MERIDIAN_ADMIN.
     #[arg(long, global = true, value_name = "URL", display_order = 800)]
     admin: Option<OsString>,
 
@@ -55,6 +55,16 @@ impl AdminFlags {
             "admin_key" => flag.alias("key"),
             _ => flag,
         }
+    }
+
+    /// Describes `--admin` for a command that works on members unless [`Self::is_given`].
+    pub(super) fn describe_as_choice(flag: Arg) -> Arg {
+        flag.help("Work on a service, at this admin URL").long_help(
+            "Work on a service, at this admin URL\n\n\
+             Give one of the --listen-admin-urls of any host. Setting MERIDIAN_ADMIN alone does \
+             not select a service. If another flag selects one, such as --admin-cacert, the URL \
+             defaults to MERIDIAN_ADMIN, or else to http://127.0.0.1:2383.",
+        )
     }
 
     /// Takes `url` as `--admin`, unless that is given.

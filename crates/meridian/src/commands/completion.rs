@@ -16,7 +16,7 @@ Examples:
 /// Print the script with which a shell completes commands and flags
 ///
 /// The script covers the flags of the server too. It completes the name under which the program was
-/// started. It is printed as it is, whatever -w says.
+/// started. -w has no effect on it.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 #[command(mut_arg("write_out", |flag| flag.hide(true)))]

@@ -29,10 +29,10 @@ pub(crate) struct CosmosFlags {
 enum ActionFlags {
     /// Create the database and the container of a journal
     ///
-    /// Reads the account, says whether its settings can be relied on, prints what has to be made of
-    /// the database and the container, and makes it. What is there already is looked at and left as
-    /// it is. The service lets nobody but the account's key make them; with Entra ID, use the
-    /// template in deploy/azure.
+    /// Reads the Cosmos DB account, and says whether its settings can be relied on. It then prints
+    /// whether the database and the container are missing, and creates what is missing. What exists
+    /// already is checked but not changed. Cosmos DB allows creating them only with the account's
+    /// key; with Entra ID, use the template in deploy/azure.
     ///
     /// Exit code: 0 if all is there (with --dry-run: if the plan could be made), 1 if not, 2 for
     /// wrong usage.
@@ -41,13 +41,13 @@ enum ActionFlags {
         /// The journal: cosmos://ACCOUNT/DATABASE/CONTAINER?key_file=FILE
         address: String,
 
-        /// A new container may spend up to so much [default: 4000]
+        /// Autoscale maximum of a new container [default: 4000]
         ///
-        /// It is paid for from a tenth of that. Give at least 1000, in steps of 1000.
+        /// You always pay for at least a tenth of it. Give at least 1000, in steps of 1000.
         #[arg(long, value_name = "RU/S", value_parser = autoscale)]
         autoscale: Vec<Throughput>,
 
-        /// A new container may spend so much, always paid for
+        /// Fixed throughput of a new container, always billed
         ///
         /// Give at least 400, in steps of 100.
         #[arg(long, value_name = "RU/S", value_parser = manual)]

@@ -18,7 +18,7 @@ pub(super) struct DirectoryFlags {
     directory: Option<OsString>,
 
     // A list, so that two directories are refused and none is changed by mistake.
-    /// The same, as the server names it
+    /// Another way to give DATA-DIR
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, hide_short_help = true)]
     data_dir: Vec<OsString>,
 

@@ -32,7 +32,7 @@ pub(crate) struct FirstStartFlags {
     #[arg(long, value_name = "NAME", default_value = "default")]
     namespace: String,
 
-    /// Only fail if a server with this container's variables could create a store
+    /// Only check: fail if this container's variables allow creating a store
     #[arg(long)]
     check: bool,
 }

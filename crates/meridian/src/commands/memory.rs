@@ -13,7 +13,8 @@ pub(super) struct MemoryFlags {
     /// Keep values on disk beyond this much memory
     ///
     /// As for the server, the default is MERIDIAN_MEMORY_LIMIT, or else 4/5 of a container's limit.
-    /// The values go to TMPDIR or /var/tmp, or without those to the data directory's volume.
+    /// Values that do not fit go to TMPDIR or /var/tmp. If neither is available, they go to the
+    /// data directory's volume.
     #[arg(long, global = true, value_name = "SIZE", value_parser = limit, hide_short_help = true)]
     memory_limit: Option<u64>,
 }

@@ -23,8 +23,8 @@ Examples:
 
 /// Fetch a health page, as the check of a container
 ///
-/// Prints the page. A URL without a path means /readyz, and a path alone is that page of the one
-/// member in --endpoints. The health pages need no login, so --user has no effect.
+/// Prints the page. A URL without a path means /readyz, and a path alone is fetched from the member
+/// in --endpoints. The health pages need no login, so --user has no effect.
 ///
 /// Exit code: 0 if the status is 200, else 1.
 #[derive(clap::Args)]

@@ -54,7 +54,7 @@ pub(crate) struct RemoteFlags {
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     insecure_skip_tls_verify: Option<String>,
 
-    /// With false, an endpoint without a scheme uses TLS, as it does with any flag for certificates
+    /// Set to false to use TLS for endpoints without a scheme. Any certificate flag does that too
     #[arg(long, value_name = "BOOL", hide_short_help = true)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     insecure_transport: Option<String>,

@@ -34,8 +34,9 @@ Examples:
 
 /// List damaged values, or give them up
 ///
-/// Lists the values of a stopped server that cannot be read, and what it costs to give them up. A
-/// server with --archive or a shared journal heals damaged values by itself; start it first.
+/// Lists the unreadable values in the data directory of a stopped server, and what you would lose
+/// by giving them up. A server with --archive or a shared journal heals damaged values by itself;
+/// start it first.
 ///
 /// Exit code: 0 if no damaged value is left; 1 if there are damaged values, and none was given up;
 /// 2 if the directory is unreadable, in use or otherwise damaged, if a key is missing, or for wrong
@@ -54,10 +55,11 @@ pub(crate) struct SalvageFlags {
     #[arg(long)]
     dry_run: bool,
 
-    /// Whether comparisons with a lost value held
+    /// The result of comparisons with a lost value
     ///
-    /// This is about transactions that the journal holds. The command asks for true or false if it
-    /// needs to know.
+    /// A transaction in the journal may compare a value that is now lost. It can be replayed only
+    /// if you say whether the comparison was true or false. The command tells you when it needs
+    /// this flag.
     #[arg(long, value_name = "BOOL", hide_possible_values = true)]
     assume: Option<bool>,
 

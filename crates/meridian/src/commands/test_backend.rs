@@ -22,8 +22,8 @@ Examples:
 /// Does what members would do, in a scratch log beside the stores that are there: writers race for
 /// its slots, and entries and objects are stored, read and deleted. It then measures the latency
 /// and the cost of an append and of a linearizable read, and removes the log. In PostgreSQL it
-/// creates the journal's tables if they are missing. Those stay, with a few small rows that
-/// record its connections, and which members remove after a day.
+/// creates the journal's tables if they are missing. The tables stay. So do a few small rows that
+/// record the command's connections, until members remove them after a day.
 ///
 /// Run it on a member's machine, with that member's credentials.
 ///

@@ -26,9 +26,9 @@ const TIME_PER_ACCOUNT: Duration = Duration::from_millis(100);
 
 /// Create or change accounts as a file declares them
 ///
-/// The file is YAML or JSON, with one account, a list of them, or several between lines of "---".
+/// The file is YAML or JSON, with one account, a list of them, or several separated by "---" lines.
 /// A field that an account leaves out gets its default. Accounts that are not in the file stay as
-/// they are. Nothing is changed unless all of the file is right.
+/// they are. Nothing is changed unless the whole file is valid.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Apply {

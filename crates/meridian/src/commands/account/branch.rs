@@ -20,8 +20,8 @@ Examples:
 ///
 /// The state comes from the hosts' --archive. Without --at or --revision it has everything that was
 /// acknowledged before the command. The copy keeps revisions, leases, users and settings, and gets
-/// a CA and an encryption key of its own: no certificate of the source opens it. A branch that was
-/// interrupted is finished by the same command.
+/// a CA and an encryption key of its own: no certificate of the source opens it. After an
+/// interruption, run the same command again.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct BranchFlags {

@@ -31,7 +31,8 @@ pub(super) struct Create {
 
     /// Begin with the state of this etcd snapshot
     ///
-    /// The account takes no client before it has that. If the command is interrupted, run it again.
+    /// The account accepts no clients until the snapshot is loaded. If the command is interrupted,
+    /// run it again.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     from: Option<PathBuf>,
 
@@ -43,11 +44,11 @@ pub(super) struct Create {
     #[arg(long, value_name = "SIZE", hide_short_help = true)]
     memory: Option<String>,
 
-    /// Requests a second that come first [default: 100]
+    /// Requests/s that never wait [default: 100]
     #[arg(long, value_name = "RATE")]
     floor: Option<String>,
 
-    /// Requests a second above which they wait
+    /// Requests/s above which requests wait
     #[arg(long, value_name = "RATE")]
     ceiling: Option<String>,
 
@@ -63,11 +64,12 @@ pub(super) struct Create {
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     backend: Option<String>,
 
-    /// How long its writes gather under load [default: the hosts' --gather-writes]
+    /// How long its writes may wait under load, to be appended together [default: the hosts'
+    /// --gather-writes]
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     gather_writes: Option<String>,
 
-    /// How long a write may wait for its upload [default: the hosts' --archive-lag]
+    /// How long a write may wait for its upload to the archive [default: the hosts' --archive-lag]
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     archive_lag: Option<String>,
 
@@ -95,7 +97,7 @@ pub(super) struct Create {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, hide_short_help = true)]
     client_ca: Option<String>,
 
-    /// Only those with one of these common names
+    /// Admit certificates of --client-ca only if they have one of these common names
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', hide_short_help = true)]
     client_names: Vec<String>,
 

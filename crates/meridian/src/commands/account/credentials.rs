@@ -43,7 +43,7 @@ pub(super) struct Issue {
 
     /// The user, once etcd's auth is on [default: root]
     ///
-    /// With an empty name the certificate is nobody's, as a proxy's must be.
+    /// With an empty name, the certificate names no user. A proxy needs such a certificate.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 

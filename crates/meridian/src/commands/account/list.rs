@@ -19,9 +19,9 @@ const REGION_HEADINGS: [&str; 6] = ["ACCOUNT", "REGION", "STATE", "LEADER", "DIS
 
 /// List the accounts, with their state and use
 ///
-/// No account is loaded for it, so an unloaded one has the size and the keys that it had last.
-/// CLIENTS counts connections. A second table has the regions that accounts declare, with their
-/// round trips to the journal.
+/// The command loads no account, so an unloaded account shows its last known size and number of
+/// keys. CLIENTS counts connections. A second table has the regions that accounts declare, with
+/// their round trips to the journal.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}

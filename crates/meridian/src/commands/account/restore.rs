@@ -31,9 +31,10 @@ const SILENCE_PAUSE: Duration = Duration::from_millis(500);
 /// Bring back an account whose journal is lost or damaged
 ///
 /// The account goes on with the newest state that is left: in its journal, on its host, or in the
-/// hosts' --archive. Its revision jumps forward and everything before is compacted, so that clients
-/// list again. An account that serves is left alone; to take that back in time, use rollback. A
-/// restore that was interrupted is finished by the same command. On a terminal it asks first.
+/// hosts' --archive. Its revision jumps forward and all earlier revisions are compacted, which
+/// makes clients list their keys again. An account that is serving is left alone; to take it back
+/// in time, use "account rollback". After an interruption, run the same command again. On a
+/// terminal it asks first.
 ///
 /// "meridian recover --admin URL" restores only the accounts that have lost something.
 #[derive(clap::Args)]

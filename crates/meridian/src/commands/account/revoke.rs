@@ -21,8 +21,9 @@ Examples:
 
 /// Stop trusting one certificate, or many
 ///
-/// Their connections are closed. --old and --all are for the certificates that "account
-/// credentials" has issued, and do not affect those that the account's document admits.
+/// Connections that use a revoked certificate are closed. --old and --all revoke only certificates
+/// that "account credentials" has issued. They do not affect your own certificates, which the
+/// account's document admits.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Revoke {
@@ -33,7 +34,7 @@ pub(super) struct Revoke {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     certificate: Option<PathBuf>,
 
-    /// The issued one with this number, which the host has logged
+    /// The issued certificate with this serial, from a host's log
     #[arg(long, value_name = "HEX")]
     serial: Option<Serial>,
 

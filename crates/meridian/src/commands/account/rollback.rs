@@ -23,8 +23,8 @@ Examples:
 ///
 /// The state comes from the hosts' --archive, and the other accounts go on serving. The command
 /// first shows which keys would change, and asks. Keys and leases go back; users and roles stay.
-/// The revision jumps forward and everything before is compacted, so that clients list again. A
-/// second rollback undoes the first.
+/// The revision jumps forward and all earlier revisions are compacted, which makes clients list
+/// their keys again. A second rollback undoes the first.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RollbackFlags {

@@ -20,8 +20,8 @@ Examples:
 /// Change some fields of an account
 ///
 /// The fields are those of its document, as "account show" lists them. The items of a list are
-/// separated by commas. If a file or a resource declares the account, change that too, because it
-/// puts its own values back when it is next applied.
+/// separated by commas. If a file or a Kubernetes resource declares the account, change it too.
+/// Otherwise the old values return when it is next applied.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct SetFlags {

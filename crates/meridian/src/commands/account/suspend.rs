@@ -9,8 +9,8 @@ use crate::commands::output::Console;
 
 /// Close an account to all clients
 ///
-/// Its connections end. It keeps its data, backup and credentials for any time, and its leases run
-/// out. Applying its document does not open it.
+/// Its connections end. It keeps its data, backup and credentials indefinitely, but its leases
+/// expire. Applying its document does not resume it.
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  meridian account suspend shop")]
 pub(super) struct Suspend {

@@ -40,8 +40,8 @@ Examples:
 ///
 /// The server may be running. Only abandon writes to the archive.
 ///
-/// Exit code: 0 on success; 1 on failure, or if an object is damaged or the latest state lacks one;
-/// 2 for wrong usage.
+/// Exit code: 0 on success; 1 on failure, if an object is damaged, or if an object that the latest
+/// state needs is missing; 2 for wrong usage.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct BackupFlags {
@@ -52,9 +52,10 @@ pub(crate) struct BackupFlags {
     #[arg(long, global = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     encryption_config: Option<OsString>,
 
-    /// In the archive of a service, this account
+    /// The account, in the archive of a service
     ///
-    /// Its key is taken from the backup of the catalogue, so no host needs to run.
+    /// Its encryption key is taken from the backup of the catalogue (the service's list of
+    /// accounts), so no host needs to run.
     #[arg(long, global = true, value_name = "NAME")]
     account: Option<Name>,
 
@@ -82,8 +83,8 @@ enum ActionFlags {
 
     /// Read every object and replay every entry
     ///
-    /// It fails if an object is damaged, or if the latest state lacks one. A part of the past that
-    /// is missing is only a warning.
+    /// It fails if an object is damaged, or if an object that the latest state needs is missing. A
+    /// gap in the older history is only a warning.
     #[command(after_help = VERIFY_EXAMPLES)]
     Verify {
         /// The server's --archive
@@ -106,11 +107,12 @@ enum ActionFlags {
         selection: SelectionFlags,
     },
 
-    /// Give up a timeline that does not count, such as that of a rehearsal
+    /// Give up an unwanted timeline, such as that of a rehearsal
     ///
-    /// A restore no longer chooses it by itself, no store is refused for being behind it, and it
-    /// expires with the retention. Until then, --timeline still restores it. A timeline that a
-    /// running store writes is not given up.
+    /// A restore no longer chooses this timeline by default, and a store that is behind it may
+    /// start again. The timeline is deleted when the archive's retention has passed. Until then,
+    /// you can still restore it with --timeline. You cannot abandon a timeline that a running store
+    /// is writing.
     #[command(after_help = ABANDON_EXAMPLES)]
     Abandon {
         /// The server's --archive

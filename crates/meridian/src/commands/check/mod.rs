@@ -36,10 +36,10 @@ Examples:
 /// Verify every file in a data directory
 ///
 /// Verifies the checkpoints, the journal and the resulting state of a stopped server, and writes
-/// nothing. Reports each damage with its file, offset, consequence and remedy.
+/// nothing. Reports each damaged place with its file, offset, consequence and remedy.
 ///
 /// It locks the directory and needs as much memory as the server. It cannot check a member whose
-/// journal is shared. Of a host with file journals, name the folder of one store.
+/// journal is shared. On a host with file journals, give the folder of one store.
 ///
 /// Exit code: 0 for no damage (a write torn by a crash and unknown files do not count); 1 for
 /// damage, even if no data is lost; 2 if the directory is unreadable, in use, of a newer version or

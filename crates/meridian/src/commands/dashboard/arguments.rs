@@ -24,10 +24,10 @@ Examples:
 /// to another of the endpoints. With --admin the page is that of a service, with its hosts and
 /// accounts.
 ///
-/// The address that is printed has a secret. Whoever has it can read, from this machine, all that
-/// your credentials can.
+/// The printed address contains a secret. Anyone on this machine who knows it can read everything
+/// that your credentials allow.
 #[derive(clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("admin", AdminFlags::describe_as_choice))]
 pub(crate) struct DashboardFlags {
     /// Members to ask, as with --endpoints
     #[arg(value_name = "URL")]
@@ -35,8 +35,8 @@ pub(crate) struct DashboardFlags {
 
     /// The port on 127.0.0.1 [default: a free one]
     ///
-    /// On a machine with other users, prefer the default. They can take a fixed port between two
-    /// runs, and leave a script in your browser that reads the next run's secret.
+    /// On a machine with other users, prefer the default. Another user could listen on a fixed port
+    /// between two runs, and leave a script in your browser that reads the next run's secret.
     #[arg(long, conflicts_with = "listen")]
     port: Option<u16>,
 

@@ -29,7 +29,7 @@ Examples:
 /// Exit code: 0 for no findings or only notices, 1 for a warning, 2 for a critical finding, 3 for
 /// wrong usage or if no member allowed the examination.
 #[derive(clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("admin", AdminFlags::describe_as_choice))]
 pub(crate) struct DoctorFlags {
     /// Members to examine, as with --endpoints
     #[arg(value_name = "URL")]
@@ -44,12 +44,12 @@ pub(crate) struct DoctorFlags {
 
     /// Examine the server flags that follow instead
     ///
-    /// Contacts no member, but examines the database and the files that these flags and the
-    /// server's environment variables name.
+    /// Contacts no member. It examines the database and the files that a server would use with
+    /// these flags and the current environment variables.
     #[arg(long, value_name = "FLAGS", num_args = 0..)]
     local: Option<Vec<OsString>>,
 
-    /// With --admin: only what concerns this account
+    /// Examine only this account of a service
     #[arg(long, value_name = "NAME")]
     account: Option<String>,
 

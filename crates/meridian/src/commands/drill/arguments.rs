@@ -24,7 +24,7 @@ Examples:
 /// so for every account.
 ///
 /// It only reads the archive, and talks to no member and no database, so it is safe beside
-/// production. The result has a cluster id of its own, and no claim to the archive.
+/// production. The restored store has its own cluster id, and does not take over the archive.
 ///
 /// Exit code: 0 if everything was recovered; 1 if not; 2 for wrong usage.
 #[derive(clap::Args)]
@@ -35,8 +35,8 @@ pub(crate) struct DrillFlags {
 
     /// Keep the result in this new directory
     ///
-    /// For a service, it gets the data directory of a single server for each account. Without the
-    /// flag, each result is written to a temporary folder and removed.
+    /// For a service, it will hold one data directory for each account, which a single server can
+    /// run. Without the flag, each result is written to a temporary folder and removed.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data_dir: Option<PathBuf>,
 

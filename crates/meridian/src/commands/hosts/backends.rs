@@ -14,8 +14,8 @@ const HEADINGS: [&str; 6] = ["NAME", "STATE", "ACCOUNTS", "USED", "CAPACITY", "J
 
 /// List the backends, and the moves between them
 ///
-/// USED is the size of a backend's accounts, in which each counts as at least 16 MiB. A new account
-/// that names no backend goes to the one with the most of its CAPACITY left.
+/// USED is the total size of a backend's accounts. Each account counts as at least 16 MiB. A new
+/// account that names no backend goes to the one with the most of its CAPACITY left.
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  meridian host backends")]
 pub(super) struct Backends {

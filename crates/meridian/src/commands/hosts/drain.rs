@@ -28,11 +28,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The shortest time between two lines of progress.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Move all accounts off a host, and wait for that
+/// Move all accounts off a host, and wait until done
 ///
-/// The accounts serve throughout. It is refused if one of them has no other host to go to. The
-/// host stays drained, also after a restart, until "host undrain"; it still forwards the clients
-/// that connect to it.
+/// The accounts serve throughout. The drain is refused if an account has no other host to go to.
+/// The host stays drained, also after a restart, until "host undrain"; it still forwards the
+/// clients that connect to it.
 #[derive(clap::Args)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(super) struct DrainFlags {
@@ -54,7 +54,7 @@ pub(super) struct Undrain {
     name: String,
 }
 
-/// Remove a host that is gone from the list
+/// Take a host off the list once it is gone
 ///
 /// Its address then leaves the endpoints of the accounts. If it starts again, it joins as a new
 /// host. Forgetting the last host of an earlier release lets the service's level rise, unless

@@ -22,7 +22,8 @@ const HEADINGS: [&str; 10] = [
 /// List the hosts, with their state and load
 ///
 /// DISTANCE is a host's round trip to the journal. PLACED is the number of accounts that it is
-/// meant to run, LOADED the number that it has in memory, and CLIENTS that of their connections.
+/// meant to run, LOADED the number that it has in memory, and CLIENTS the number of their
+/// connections.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}

@@ -21,9 +21,10 @@ Examples:
 
 /// Replace the CA of the hosts' certificates
 ///
-/// After begin, give every client the new ca.crt, which has both CAs. Then switch has the new CA
-/// sign, and finish forgets the old one. Until then, cancel goes back to the old one. Without a
-/// step, the command tells how far a rotation is.
+/// Run "begin", and give every client the new ca.crt, which contains both CAs. Then run "switch",
+/// after which the new CA signs the certificates, and "finish", which removes the old CA. Before
+/// "finish", "cancel" returns to the old CA. Without a step, the command shows the state of the
+/// rotation.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RotateCa {

@@ -24,12 +24,14 @@ Examples:
 
 /// Copy a running etcd or kine, and take over from it
 ///
-/// Fills an empty store or account with the keys, history, leases and users of the source, and
-/// follows it until it is stopped. The store serves no clients meanwhile. The command may be killed
-/// at any time, and goes on where it was. A second run takes over from the first.
+/// Fills an empty store or account with the keys, history, leases and users of the source, and then
+/// copies new writes until you stop the command. The store serves no clients meanwhile. You may
+/// kill the command at any time; the next run continues where it stopped. A second run takes over
+/// from the first.
 ///
-/// With --cut-over it catches up, fences etcd, and compares the two. It then waits until no member
-/// of etcd answers any more, and lets the store serve. If anything fails, the fence is lifted.
+/// With --cut-over it catches up, fences etcd so that it refuses writes, and compares the two
+/// stores. It then waits until no member of etcd answers any more, and lets the store serve. If
+/// anything fails, the fence is lifted.
 ///
 /// The flags of etcdctl, such as --cacert and --user, are for the source.
 ///
@@ -58,7 +60,7 @@ pub(crate) struct ImportFlags {
     #[arg(long, value_name = "COMMAND", requires = "cut_over")]
     stop_command: Option<String>,
 
-    /// Believe the stop command about members that cannot be seen to stop
+    /// Assume that all members are gone once --stop-command succeeds
     #[arg(long, requires = "stop_command", hide_short_help = true)]
     trust_stop_command: bool,
 
@@ -66,12 +68,12 @@ pub(crate) struct ImportFlags {
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     stop_timeout: Option<String>,
 
-    /// For kine or a prefix: the time without a write that shows its clients have stopped
-    /// [default: 12s]
+    /// For kine or a prefix: clients count as stopped after this long without a write [default:
+    /// 12s]
     #[arg(long, value_name = "DURATION", hide_short_help = true)]
     quiet_for: Option<String>,
 
-    /// Finish an interrupted cut-over whose source has stopped, and has taken no write since
+    /// Finish an interrupted cut-over; you confirm the source stopped with no further write
     #[arg(long, requires = "cut_over", hide_short_help = true)]
     trust_fence: bool,
 

@@ -21,26 +21,28 @@ Examples:
 
 /// Move a running store or service to another backend
 ///
-/// The leader copies the store to an empty journal, has every member check that it reaches that,
-/// and seals the old one. Clients go on meanwhile, and revisions and the cluster id stay. Members
-/// remember the new journal, so they need no restart; change their --journal before one loses its
-/// data directory. A move that fails or is interrupted before the seal changes nothing.
+/// The leader copies the store to an empty journal, has every member check that it can reach the
+/// new journal, and seals the old one against further writes. Clients are served meanwhile, and
+/// revisions and the cluster id stay. Members remember the new journal, so they need no restart.
+/// Update their --journal anyway, because a member that loses its data directory forgets the move.
+/// A move that fails or is interrupted before the seal changes nothing.
 ///
 /// It needs a client certificate, the root user, or a loopback endpoint.
 ///
-/// With --admin, the hosts of a service move each account in its --journal in the same way, and
-/// then the catalogue. They go on if the command or a host is stopped; run it again to follow them.
+/// With --admin, the hosts of a service move each account that is in the service's --journal in the
+/// same way, and then the catalogue. The move continues if the command or a host is stopped; run
+/// the command again to see its progress.
 ///
 /// Exit code: 0 if the store has moved; 1 if not, or if that is not known; 2 for wrong usage.
 #[derive(clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("admin", AdminFlags::describe_as_choice))]
 pub(crate) struct MoveFlags {
-    /// The new journal, as --journal names it. Its files and variables are those of the members
+    /// The new journal, as for --journal. The members read any files and variables it names
     #[arg(long, value_name = "JOURNAL")]
     to: String,
 
-    /// With --admin: the target of the move that is under way is lost for good, so go to --to
-    /// instead. The accounts that had arrived there stop until `meridian recover` restores them
+    /// With --admin: give up the lost target of the current move for good, and move to --to
+    /// instead. Accounts already on the lost target stop until `meridian recover` restores them
     #[arg(long, requires = "admin")]
     target_lost: bool,
 
@@ -49,10 +51,10 @@ pub(crate) struct MoveFlags {
     yes: bool,
 
     #[command(flatten)]
-    remote: RemoteFlags,
+    admin: AdminFlags,
 
     #[command(flatten)]
-    admin: AdminFlags,
+    remote: RemoteFlags,
 }
 
 /// What is moved.

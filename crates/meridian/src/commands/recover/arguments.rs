@@ -38,13 +38,13 @@ const WITH_VALUE: [&str; 11] = [
 /// Bring back a lost or damaged store with the least loss
 ///
 /// Give it the flags of the server, member or host that does not start. It examines the data
-/// directory, the journal and the archive, shows what it has found, what it would do and what would
-/// be lost, and asks. Without a terminal it needs --yes. A healthy store is left alone. After an
-/// interruption, run it again.
+/// directory, the journal and the archive. It then shows what it has found, what it would do and
+/// what would be lost, and asks before it acts. Without a terminal it needs --yes. A healthy store
+/// is left alone. After an interruption, run it again.
 ///
-/// In a cluster, run it on one member. The others follow when they start. For a service, it brings
-/// the list of accounts back. Once a host runs, the same command restores the accounts that have
-/// lost something, as it does with --admin.
+/// In a cluster, run it on one member. The others follow when they start. For a service, the first
+/// run brings back the list of accounts. Then start a host, and run the command again, or with
+/// --admin, to restore the accounts that have lost data.
 ///
 /// To undo a mistake in a healthy store, use "meridian rollback".
 ///
@@ -63,7 +63,7 @@ pub(crate) struct RecoverFlags {
     #[command(flatten)]
     consent: ConsentFlags,
 
-    /// Of a running service, only this backend's accounts
+    /// In a running service, only this backend's accounts
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     backend: Option<String>,
 
@@ -72,7 +72,8 @@ pub(crate) struct RecoverFlags {
 
     /// The flags of the server, or "host" and those of the host
     ///
-    /// They may also come from variables, and a server's from --config-file.
+    /// They may also come from environment variables. A server's flags may also come from
+    /// --config-file.
     #[arg(value_name = "SERVER_FLAGS")]
     server_flags: Vec<OsString>,
 }
@@ -82,7 +83,7 @@ enum Place {
     /// The journal as it is
     #[value(alias = "database")]
     Journal,
-    /// What the data directory has left
+    /// What is left in the data directory
     Member,
     /// A checkpoint beside the journal that has later entries
     Checkpoint,

@@ -18,17 +18,18 @@ Examples:
 ///
 /// This is for members that stopped because the database has lost entries: after a failover to a
 /// standby that lacked them, or with a restored backup. The member whose flags you give must be
-/// stopped. The others may run. "meridian recover" also looks at the archive, and proposes a side.
+/// stopped. The others may run. "meridian recover" also looks at the archive, and proposes which
+/// state to keep.
 ///
 /// Without --keep it only creates the tables of an empty database, and prints what the database
 /// has, what this member had applied, and what each choice would lose. Run it on the member with
 /// the newest revision.
 ///
-/// With either choice a new timeline begins: the revision jumps above all earlier ones, which are
-/// compacted, so that every client that watches lists again. Running members follow by themselves;
-/// start the stopped ones as usual. If the command is interrupted, run it again.
+/// With either choice a new timeline begins: the revision jumps forward and all earlier revisions
+/// are compacted, which makes watching clients list their keys again. Running members follow by
+/// themselves; start the stopped ones as usual. If the command is interrupted, run it again.
 ///
-/// Exit code: 0 if it was done, or printed; 1 if not; 2 for wrong usage.
+/// Exit code: 0 if the repair was done or the comparison was printed; 1 if not; 2 for wrong usage.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct RepairFlags {
@@ -41,7 +42,7 @@ pub(crate) struct RepairFlags {
 
     /// The flags that the member is started with
     ///
-    /// Of these, --data-dir, --journal, --archive, --encryption-config, --memory-limit and
+    /// Of these, only --data-dir, --journal, --archive, --encryption-config, --memory-limit and
     /// --initial-cluster-token count. As for the server, they may also come from variables or from
     /// --config-file.
     #[arg(value_name = "SERVER_FLAGS")]

@@ -25,16 +25,17 @@ const IDENTITY: &str = "The new member's ids, computed as by etcd";
 
 /// Make a store from a backup (disaster recovery) or etcd's data
 ///
-/// Keys with their revisions and versions, the compacted revision, leases, alarms, users and roles
-/// become those of a new data directory or shared journal. SOURCE is not changed. After an
-/// interruption, run the same command again: objects that were downloaded from an archive are kept.
+/// Copies SOURCE into a new data directory or shared journal: the keys with their revisions and
+/// versions, the compacted revision, leases, alarms, users and roles. SOURCE is not changed. After
+/// an interruption, run the same command again: objects that were downloaded from an archive are
+/// kept.
 ///
 /// With --at or --revision, this is point-in-time recovery into a new store. To take a running
 /// store back, use "meridian rollback".
 ///
-/// Without any flag for the member's ids, an archive or data directory keeps its member and
-/// cluster. A snapshot or checkpoint then becomes the member named default, with the peer URL of
-/// etcd's defaults and the token etcd-cluster.
+/// If you give none of the flags for the new member's ids, a store from an archive or data
+/// directory keeps its member and cluster ids. A store from a snapshot or checkpoint gets etcd's
+/// defaults: the member name "default", the default peer URL, and the token "etcd-cluster".
 ///
 /// Exit code: 0 if the store is ready, 1 if not, and 128 for wrong usage, as with etcdutl.
 #[derive(clap::Args)]
@@ -46,8 +47,8 @@ pub(crate) struct RestoreFlags {
     /// etcd 3.4 to 3.8. A data directory is that of a stopped etcd, with its write-ahead log, or of
     /// a stopped Meridian.
     ///
-    /// It may also be a checkpoint of Meridian, or with --skip-hash-check an etcd's member/snap/db
-    /// by itself. A file may be compressed with gzip, zip or zstd, whatever its name is.
+    /// SOURCE may also be a Meridian checkpoint or, with --skip-hash-check, just etcd's file
+    /// member/snap/db. A file may be compressed with gzip, zip or zstd, whatever its name is.
     #[arg(allow_hyphen_values = true, value_hint = ValueHint::AnyPath)]
     source: OsString,
 
@@ -65,8 +66,9 @@ pub(crate) struct RestoreFlags {
 
     /// Replace the cluster in that journal
     ///
-    /// Replaces the keys and users of the cluster that has the token. Its members may run.
-    /// Authentication that is on stays on. On a terminal, the command asks first.
+    /// Replaces the keys and users of the cluster that --initial-cluster-token names. Its members
+    /// may keep running. If authentication is enabled, it stays enabled. On a terminal, the command
+    /// asks first.
     #[arg(long)]
     replace: bool,
 
@@ -80,15 +82,15 @@ pub(crate) struct RestoreFlags {
     #[command(flatten)]
     consent: ConsentFlags,
 
-    /// Go on above all revisions that clients know
+    /// Skip past every revision clients have seen
     ///
-    /// Everything before is compacted, so that clients list again. This is the default for an
-    /// archive.
+    /// The revision jumps forward and all earlier revisions are compacted, which makes clients list
+    /// their keys again. This is the default for an archive.
     #[arg(long)]
     new_timeline: bool,
 
-    /// Go exactly N revisions forward instead; 0 keeps the revision, which is the default except
-    /// for an archive
+    /// Go exactly N revisions forward instead. 0 keeps the revision, and is the default unless
+    /// SOURCE is an archive
     #[arg(long, value_name = "N", value_parser = number, hide_short_help = true)]
     bump_revision: Option<u64>,
 
@@ -108,7 +110,7 @@ pub(crate) struct RestoreFlags {
     #[arg(long, hide_short_help = true)]
     skip_hash_check: bool,
 
-    /// Accepted for the sake of etcdutl; nothing is mapped into memory here
+    /// No effect; accepted for compatibility with etcdutl
     #[arg(long, value_name = "SIZE", value_parser = size, hide_short_help = true)]
     initial_memory_map_size: Option<u64>,
 

@@ -16,14 +16,15 @@ Examples:
 ///
 /// The state comes from the members' --archive. The command first shows which keys would change,
 /// and asks; without a terminal it needs --yes. Keys and leases go back; users, roles and members
-/// stay. The revision jumps forward and everything before is compacted, so that clients list again.
-/// A second rollback undoes the first.
+/// stay. The revision jumps forward and all earlier revisions are compacted, which makes clients
+/// list their keys again. A second rollback undoes the first.
 ///
-/// Kubernetes' controllers and the holders of locks must forget what they have seen, so the
-/// rollback first takes their Leases and locks, and waits until they must have noticed.
+/// Kubernetes' controllers and the holders of locks must forget what they have seen. So the
+/// rollback first takes their Leases and locks away, and waits long enough for them to notice.
 ///
 /// The first endpoint that answers does the work. With authentication enabled it needs the root
-/// role. --command-timeout limits the time for a member to begin, and to serve again afterwards.
+/// role. --command-timeout limits how long a member may take to begin the rollback, and how long to
+/// serve again afterwards.
 ///
 /// Exit code: 0 if the store was rolled back, or after --dry-run; 1 if not, or if that is not
 /// known; 2 for wrong usage.

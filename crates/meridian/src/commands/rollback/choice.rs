@@ -31,19 +31,19 @@ pub(in crate::commands) struct ChoiceFlags {
 
     /// Take only the keys with this prefix back
     ///
-    /// These are ordinary writes: no revision jumps, and no watch ends. With --namespace, give the
-    /// --etcd-prefix of the API servers here if several clusters share the store.
+    /// These are ordinary writes: no revision jumps, and no watch ends. If you use --namespace and
+    /// several Kubernetes clusters share the store, set --prefix to kube-apiserver's --etcd-prefix.
     #[arg(long, value_name = "PREFIX")]
     prefix: Vec<String>,
 
-    /// Take only this namespace of Kubernetes back, with its objects
+    /// Roll back only this Kubernetes namespace and its objects
     #[arg(long, value_name = "NAME")]
     namespace: Vec<String>,
 
-    /// Leave the keys alone that have changed after this revision
+    /// Skip keys that have changed after this revision
     ///
-    /// A preview of a prefix or a namespace prints the command with this flag. The same command
-    /// finishes a rollback that was interrupted.
+    /// With --prefix or --namespace, the preview prints a command that includes this flag. If that
+    /// rollback is interrupted, run the same command again to finish it.
     #[arg(long, value_name = "N", value_parser = selection::revision, hide_short_help = true)]
     unchanged_since: Option<Revision>,
 

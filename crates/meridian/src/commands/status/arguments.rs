@@ -19,15 +19,16 @@ Examples:
 
 /// Show the state of a cluster at a glance
 ///
-/// Prints the verdict with the problems that cause it, the members, the size of the store, its
-/// journal, its backup and its encryption keys. Changes nothing. With authentication enabled it
-/// needs the root role; without that, or at a metrics URL, it shows what /readyz and /metrics tell.
-/// With --admin it shows a service instead: its hosts, and how many accounts are in which state.
+/// Prints a verdict on the cluster's health, and the problems behind it. It also shows the members,
+/// and the store's size, journal, backup and encryption keys. Changes nothing. With authentication
+/// enabled it needs the root role. Without that role, or at a metrics URL, it shows only what
+/// /readyz and /metrics report. With --admin it shows a service instead: its hosts, and the number
+/// of accounts in each state.
 ///
 /// Exit code: 0 if every member that was asked is ready, 1 if one is not or is unreachable, 2 for
 /// wrong usage. For an exit code that follows the verdict, use `meridian doctor`.
 #[derive(clap::Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("admin", AdminFlags::describe_as_choice))]
 pub(crate) struct StatusFlags {
     /// Members to ask, as with --endpoints
     #[arg(value_name = "URL")]
