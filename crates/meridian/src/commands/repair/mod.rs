@@ -94,7 +94,7 @@ async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Docu
         warnings.push(WRONG_CLOCK.to_owned());
     }
     console.say(&format!(
-        "repaired: all members begin at slot {} with revision {}, and everything before it \
+        "repaired: all members begin at slot {} with revision {}, and all earlier revisions are \
          compacted",
         begun.slot, installed.revision
     ));

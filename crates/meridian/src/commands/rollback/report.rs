@@ -22,7 +22,13 @@ impl Report<'_> {
     pub(in crate::commands) fn preview(&self, preview: &Rollback) -> String {
         let later_writes = match self.scope {
             None => "Whatever clients write before the rollback has ended is also taken back.",
-            Some(_) => "All other keys stay, and so do those that clients change from now on.",
+            Some(_) if preview.warnings.is_empty() => {
+                "All other keys stay, and so do those that clients change from now on."
+            }
+            Some(_) => {
+                "All other keys stay, and so do those that clients change from now on, unless a \
+                 warning below says otherwise."
+            }
         };
         format!(
             "From revision {} back to revision {} of {}, in the archive's timeline {}:\n{}\n\
