@@ -60,7 +60,7 @@ func Disk(ctx context.Context) error {
 // listUncached compares lists whose values are all read from the disk with one pass through the same files.
 func listUncached(ctx context.Context, s *System) []Figure {
 	const pages = namespaces
-	files := must.Get(filepath.Glob(filepath.Join(s.server.Data(), "checkpoints", "*.values")))
+	files := must.Get(filepath.Glob(filepath.Join(s.server.Data(), "member", "meridian", "checkpoints", "*.values")))
 	conn := must.Get(s.server.Dial())
 	defer conn.Close()
 

@@ -81,7 +81,7 @@ func failingCheckpoints(s *stage) {
 	one := s.serve()
 	client := s.connect(one.Endpoint)
 	s.provoke(one.metrics, "writing without a place for checkpoints", once, func() {
-		block(filepath.Join(one.Data(), "checkpoints"))
+		block(filepath.Join(one.Data(), "member", "meridian", "checkpoints"))
 		for range 260 {
 			must.Do(s.put(client, "key", megabyte))
 		}

@@ -210,7 +210,7 @@ func (d *disk) fullAndKilled() {
 func (d *disk) fullBesideCheckpoint() {
 	server, failed := d.member.PID(), d.checkpointsFailed()
 	unfinished := func() bool {
-		found, _ := filepath.Glob(filepath.Join(d.volume.path, "data", "checkpoints", "*.unfinished"))
+		found, _ := filepath.Glob(filepath.Join(d.volume.path, "data", "member", "meridian", "checkpoints", "*.unfinished"))
 		return len(found) > 0
 	}
 	// It is there for a moment only.

@@ -132,7 +132,7 @@ one_source() { # name, etcd
     restore "$w/m5" --data-dir "$w/m6"
     answers "$meridian" "$w/m6" "$name.again" --user root:pw
     compare "$name: Meridian's directory" "$name.alarmed" "$name.again"
-    restore "$(printf '%s\n' "$w"/m5/checkpoints/*.checkpoint | tail -1)" --data-dir "$w/m7"
+    restore "$(printf '%s\n' "$w"/m5/member/meridian/checkpoints/*.checkpoint | tail -1)" --data-dir "$w/m7"
     answers "$meridian" "$w/m7" "$name.checkpoint" --user root:pw
     compare "$name: Meridian's checkpoint" "$name.alarmed" "$name.checkpoint"
 }
@@ -158,7 +158,7 @@ running() {
     if "$meridian" restore "$w/copy" --data-dir "$w/no" 2>"$work/said"; then
         echo "DIFFERS: a running etcd's directory was taken"
         failed=1
-    elif grep -q 'an etcd runs on it' "$work/said" && [ ! -e "$w/no/checkpoints" ]; then
+    elif grep -q 'an etcd runs on it' "$work/said" && [ ! -e "$w/no/checkpoints" ] && [ ! -e "$w/no/member" ]; then
         echo "refused: a running etcd"
     else
         echo "DIFFERS: a running etcd was refused too late, or for another reason: $(cat "$work/said")"

@@ -151,7 +151,7 @@ stage_lost_cluster() {
 
 stage_damaged_value() { # with the archive unavailable, so that the value cannot be healed yet
     next_case && with_value_file m1 && with_archive && start m1 && eventually archived &&
-        mv backup backup.away && damage ultramarine m1/checkpoints/*.values &&
+        mv backup backup.away && damage ultramarine m1/member/meridian/checkpoints/*.values &&
         eventually fails etcdctl get /config/colour &&
         eventually says "Healing has failed" meridian doctor
 }

@@ -59,7 +59,8 @@ pub struct Running<'a> {
 /// All that can be known of a member that does not run.
 pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
     // A running member makes this comparison itself, and stops if it fails.
-    let checkpoints = storage::DiskPath::real(config.data_dir.join(journal::stored::CHECKPOINTS));
+    let folder = journal::stored::folder_of(&config.data_dir);
+    let checkpoints = storage::DiskPath::real(folder.join(journal::stored::CHECKPOINTS));
     let applied = storage::checkpoint::read_applied(&checkpoints);
     let (files, database, shown) = tokio::join!(
         timeout(TIMEOUT, files(Arc::new(config.clone()))),
@@ -130,7 +131,7 @@ fn descriptors() -> Option<Share> {
 }
 
 fn lacks_segments(data_dir: &Path) -> bool {
-    match RealDisk.list(data_dir) {
+    match RealDisk.list(&journal::stored::folder_of(data_dir)) {
         Ok(names) => !names.iter().any(|name| name.ends_with(".journal")),
         Err(error) => error.kind() == std::io::ErrorKind::NotFound,
     }

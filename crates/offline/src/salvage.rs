@@ -21,7 +21,6 @@ use encryption::Encryption;
 use engine::SystemClock;
 use engine::append::{AppendOutcome, append_and_apply, append_until_known, random_nonce};
 use engine::recover;
-use journal::stored::CHECKPOINTS;
 use journal::{FileJournal, FileOptions, Journal, Record};
 use state::{
     Assumption, Command, DamagedValue, DeleteRange, Entry, Identity, KeyRange, Level, Op, Outcome,
@@ -89,7 +88,7 @@ impl Salvage {
             let why = format!("{} is no data directory with a file journal", dir.display());
             return Err(StoreError(why));
         }
-        let opened = FileJournal::open(dir, FileOptions::default());
+        let opened = FileJournal::open(&data_dir.folder(), FileOptions::default());
         let (journal, _) = opened.map_err(|error| StoreError(error.to_string()))?;
         finish_interrupted(dir, &journal).await?;
 
@@ -98,7 +97,7 @@ impl Salvage {
         let mut salvage = Self {
             journal: encryption.journal(Arc::clone(&files)),
             files,
-            folder: DiskPath::real(dir.join(CHECKPOINTS)),
+            folder: DiskPath::real(data_dir.checkpoints()),
             encryption: encryption.clone(),
             state: State::new(),
             failed_reads: FailedReads::default(),
@@ -325,7 +324,7 @@ fn forget_damage(folder: &Path) {
 /// # Errors
 /// If the directory cannot be written.
 pub async fn finish_interrupted(dir: &Path, journal: &FileJournal) -> Result<(), OpenError> {
-    salvaged::install(&DiskPath::real(dir.join(CHECKPOINTS)), journal).await
+    salvaged::install(&DiskPath::real(DataDir::at(dir).checkpoints()), journal).await
 }
 
 /// Explains damage after which the store's keys are not known.

@@ -39,6 +39,8 @@ impl Level {
     pub const FAILOVER: Self = Self(8);
     /// From this level on, every member heeds the heads of a journal in Azure Cosmos DB.
     pub const HEADS: Self = Self(8);
+    /// From this level on, a server keeps its files below `member` in its data directory.
+    pub const NESTED_FILES: Self = Self(8);
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self(8);
 }

@@ -297,8 +297,8 @@ impl FileJournal {
     /// Opens the log in `dir`, or creates one.
     ///
     /// # Errors
-    /// [`JournalError::Occupied`] if another process holds the lock or the directory belongs to
-    /// etcd; [`JournalError::Damaged`] for any corruption other than a torn tail.
+    /// [`JournalError::Occupied`] if another process holds the lock;
+    /// [`JournalError::Damaged`] for any corruption other than a torn tail.
     pub fn open(dir: &Path, options: FileOptions) -> Result<(Self, Opening), JournalError> {
         Self::open_on(Arc::new(RealDisk), dir, options)
     }
@@ -340,8 +340,6 @@ impl FileJournal {
         }
         options.segment_bytes = options.segment_bytes.next_multiple_of(HEADER);
 
-        // This comes first, so that not even a lock file is created in etcd's directory.
-        refuse_etcd(&*disk, dir)?;
         let failed = |error| unavailable(dir, &error);
         disk.create_dir(dir).map_err(failed)?;
         let lock = lock(&*disk, dir)?;
@@ -481,42 +479,6 @@ fn queue_full() -> JournalError {
 
 fn unavailable(dir: &Path, error: &std::io::Error) -> JournalError {
     JournalError::Unavailable(format!("opening {}: {error}", dir.display()))
-}
-
-/// Refuses an etcd data directory, with a message that explains how to migrate it.
-///
-/// # Errors
-/// [`JournalError::Occupied`].
-pub fn refuse_etcd(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
-    let member = dir.join(stored::ETCD_MEMBER);
-    if !disk.exists(&member.join("snap")) && !disk.exists(&member.join("wal")) {
-        return Ok(());
-    }
-    refuse_mixed(disk, dir)?;
-    Err(JournalError::Occupied(format!(
-        "{} is the data directory of an etcd; it was left untouched. A single server converts \
-         it: start that here without --journal, or use `meridian import` while etcd runs",
-        dir.display()
-    )))
-}
-
-/// Refuses a directory with etcd's files that Meridian has used too. Meridian never writes into
-/// etcd's directory, so it was there first, and etcd knew nothing of its data.
-///
-/// # Errors
-/// [`JournalError::Occupied`].
-pub fn refuse_mixed(disk: &dyn Disk, dir: &Path) -> Result<(), JournalError> {
-    let names = disk.list(dir).unwrap_or_default();
-    if !names.iter().any(|name| name == "identity" || name.ends_with(".journal")) {
-        return Ok(());
-    }
-    Err(JournalError::Occupied(format!(
-        "{dir} holds Meridian's data, and in {dir}/member that of an etcd which was started here \
-         later and began without it; both were left untouched. To go on with Meridian's data, \
-         stop that etcd, move {dir}/member out of the directory and start again. To take etcd's \
-         instead, run `meridian restore {dir}/member --data-dir DIR`",
-        dir = dir.display()
-    )))
 }
 
 fn lock(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>, JournalError> {

@@ -37,9 +37,9 @@ pub enum Place {
     Backend,
     /// There too, or for a file journal in the folder [`ARCHIVE`].
     Binding,
-    /// In the data directory, as a part of the member.
+    /// In the [folder](folder_of) of the member, as a part of it.
     Member,
-    /// In the data directory, until the next start removes or replaces it.
+    /// There too, until the next start removes or replaces it.
     Scratch,
     /// In the data directory, but no part of the member.
     Directory,
@@ -161,6 +161,18 @@ pub fn find(places: &[Place], name: &str) -> Option<&'static Stored> {
 pub fn select(places: &[Place], names: &[String], wanted: impl Fn(&Stored) -> bool) -> Vec<String> {
     let rows = TABLE.iter().filter(|row| places.contains(&row.place) && wanted(row));
     rows.flat_map(|row| names.iter().filter(|name| row.name.matches(name))).cloned().collect()
+}
+
+/// The folder in [`ETCD_MEMBER`] that has the member's files, unless the data directory has them.
+pub const STORE_FOLDER: &str = "meridian";
+
+/// The folder with the member's files in `dir`, which is a data directory or a copy of its folder
+/// [`ETCD_MEMBER`].
+#[must_use]
+pub fn folder_of(dir: &Path) -> PathBuf {
+    let member = if dir.join("snap/db").exists() { dir.to_owned() } else { dir.join(ETCD_MEMBER) };
+    let nested = member.join(STORE_FOLDER);
+    if nested.is_dir() { nested } else { dir.to_owned() }
 }
 
 /// The path of something with that `ending` in the place [`Place::BesideFolder`].

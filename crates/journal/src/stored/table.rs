@@ -117,8 +117,12 @@ table! {
         CERTIFICATES = Is("fixtures"), security: Left, Refused, Kept, WithFolder;
         /// The `--archive` that a host has last run with.
         LAST_ARCHIVE = Is("last-archive"), offline: Left, Refused, Kept, Kept;
-        /// etcd's folder, or the file in its place that keeps etcd out.
+        /// etcd's folder, or what keeps etcd out in its place.
         ETCD_MEMBER = Is("member"), offline: Left, Removed, Kept, WithFolder;
+        /// What is about to take that place, or has just left it.
+        NEXT_MEMBER = Is("member.next"), offline: Left, Refused, Kept, WithFolder;
+        /// The folder with the member's files while they move into `member` or out of it.
+        REARRANGING = Is("rearranging"), offline: Left, Refused, Kept, WithFolder;
         /// etcd's folder after a conversion.
         ETCD_ORIGINAL = Is("etcd-original"), offline: Left, Refused, Kept, WithFolder;
         /// The folder in which a conversion builds Meridian's files.

@@ -50,7 +50,7 @@ async fn a_member_has_the_name_urls_and_directory_of_its_flags() {
     assert_eq!(member.name, "one");
     assert_eq!(member.client_ur_ls, ["http://127.0.0.1:1"]);
     assert_eq!(member.peer_ur_ls, ["http://127.0.0.1:2"]);
-    assert!(server.path("elsewhere/identity").exists());
+    assert!(server.path("elsewhere/member/meridian/identity").exists());
 }
 
 #[tokio::test]

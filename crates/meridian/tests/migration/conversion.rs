@@ -51,9 +51,9 @@ async fn assert_is_etcds(store: &Store) {
     assert_eq!((revision, compact_revision, hash), (REVISION, COMPACTED, HASH));
 }
 
-/// A directory that was converted, and whose server is stopped.
+/// A directory as its conversion leaves it, which a held level does not rearrange.
 async fn converted() -> TempDir {
-    Store::start_in(etcd_directory(), free_address(), &[]).await.kill()
+    Store::start_in(etcd_directory(), free_address(), &["--hold-level=7"]).await.kill()
 }
 
 fn start_fails(dir: &TempDir, words: &[&str]) {
@@ -115,7 +115,8 @@ async fn the_store_has_etcds_hash_ids_and_leases_and_the_original_is_kept() {
     assert_eq!(store.contents().await, expected);
 
     let dir = store.kill();
-    assert!(dir.path().join("member").is_file(), "etcd refuses to start on a file");
+    assert_eq!(names(dir.path()), ["etcd-original", "member"]);
+    assert_eq!(names(&dir.path().join("member")), ["meridian", "snap", "wal"]);
     let original = dir.path().join("etcd-original");
     assert!(is_as_recorded(&original, "snap/db") && is_as_recorded(&original, LOG));
 }
@@ -211,7 +212,7 @@ fn the_folder_member_is_not_taken_for_an_empty_data_directory() {
     let dir = etcd_directory();
     let member = dir.path().join("member");
     let before = names(&member);
-    run(meridian(&member, free_address())).said(1, &["holds etcd's own files", "--data-dir"]);
+    run(meridian(&member, free_address())).said(1, &["is the folder `member`", "--data-dir"]);
     assert_eq!(names(&member), before);
 }
 

@@ -234,7 +234,7 @@ async fn a_damaged_journal_keeps_only_its_store_from_starting() {
     other.client.put("kept", VALUE).await;
     damaged.stop().await;
 
-    flip_a_bit_of_the_value(place.dir.path());
+    flip_a_bit_of_the_value(&place.dir.path().join("member/meridian"));
     let Err(error) = place.member().await else { panic!("it starts") };
     assert!(error.to_string().contains("at byte"), "{error}");
     other.assert_serves().await;

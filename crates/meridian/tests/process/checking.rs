@@ -47,7 +47,7 @@ async fn check_needs_a_stopped_server_and_finds_damage() {
     process.signal("TERM");
     drop(process.ended());
     assert_check(dir.path(), 0, &["no damage", "revision 21", "epoch 2"]);
-    let segment = dir.path().join("00000000000000000001.journal");
+    let segment = dir.path().join("member/meridian/00000000000000000001.journal");
     let mut contents = fs::read(&segment).expect("read");
     contents[4096 + 60] ^= 4;
     fs::write(&segment, contents).expect("written");
@@ -64,7 +64,7 @@ async fn damaged_identity_file_is_reported() {
     let process = start_with_data(dir.path()).await;
     process.signal("TERM");
     drop(process.ended());
-    let file = dir.path().join("identity");
+    let file = dir.path().join("member/meridian/identity");
     let whole = fs::read(&file).expect("read");
     let digit = whole.iter().position(|byte| byte.is_ascii_digit()).expect("a digit");
     let mut flipped = whole.clone();

@@ -91,7 +91,7 @@ impl Site {
         // exec.
         let mut opened = None;
         until(|| {
-            opened = FileJournal::open(&self.path("data"), small.clone()).ok();
+            opened = FileJournal::open(&self.path("data/member/meridian"), small.clone()).ok();
             opened.is_some()
         })
         .await;
@@ -99,7 +99,7 @@ impl Site {
         let values = ValueOptions { recent_bytes: Some(64 << 10), ..ValueOptions::default() };
         let parts = Parts {
             journal: encryption.journal(Arc::new(journal)),
-            checkpoints: Some(self.path("data/checkpoints")),
+            checkpoints: Some(self.path("data/member/meridian/checkpoints")),
             clock: Arc::new(SystemClock::new()),
             spawner: Arc::new(Threads),
             member: MemberId(1),
@@ -116,7 +116,7 @@ impl Site {
     }
 
     fn files(&self, extension: &str) -> Vec<PathBuf> {
-        let entries = fs::read_dir(self.path("data/checkpoints")).unwrap();
+        let entries = fs::read_dir(self.path("data/member/meridian/checkpoints")).unwrap();
         let paths = entries.map(|entry| entry.unwrap().path());
         paths.filter(|path| path.extension().is_some_and(|end| end == extension)).collect()
     }
@@ -410,7 +410,7 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
     // Takes back the last steps: the trim, and the checkpoint's move from the folder in which it
     // was written.
     let salvaged = site.files("checkpoint").remove(0);
-    let waiting = site.path("data/checkpoints/salvaged");
+    let waiting = site.path("data/member/meridian/checkpoints/salvaged");
     fs::create_dir(&waiting).unwrap();
     fs::rename(&salvaged, waiting.join(salvaged.file_name().unwrap())).unwrap();
     before.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
@@ -424,7 +424,8 @@ async fn a_salvage_that_was_killed_before_its_trim_is_finished_by_the_next_start
 }
 
 fn journal_files(site: &Site) -> Vec<PathBuf> {
-    let paths = fs::read_dir(site.path("data")).unwrap().map(|entry| entry.unwrap().path());
+    let paths =
+        fs::read_dir(site.path("data/member/meridian")).unwrap().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.extension().is_some_and(|end| end == "journal")).collect()
 }
 

@@ -65,7 +65,8 @@ impl Store {
 
     /// The journal segments and checkpoints of a data directory.
     pub(super) fn files(&self, data: &str) -> BTreeMap<PathBuf, Vec<u8>> {
-        let folders = [self.path(data), self.path(data).join("checkpoints")];
+        let folder = journal::stored::folder_of(&self.path(data));
+        let folders = [folder.clone(), folder.join("checkpoints")];
         let paths = folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|e| e.path());
         let paths = paths.filter(|path| path.extension().is_some());
         paths.map(|path| (path.clone(), fs::read(path).expect("readable"))).collect()

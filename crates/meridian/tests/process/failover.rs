@@ -178,7 +178,9 @@ async fn a_saved_state_can_be_restored_after_a_repair_has_given_it_up() {
     spec.repair(&pair, dir.path(), Some("--keep=database"));
     assert!(spec.repair(&pair, dir.path(), None).contains("has been repaired since"));
 
-    let lost = std::fs::read_dir(dir.path().join(&spec.name).join("checkpoints/lost")).unwrap();
+    let lost =
+        std::fs::read_dir(dir.path().join(&spec.name).join("member/meridian/checkpoints/lost"))
+            .unwrap();
     let mut files = lost.map(|file| file.unwrap().path());
     let saved = files.find(|path| path.extension().unwrap() == "checkpoint").unwrap();
     let mut restore = Command::new(env!("CARGO_BIN_EXE_meridian"));

@@ -21,7 +21,7 @@ fn data_directory_name_need_not_be_utf8() {
     let _process = Process::run(command, address);
     let (head, _) = get(TcpStream::connect(address).unwrap(), "/debug/pprof/cmdline", "");
     assert!(head.starts_with("http/1.1 200"), "{head}");
-    assert!(data.join("identity").exists());
+    assert!(data.join("member/meridian/identity").exists());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else is made");
 }
 
@@ -41,7 +41,7 @@ fn a_config_file_may_be_utf16() {
     let mut command = meridian(&dir.path().join("typed"), address);
     command.arg("--config-file").arg(&file);
     let _process = Process::run(command, address);
-    assert!(data.join("identity").exists());
+    assert!(data.join("member/meridian/identity").exists());
 }
 
 #[test]

@@ -24,12 +24,12 @@ async fn members(member: &Process) -> Vec<pb::Member> {
     listed.map(|listed: pb::MemberListResponse| listed.members).unwrap()
 }
 
-fn stop(member: Process) {
+pub(super) fn stop(member: Process) {
     member.signal("TERM");
     member.ended().said(0, &[]);
 }
 
-fn restore(source: &std::path::Path, target: &std::path::Path, flags: &[&str]) -> Ended {
+pub(super) fn restore(source: &std::path::Path, target: &std::path::Path, flags: &[&str]) -> Ended {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
     command.arg("restore").arg(source).arg("--data-dir").arg(target).args(flags);
     command.stderr(std::process::Stdio::piped());
@@ -69,7 +69,7 @@ async fn no_store_is_founded_where_a_file_journal_is_missing() {
     let dir = tempfile::tempdir().unwrap();
     let emptied = tempfile::tempdir().unwrap();
     stop(Process::start(dir.path()));
-    fs::copy(dir.path().join("identity"), emptied.path().join("identity")).unwrap();
+    fs::copy(dir.path().join("member/meridian/identity"), emptied.path().join("identity")).unwrap();
 
     for state in ["new", "existing"] {
         let mut command = meridian(emptied.path(), free_address());
@@ -140,7 +140,9 @@ async fn a_directory_is_refused_by_an_empty_journal_and_by_another_store() {
 async fn a_repair_founds_no_store_in_an_empty_journal() {
     let site = Site::new().await;
     stop(site.found(&[]).await);
-    let identity = || fs::read_to_string(site.dir("a").join("store")).unwrap()[..38].to_owned();
+    let identity = || {
+        fs::read_to_string(site.dir("a").join("member/meridian/store")).unwrap()[..38].to_owned()
+    };
     let before = identity();
 
     let emptied = site.journal("emptied");
@@ -170,7 +172,7 @@ async fn a_restore_makes_a_new_store_that_refuses_the_old_directories() {
 async fn a_directory_without_the_stores_identity_gets_it() {
     let site = Site::new().await;
     stop(site.found(&[]).await);
-    let file = site.dir("a").join("store");
+    let file = site.dir("a").join("member/meridian/store");
     let first_line = || fs::read_to_string(&file).unwrap().lines().next().unwrap().to_owned();
     let recorded = first_line();
 
@@ -265,42 +267,6 @@ async fn a_silent_member_is_retired_and_comes_back() {
     assert_eq!(members(&site.member("b").serve()).await.len(), 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn every_data_directory_has_a_file_where_etcd_needs_its_folder() {
-    let site = Site::new().await;
-    stop(site.found(&[]).await);
-    stop(Process::start(&site.dir("file")));
-    restore(&site.dir("file"), &site.dir("restored"), &[]).said(0, &[]);
-
-    // As an earlier version left it.
-    fs::remove_file(site.dir("file").join("member")).unwrap();
-    stop(Process::start(&site.dir("file")));
-
-    for name in ["a", "file", "restored"] {
-        assert!(site.dir(name).join("member").is_file(), "{name}");
-    }
-}
-
-#[tokio::test]
-async fn a_directory_that_etcd_has_used_too_gives_up_either_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("data");
-    let member = Process::start(&dir);
-    member.client().await.put("key", "value").await;
-    stop(member);
-
-    fs::remove_file(dir.join("member")).unwrap();
-    let recorded = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/restore/killed/member");
-    assert!(Command::new("cp").arg("-R").arg(recorded).arg(&dir).status().unwrap().success());
-    let advice = ["holds Meridian's data", "out of the directory", "/member --data-dir"];
-    run(meridian(&dir, free_address())).said(1, &advice);
-    restore(&dir, &folder.path().join("etcds"), &[]).said(1, &advice);
-
-    restore(&dir.join("member"), &folder.path().join("etcds"), &[]).said(0, &["ready"]);
-    fs::rename(dir.join("member"), folder.path().join("aside")).unwrap();
-    assert_eq!(keys(&Process::start(&dir)).await, 1);
-}
-
 #[test]
 fn no_store_is_founded_just_above_or_below_another() {
     for (store, mistake) in [("data", ""), ("", "data")] {
@@ -310,7 +276,7 @@ fn no_store_is_founded_just_above_or_below_another() {
         let mistake = volume.path().join(mistake);
         run(meridian(&mistake, free_address()))
             .said(1, &["holds no store of Meridian, but", "--data-dir"]);
-        assert!(!mistake.join("identity").exists());
+        assert!(!mistake.join("member").exists());
     }
 }
 
@@ -326,6 +292,6 @@ fn a_data_directory_that_cannot_be_read_is_not_blamed_on_the_archive() {
     stop(Process::run(with_archive("store", address), address));
 
     // Root can read every folder, so a file stands in the way instead.
-    let ended = run(with_archive("store/identity/below", free_address()));
+    let ended = run(with_archive("store/member/meridian/identity/below", free_address()));
     ended.said(1, &["Not a directory"]);
 }

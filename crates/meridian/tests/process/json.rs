@@ -69,9 +69,12 @@ async fn a_backup_is_followed_from_the_archive_to_a_checked_directory() {
     assert_eq!(succeed(dir, "salvage data")["status"], "intact");
 
     // Damage is a result with its details, and not only a message.
-    fs::write(dir.join("data/identity"), "nonsense").unwrap();
+    fs::write(dir.join("data/member/meridian/identity"), "nonsense").unwrap();
     let (exit_code, checked) = run(dir, "check data");
-    assert_eq!((exit_code, &checked["findings"][0]["file"]), (1, &json!("data/identity")));
+    assert_eq!(
+        (exit_code, &checked["findings"][0]["file"]),
+        (1, &json!("data/member/meridian/identity"))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -59,7 +59,9 @@ async fn a_directory_that_is_emptied_under_a_member_stays_empty() {
     let site = Site::new().await;
     let member = site.found(&[]).await;
     let dir = site.dir("a");
-    let is_allocated = |piece| fs::metadata(dir.join(piece)).is_ok_and(|file| file.len() > 0);
+    let is_allocated = |piece| {
+        fs::metadata(dir.join("member/meridian").join(piece)).is_ok_and(|file| file.len() > 0)
+    };
     soon(async {
         while !is_allocated("checkpoints/applied") || !is_allocated("reserve/0") {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -92,5 +94,5 @@ async fn a_refused_founder_does_not_remember_where_the_old_store_has_moved() {
     stop(first);
 
     init(&site, &TestPki::new(), &url).end().said(1, &["another CA"]);
-    assert!(!site.dir("a").join("moved").exists());
+    assert!(!site.dir("a").join("member/meridian/moved").exists());
 }

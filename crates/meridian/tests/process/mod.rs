@@ -21,6 +21,7 @@ mod json;
 mod kms;
 mod kms_plugin;
 mod kubeadm;
+mod layout;
 mod limits;
 mod logged;
 mod memory;

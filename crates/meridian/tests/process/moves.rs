@@ -61,7 +61,9 @@ async fn no_timeline_begins_in_a_sealed_journal_or_an_unfinished_target() {
 
     // The member's earlier flags finish the move.
     assert_eq!(keys(&site.member("a").serve()).await, 1);
-    assert!(fs::read_to_string(site.dir("a").join("moved")).unwrap().contains("/next"));
+    assert!(
+        fs::read_to_string(site.dir("a").join("member/meridian/moved")).unwrap().contains("/next")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -163,7 +165,7 @@ async fn a_directory_that_an_earlier_release_has_moved_still_leads_to_the_store(
     drop(moved(&site).await);
     site.bucket.tamper("log/", |_, _| false);
 
-    let record = site.dir("a").join("moved");
+    let record = site.dir("a").join("member/meridian/moved");
     let text = fs::read_to_string(&record).unwrap();
     fs::write(&record, text.split_once("seen-by").unwrap().0).unwrap();
     assert_eq!(keys(&site.member("a").serve()).await, 1);

@@ -25,7 +25,8 @@ fn copy(dir: &Path, from: &str, to: &str) {
 }
 
 fn segment(dir: &Path) -> PathBuf {
-    let mut files = fs::read_dir(dir.join("data")).unwrap().map(|it| it.unwrap().path());
+    let mut files =
+        fs::read_dir(dir.join("data/member/meridian")).unwrap().map(|it| it.unwrap().path());
     files.find(|path| path.extension().is_some_and(|it| it == "journal")).unwrap()
 }
 
@@ -91,7 +92,7 @@ async fn an_old_copy_is_replaced_and_kept_aside() {
             0,
             &["Lost: whatever was written after", "keep the old files in"],
         );
-        assert!(dir.join("data.old/identity").exists());
+        assert!(dir.join("data.old/member/meridian/identity").exists());
     });
     assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
 }

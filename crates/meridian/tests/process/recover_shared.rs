@@ -122,7 +122,7 @@ async fn a_saved_state_outlives_a_recovery_from_an_older_one() {
     stop(member);
     assert_says(&site.member("a").recover("--yes"), 0, &["`meridian restore "]);
 
-    let kept = std::fs::read_dir(site.dir("a").join("checkpoints/lost")).unwrap();
+    let kept = std::fs::read_dir(site.dir("a").join("member/meridian/checkpoints/lost")).unwrap();
     let file = kept.map(|it| it.unwrap().path()).min().unwrap();
     let restore = format!("restore {} --dry-run", file.display());
     let restore = format!("{restore} --data-dir {}", site.dir("new").display());

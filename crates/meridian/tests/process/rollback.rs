@@ -179,7 +179,8 @@ async fn an_old_copy_of_the_data_directory_serves_only_once_the_later_history_is
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_threshold_brings_checkpoints_and_trims() {
     let site = Site::start(&["--checkpoint-bytes=4KiB"]);
-    let first_segment = site.dir.path().join("data").join(format!("{:020}.journal", 1));
+    let first_segment =
+        site.dir.path().join("data/member/meridian").join(format!("{:020}.journal", 1));
     assert!(first_segment.exists());
 
     // With the default, this would take 64 MiB.

@@ -25,5 +25,5 @@ async fn empty_member_directory_is_not_mistaken_for_etcd() {
     std::fs::create_dir(dir.path().join("member")).unwrap();
     let process = Process::start(dir.path());
     process.client().await.put("key", "value").await;
-    assert!(dir.path().join("identity").exists());
+    assert!(dir.path().join("member/meridian/identity").exists());
 }

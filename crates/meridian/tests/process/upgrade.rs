@@ -134,6 +134,7 @@ async fn an_old_data_directory_opens_whole() {
         succeeds(dir.path(), &["check", "data"]);
         let server = serve(dir.path(), &ARCHIVING);
         assert_whole(&server.client().await, "store").await;
+        assert!(dir.path().join("data/member/meridian/checkpoints").is_dir());
     }
 }
 

@@ -62,7 +62,9 @@ async fn converted(flags: &[&str]) -> (TempDir, PathBuf) {
 }
 
 fn value_files(data: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(data.join("checkpoints")).unwrap().map(|entry| entry.unwrap().path());
+    let paths = fs::read_dir(journal::stored::folder_of(data).join("checkpoints"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     paths.filter(|path| path.extension().is_some_and(|end| end == "values")).collect()
 }
 

@@ -91,11 +91,12 @@ async fn clients_that_connect_during_the_start_are_served_after_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn loading_a_checkpoint_delays_neither_probes_nor_sigterm() {
     let dir = tempfile::tempdir().unwrap();
-    let pipe = dir.path().join("checkpoints").join("00000000000000000001.checkpoint");
+    let pipe =
+        dir.path().join("member/meridian/checkpoints").join("00000000000000000001.checkpoint");
     let first = Process::start(dir.path());
     first.signal("KILL");
     first.ended();
-    fs::create_dir_all(dir.path().join("checkpoints")).unwrap();
+    fs::create_dir_all(dir.path().join("member/meridian/checkpoints")).unwrap();
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     let address = free_address();
     let process = Process::spawn(meridian(dir.path(), address), address);

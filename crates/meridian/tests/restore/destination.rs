@@ -89,7 +89,8 @@ fn an_interrupted_restore_can_be_repeated() {
 #[test]
 fn an_etcd_s_directory_is_named_a_source() {
     let store = Store::of("killed");
-    let why = journal::FileJournal::open(&store.source, journal::FileOptions::default());
-    let why = why.expect_err("an etcd's").to_string();
+    let mut check = std::process::Command::new(env!("CARGO_BIN_EXE_meridian"));
+    let why = check.arg("check").arg(&store.source).output().expect("it runs").stderr;
+    let why = String::from_utf8_lossy(&why);
     assert!(why.contains("converts it") && why.contains("meridian import"), "{why}");
 }

@@ -114,17 +114,19 @@ fn a_restored_directory_is_a_valid_source() {
     let store = Store::of("rights.db");
     let token = "--initial-cluster-token=other";
     store.restore(&[token]).expect("restored");
-    let identity = fs::read_to_string(store.target().join("identity")).expect("an identity");
+    let identity =
+        fs::read_to_string(store.target().join("member/meridian/identity")).expect("an identity");
     assert!(!identity.contains("8e9e05c52164694d"), "{identity}");
     let once = store.target();
-    let checkpoint = once.join("checkpoints/00000000000000000000.checkpoint");
+    let checkpoint = once.join("member/meridian/checkpoints/00000000000000000000.checkpoint");
     for source in [&once, &checkpoint] {
         let again = Store::of("snapshot.db");
         let said = again.restore_from(source, &[]).expect("restored");
         assert!(said.contains("reading the checkpoint: 100 %"), "{said}");
         let state = state_in(&again.target());
         assert_eq!(content(state), content(store.restored()));
-        let kept = fs::read_to_string(again.target().join("identity")).expect("an identity");
+        let kept = fs::read_to_string(again.target().join("member/meridian/identity"))
+            .expect("an identity");
         assert_eq!(kept == identity, *source == once, "a checkpoint says nothing of members");
     }
 }

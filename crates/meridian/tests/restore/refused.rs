@@ -47,7 +47,8 @@ fn a_store_in_use() {
     store.refused(&[], &["an etcd runs on it", "Stop it first"]);
     drop(database);
     store.restore(&[]).expect("restored");
-    let (running, _) = FileJournal::open(&store.target(), FileOptions::default()).expect("open");
+    let folder = store.target().join("member/meridian");
+    let (running, _) = FileJournal::open(&folder, FileOptions::default()).expect("open");
     let other = Store::of("snapshot.db");
     let why = other.restore_from(&store.target(), &[]).expect_err("in use");
     assert!(why.contains("in use by process"), "{why}");

@@ -17,13 +17,13 @@ use std::sync::Arc;
 pub use anomaly::{Anomaly, Severity};
 use boxed::boxed;
 use encryption::Encryption;
-use journal::file::{Disk, Lock, ReadOnlyDisk, Survey, refuse_etcd};
+use journal::file::{Disk, Lock, ReadOnlyDisk, Survey};
 use journal::stored::{CHECKPOINTS, IDENTITY, JOURNAL_LOCK};
 use journal::{Journal, Slot, Successor};
 use state::{Digest, Epoch, MemberId, Revision, State};
 use storage::DiskPath;
 
-use crate::data_dir::{DataDir, Part, Record};
+use crate::data_dir::{DataDir, Etcd, Part, Record, Refusal};
 use crate::restore::StoreError;
 
 /// Receives the name of the current phase, the amount done and the total.
@@ -143,8 +143,10 @@ pub async fn read(
     encryption: &Encryption,
     progress: Progress<'_>,
 ) -> Result<Checked, StoreError> {
-    let record = DataDir::at(dir).of_file_store()?;
-    let _lock = lock_directory(dir)?;
+    let data_dir = DataDir::at(dir);
+    let record = data_dir.of_file_store()?;
+    let _lock = lock_directory(&data_dir)?;
+    let dir = &data_dir.folder();
     let mut report = Report::default();
 
     // The checkpoints come first: how bad a damaged segment is depends on whether one covers it.
@@ -181,12 +183,16 @@ fn check_ids(dir: &Path, record: &Record) -> Option<Anomaly> {
     Some(anomaly)
 }
 
-/// Locks `dir`, and fails unless it is a complete data directory of Meridian.
-fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, StoreError> {
+/// Locks the directory, and fails unless it is a complete data directory of Meridian.
+fn lock_directory(data_dir: &DataDir) -> Result<Box<dyn Send + Sync>, StoreError> {
+    let dir = data_dir.path();
     let failed = |error| StoreError::io(dir, &error);
     std::fs::read_dir(dir).map_err(failed)?;
-    refuse_etcd(&ReadOnlyDisk, dir).map_err(|error| StoreError(error.to_string()))?;
-    let lock = match ReadOnlyDisk.lock(&dir.join(JOURNAL_LOCK)).map_err(failed)? {
+    if data_dir.has_etcd_files() {
+        return Err(data_dir.explain(&Refusal::Etcd(Etcd::Database)));
+    }
+
+    let lock = match ReadOnlyDisk.lock(&data_dir.folder().join(JOURNAL_LOCK)).map_err(failed)? {
         Lock::Ours(lock) => lock,
         Lock::Theirs(holder) => {
             return Err(StoreError(format!(
@@ -195,7 +201,7 @@ fn lock_directory(dir: &Path) -> Result<Box<dyn Send + Sync>, StoreError> {
             )));
         }
     };
-    if !DataDir::at(dir).has_segments() && !dir.join(CHECKPOINTS).exists() {
+    if !data_dir.has_segments() && !data_dir.checkpoints().exists() {
         return Err(StoreError(format!(
             "{} holds neither a journal (*.journal) nor checkpoints: it is no data directory of \
              Meridian",

@@ -14,6 +14,8 @@
 //! Before the exchange, an interrupted conversion begins again, because etcd may have run since.
 //! After it, the next start moves the remaining files. There is no moment at which etcd would find
 //! no `member`, and serve an empty store.
+//!
+//! Both directions work on the flat [`Layout`](crate::data_dir::Layout).
 
 mod revert;
 
@@ -22,7 +24,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
-use journal::file::{RealDisk, refuse_mixed};
 use journal::stored::{CONVERTING, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL};
 pub use revert::{Revert, Reverted};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -47,7 +48,7 @@ impl Conversion {
         match lock.try_lock() {
             Ok(()) => Ok(Self { dir: dir.to_path_buf(), _lock: lock }),
             Err(TryLockError::WouldBlock) => Err(StoreError(format!(
-                "another process is converting {}: wait for it, or stop it",
+                "another process is converting or opening {}: wait for it, or stop it",
                 dir.display()
             ))),
             Err(TryLockError::Error(error)) => Err(StoreError::io(dir, &error)),
@@ -70,7 +71,7 @@ impl Conversion {
     /// # Errors
     /// If the directory holds the data of an earlier Meridian too, or cannot be written.
     pub fn destination(&self, encryption: &Encryption) -> Result<Destination, StoreError> {
-        refuse_mixed(&RealDisk, &self.dir).map_err(|error| StoreError(error.to_string()))?;
+        DataDir::at(&self.dir).refuse_mixed()?;
         let original = self.dir.join(ORIGINAL);
         if original.is_dir() {
             return Err(StoreError(format!(

@@ -65,7 +65,8 @@ impl Revert {
         }
         let mut revert = Self { dir: dir.to_owned(), stores: None, _conversion: conversion };
         let is_interrupted = dir.join(REVERTING).exists();
-        if dir.join(MEMBER).is_dir() && (is_interrupted || !DataDir::at(dir).has_segments()) {
+        let data_dir = DataDir::at(dir);
+        if data_dir.has_etcd_files() && (is_interrupted || !data_dir.has_segments()) {
             return Ok(revert);
         }
         check_converted(dir)?;
@@ -109,6 +110,7 @@ impl Revert {
         etcd.raise_term(state.epoch())?;
         replace_database(dir, &state, &etcd, progress)?;
         drop(etcd);
+        DataDir::at(dir).flatten().map_err(failed)?;
         exchange(&dir.join(MEMBER), &dir.join(ORIGINAL))
             .and_then(|()| sync(dir))
             .map_err(failed)?;
@@ -120,8 +122,8 @@ impl Revert {
 }
 
 fn check_converted(dir: &Path) -> Result<(), StoreError> {
-    let why = if dir.join(MEMBER).is_dir() {
-        "holds both Meridian's store and a folder `member`, which an etcd has made since the \
+    let why = if DataDir::at(dir).has_etcd_files() {
+        "holds both Meridian's store and files in `member` that an etcd has made since the \
          conversion. Start the server there: it says what to do"
     } else if !DataDir::at(dir).has_segments() {
         "holds no file journal. Return to etcd by a snapshot, as \

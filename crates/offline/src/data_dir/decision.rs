@@ -16,6 +16,8 @@ pub struct Facts {
     pub is_restoring: bool,
     /// Its files of a store.
     pub files: Files,
+    /// Where those are.
+    pub whereabouts: Whereabouts,
     /// Its files of an etcd.
     pub etcd: Etcd,
     /// The folder just above or below it, if that holds a store.
@@ -51,6 +53,18 @@ pub enum Files {
     Journal,
 }
 
+/// Where a directory has the files of a store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Whereabouts {
+    /// In one place, if it has any.
+    #[default]
+    Together,
+    /// On their way to another layout.
+    Rearranging,
+    /// It has a store in each layout, as when a backup was unpacked over it.
+    Twice,
+}
+
 /// The files of an etcd that a directory has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Etcd {
@@ -61,7 +75,10 @@ pub enum Etcd {
     Database,
     /// It is one that lacks its database.
     Remains,
-    /// It is the folder `member` of such a directory.
+    /// It has them beside a store of Meridian. That never writes into etcd's directory, so it was
+    /// there first, and etcd knew nothing of its data.
+    Mixed,
+    /// It is the folder `member` of a data directory, or the folder of the store in that.
     MemberFolder,
     /// A conversion has made it Meridian's, and has yet to move the new files up.
     HalfConverted,
@@ -133,6 +150,10 @@ pub enum Start {
 pub enum Refusal {
     /// A restore into it has not finished.
     Restoring,
+    /// Its files are on their way to another layout, and only a start takes them there.
+    Rearranging,
+    /// It has a store in each layout.
+    TwoStores,
     /// A part of its record cannot be understood.
     Damaged(Part),
     /// It has these files of an etcd.
@@ -192,8 +213,17 @@ pub fn decide(facts: &Facts, intent: &Intent) -> Result<Start, Refusal> {
     if facts.is_restoring {
         return Err(Refusal::Restoring);
     }
+    match (facts.whereabouts, intent) {
+        (Whereabouts::Twice, _) => return Err(Refusal::TwoStores),
+        (Whereabouts::Together, _) | (_, Intent::Serve(_)) => {}
+        (Whereabouts::Rearranging, _) => return Err(Refusal::Rearranging),
+    }
+
     let role = facts.record.role_after_moves();
     match (intent, facts.record.damaged) {
+        (Intent::ReadFiles, _) if matches!(facts.etcd, Etcd::Mixed | Etcd::HalfReverted) => {
+            Err(Refusal::Etcd(facts.etcd))
+        }
         (Intent::ReadFiles, Some(Part::Host)) => Err(Refusal::OfHost),
         (Intent::ReadFiles, _) => match role {
             Some(Role::Host(_)) => Err(Refusal::OfHost),

@@ -10,6 +10,10 @@
 //! 3. The caller acts, and has the [`DataDir`] write the [`Record`].
 
 mod decision;
+pub(crate) mod guard;
+mod layout;
+#[cfg(test)]
+mod layout_tests;
 mod record;
 mod refusal;
 mod survey;
@@ -27,13 +31,11 @@ use journal::file::{Disk, ReadOnlyDisk, RealDisk};
 use journal::stored::{self, IN_DIRECTORY, OnMove, Place};
 
 pub use self::decision::{
-    Archive, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide,
+    Archive, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, Whereabouts, decide,
 };
+pub use self::layout::Layout;
 pub use self::record::{KnownStore, Moves, Part, Record, Role, Service};
 use crate::error::StoreError;
-
-const ETCD_GUARD_TEXT: &str = "This is a data directory of Meridian. This file keeps etcd from \
-                               starting here with an empty store.\n";
 
 /// The data directory of a member or a host. It need not exist.
 #[derive(Clone, Debug)]
@@ -63,16 +65,28 @@ impl DataDir {
         &self.path
     }
 
+    /// The folder with the member's files, which depends on the [`Layout`].
+    #[must_use]
+    pub fn folder(&self) -> PathBuf {
+        stored::folder_of(&self.path)
+    }
+
+    /// Where one of the member's files is, also after [`DataDir::arrange`] was interrupted.
+    fn file(&self, name: &str) -> PathBuf {
+        let staged = self.path.join(stored::REARRANGING).join(name);
+        if staged.exists() { staged } else { self.folder().join(name) }
+    }
+
     /// The folder of the checkpoints and value files.
     #[must_use]
     pub fn checkpoints(&self) -> PathBuf {
-        self.path.join(stored::CHECKPOINTS)
+        self.file(stored::CHECKPOINTS)
     }
 
     /// The objects that bind a file journal to its archive; `None` if it has never had one.
     #[must_use]
     pub fn archive_objects(&self) -> Option<FolderObjects> {
-        let folder = self.path.join(stored::ARCHIVE);
+        let folder = self.file(stored::ARCHIVE);
         folder.exists().then(|| FolderObjects::at(folder))
     }
 
@@ -81,12 +95,13 @@ impl DataDir {
     /// # Errors
     /// If it cannot be created.
     pub fn create_archive_objects(&self) -> Result<FolderObjects, journal::JournalError> {
-        FolderObjects::open(&self.path, stored::ARCHIVE)
+        FolderObjects::open(&self.folder(), stored::ARCHIVE)
     }
 
     /// The folders in which `meridian revert` has left the files of earlier conversions.
     pub fn reverted(&self) -> impl Iterator<Item = Self> {
-        let folders = self.names().into_iter().filter(|name| name.starts_with(stored::REVERTED));
+        let names = RealDisk.list(&self.path).unwrap_or_default();
+        let folders = names.into_iter().filter(|name| name.starts_with(stored::REVERTED));
         folders.map(|name| Self::at(&self.path.join(name)))
     }
 
@@ -94,13 +109,13 @@ impl DataDir {
     /// a move that did not finish.
     #[must_use]
     pub fn has_segments(&self) -> bool {
-        self.names().iter().any(|name| name.ends_with(stored::SEGMENT))
+        has_segments(&self.folder()) || has_segments(&self.path.join(stored::REARRANGING))
     }
 
     /// True if a start has succeeded in it. It reads no file.
     #[must_use]
     pub fn has_role(&self) -> bool {
-        !matches!(self.path.join(stored::IDENTITY).try_exists(), Ok(false))
+        !matches!(self.file(stored::IDENTITY).try_exists(), Ok(false))
     }
 
     /// A text that stays when the directory is renamed or mounted elsewhere, and that a copy of its
@@ -133,10 +148,6 @@ impl DataDir {
         self.path.join(stored::RESTORING).exists()
     }
 
-    fn names(&self) -> Vec<String> {
-        RealDisk.list(&self.path).unwrap_or_default()
-    }
-
     /// Reads the record.
     ///
     /// # Errors
@@ -163,7 +174,9 @@ impl DataDir {
     #[must_use]
     pub fn store_id(&self) -> Option<StoreId> {
         let recorded = self.record().ok()?.store.map(|store| store.id);
-        recorded.or_else(|| journal::file::log_in(&ReadOnlyDisk, &self.path).map(StoreId))
+        let folders = [self.folder(), self.path.join(stored::REARRANGING)];
+        let logged = || folders.iter().find_map(|it| journal::file::log_in(&ReadOnlyDisk, it));
+        recorded.or_else(|| logged().map(StoreId))
     }
 
     /// Reads [`Record::moves`] alone, on which the settings of a start depend.
@@ -176,7 +189,7 @@ impl DataDir {
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, StoreError> {
-        let file = self.path.join(name);
+        let file = self.file(name);
         match fs::read(&file) {
             Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -214,7 +227,7 @@ impl DataDir {
     pub fn set_moves(&self, moves: Option<&Moves>) -> Result<(), StoreError> {
         match moves {
             Some(moves) => self.write(stored::MOVED, &moves.text()),
-            None => remove(&self.path.join(stored::MOVED)),
+            None => remove(&self.file(stored::MOVED)),
         }
     }
 
@@ -231,11 +244,11 @@ impl DataDir {
     /// # Errors
     /// If its file stays.
     pub fn forget_archive(&self) -> Result<(), StoreError> {
-        remove(&self.path.join(stored::LAST_ARCHIVE))
+        remove(&self.file(stored::LAST_ARCHIVE))
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), StoreError> {
-        let file = self.path.join(name);
+        let file = self.file(name);
         // A restart must not need a free block, and an account must also start on a full disk.
         if fs::read_to_string(&file).is_ok_and(|stored| stored == text) {
             return Ok(());
@@ -250,24 +263,15 @@ impl DataDir {
             fs::write(&unfinished, text)?;
             File::open(&unfinished)?.sync_all()?;
             fs::rename(&unfinished, &file)?;
-            File::open(&self.path)?.sync_all()
+            RealDisk.sync_dir(file.parent().unwrap_or(&self.path))
         };
         replace().map_err(|error| unusable(&file, &error))
     }
 
-    /// Puts a file where etcd wants its folder, without which it would serve an empty store. A
-    /// failure is only logged, because a restart must not need a free block.
+    /// A failure is only logged, because a restart must not need a free block.
     fn keep_etcd_out(&self) {
-        let guard = self.path.join(stored::ETCD_MEMBER);
-        // This removes only an empty folder. One with etcd's data is refused before.
-        drop(fs::remove_dir(&guard));
-        if guard.exists() {
-            return;
-        }
-
-        let written = fs::write(&guard, ETCD_GUARD_TEXT);
-        if let Err(error) = written.and_then(|()| File::open(&self.path)?.sync_all()) {
-            let file = guard.display();
+        if let Err(error) = guard::complete(&self.path) {
+            let file = self.path.join(stored::ETCD_MEMBER).display().to_string();
             tracing::warn!(%error, %file, "cannot write the file that keeps etcd out");
         }
     }
@@ -299,7 +303,7 @@ impl DataDir {
     /// # Errors
     /// If one of its files stays.
     pub fn remove_segments(&self) -> Result<(), StoreError> {
-        remove_all(&self.path, IN_DIRECTORY, OnMove::GoesWithFile)
+        remove_all(&self.folder(), IN_DIRECTORY, OnMove::GoesWithFile)
     }
 
     /// Creates the directory unless it exists, and restricts access to its owner, as etcd does.
@@ -322,16 +326,13 @@ impl DataDir {
     /// # Errors
     /// If another process has the directory.
     pub fn lock(&self) -> Result<File, StoreError> {
-        let path = self.path.join(stored::LOCK);
+        let path = self.file(stored::LOCK);
         let mut options = File::options();
         options.create(true).truncate(false).write(true);
         let file = options.open(&path).map_err(|error| unusable(&path, &error))?;
         match file.try_lock() {
             Ok(()) => Ok(file),
-            Err(TryLockError::WouldBlock) => Err(StoreError(format!(
-                "{} is in use by another process: give each member its own --data-dir",
-                self.path.display()
-            ))),
+            Err(TryLockError::WouldBlock) => Err(in_use(&self.path)),
             Err(TryLockError::Error(error)) => Err(unusable(&path, &error)),
         }
     }
@@ -340,8 +341,7 @@ impl DataDir {
     /// member fail that starts at that moment, so this reads the kernel's list of locks.
     #[must_use]
     pub fn may_be_in_use(&self) -> bool {
-        let locks =
-            [stored::LOCK, stored::JOURNAL_LOCK].map(|name| fs::metadata(self.path.join(name)));
+        let locks = [stored::LOCK, stored::JOURNAL_LOCK].map(|name| fs::metadata(self.file(name)));
         locks.iter().flatten().any(|lock| {
             // A line names the file as `MAJOR:MINOR:INODE`. On btrfs and overlayfs the device is
             // not the one that `stat` reports.
@@ -349,6 +349,18 @@ impl DataDir {
             fs::read_to_string("/proc/locks").ok().is_none_or(|locks| locks.contains(&inode))
         })
     }
+}
+
+fn has_segments(folder: &Path) -> bool {
+    let names = RealDisk.list(folder).unwrap_or_default();
+    names.iter().any(|name| name.ends_with(stored::SEGMENT))
+}
+
+fn in_use(dir: &Path) -> StoreError {
+    StoreError(format!(
+        "{} is in use by another process: give each member its own --data-dir",
+        dir.display()
+    ))
 }
 
 /// Removes the files of `folder` to which a move does `what`.

@@ -1,7 +1,6 @@
 //! What the operator is told of a [`Refusal`]. A server and a host add the remedies that need their
 //! settings.
 
-use journal::file::{RealDisk, refuse_etcd};
 use journal::stored;
 
 use super::DataDir;
@@ -21,6 +20,16 @@ impl DataDir {
             Refusal::Restoring => format!(
                 "{dir} is incomplete: a restore into it is running or was interrupted. Run \
                  `meridian restore` or `meridian recover` again; it starts over"
+            ),
+            Refusal::Rearranging => format!(
+                "a server was interrupted while it rearranged the files of {dir}: start it again, \
+                 or move everything in {dir}/{} up into {dir}",
+                stored::REARRANGING
+            ),
+            Refusal::TwoStores => format!(
+                "{dir} holds two stores, one in {dir}/member and one beside that folder, as when a \
+                 backup is unpacked over a data directory; both were left untouched. Keep the one \
+                 that you want: move {dir}/member out of the directory, or everything else"
             ),
             Refusal::Damaged(part) => self.explain_damage(*part),
             Refusal::Etcd(etcd) => self.explain_etcd(*etcd),
@@ -111,15 +120,15 @@ impl DataDir {
                 (stored::MOVED, "delete it, and start with the --journal that the store has now")
             }
         };
-        format!("{} is damaged: {remedy}", self.path.join(name).display())
+        format!("{} is damaged: {remedy}", self.file(name).display())
     }
 
     fn explain_etcd(&self, etcd: Etcd) -> String {
         let dir = self.path.display();
         match etcd {
             Etcd::MemberFolder => format!(
-                "{dir} holds etcd's own files, as the folder `member` of its data directory does: \
-                 give the folder above it as --data-dir"
+                "{dir} is the folder `member` of a data directory, or a part of it: give the \
+                 folder above `member` as --data-dir"
             ),
             Etcd::HalfReverted => format!(
                 "{dir} has gone back to etcd, and that was interrupted: run `meridian revert \
@@ -131,15 +140,29 @@ impl DataDir {
                  store",
                 stored::CONVERTING
             ),
-            Etcd::None | Etcd::Database | Etcd::Remains | Etcd::HalfConverted => {
-                match refuse_etcd(&RealDisk, &self.path) {
-                    Err(why) => why.to_string(),
-                    Ok(()) => format!(
-                        "the conversion of {dir} from etcd was interrupted: start a single server \
-                         there without --journal, which completes it"
-                    ),
-                }
+            Etcd::Mixed => {
+                let etcds = if self.is_nested() {
+                    format!("{dir}/member/snap and {dir}/member/wal")
+                } else {
+                    format!("{dir}/member")
+                };
+                format!(
+                    "{dir} holds Meridian's data, and in {dir}/member that of an etcd which was \
+                     started or restored here later; both were left untouched. To go on with \
+                     Meridian's data, stop that etcd, move {etcds} out of the directory and start \
+                     again. To take etcd's instead, run `meridian restore {dir}/member --data-dir \
+                     DIR`"
+                )
             }
+            Etcd::HalfConverted => format!(
+                "the conversion of {dir} from etcd was interrupted: start a single server there \
+                 without --journal, which completes it"
+            ),
+            Etcd::None | Etcd::Database | Etcd::Remains => format!(
+                "{dir} is the data directory of an etcd; it was left untouched. A single server \
+                 converts it: start that here without --journal, or use `meridian import` while \
+                 etcd runs"
+            ),
         }
     }
 }

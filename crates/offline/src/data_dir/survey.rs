@@ -4,8 +4,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::decision::{Archive, Etcd, Facts, Files, Intent, decide};
-use super::{DataDir, Record};
+use super::decision::{Archive, Etcd, Facts, Files, Intent, Refusal, Whereabouts, decide};
+use super::{DataDir, Record, guard, has_segments};
 use crate::error::StoreError;
 
 use journal::stored;
@@ -20,6 +20,7 @@ impl DataDir {
             record: self.record()?,
             is_restoring: self.is_restoring(),
             files: self.files(),
+            whereabouts: self.whereabouts(),
             etcd: self.etcd(),
             neighbour: self.neighbour(),
             journal: None,
@@ -37,13 +38,38 @@ impl DataDir {
         Ok(facts.record)
     }
 
+    /// Refuses a directory in which etcd has run beside Meridian's store.
+    ///
+    /// # Errors
+    /// If it is one.
+    pub fn refuse_mixed(&self) -> Result<(), StoreError> {
+        match self.etcd() {
+            etcd @ (Etcd::Mixed | Etcd::HalfReverted) => Err(self.explain(&Refusal::Etcd(etcd))),
+            _ => Ok(()),
+        }
+    }
+
+    /// True if its folder `member` has anything that etcd has written.
+    pub(crate) fn has_etcd_files(&self) -> bool {
+        guard::has_etcd_files(&self.path.join(stored::ETCD_MEMBER))
+    }
+
+    fn whereabouts(&self) -> Whereabouts {
+        let has_flat_store = self.path.join(stored::IDENTITY).exists() || has_segments(&self.path);
+        match (self.is_nested(), self.is_rearranging()) {
+            (true, is_rearranging) if is_rearranging || has_flat_store => Whereabouts::Twice,
+            (false, true) => Whereabouts::Rearranging,
+            _ => Whereabouts::Together,
+        }
+    }
+
     fn files(&self) -> Files {
         if self.has_segments() {
             return Files::Journal;
         }
         let has_checkpoints =
             fs::read_dir(self.checkpoints()).is_ok_and(|mut it| it.next().is_some());
-        if has_checkpoints || self.path.join(stored::ETCD_MEMBER).is_file() {
+        if has_checkpoints || guard::is_present(&self.path.join(stored::ETCD_MEMBER)) {
             Files::Remains
         } else {
             Files::None
@@ -53,17 +79,22 @@ impl DataDir {
     fn etcd(&self) -> Etcd {
         let has = |name: &str| self.path.join(name).exists();
         let member = self.path.join(stored::ETCD_MEMBER);
-        if has("snap/db") && !self.has_role() {
+        let has_etcd_files = self.has_etcd_files();
+        let is_store_folder = self.path.ends_with(stored::STORE_FOLDER)
+            && self.path.parent().is_some_and(guard::is_folder);
+        if is_store_folder || has("snap/db") && !has(stored::IDENTITY) {
             Etcd::MemberFolder
-        } else if member.is_dir() && has(stored::REVERTING) {
+        } else if has_etcd_files && has(stored::REVERTING) {
             Etcd::HalfReverted
-        } else if member.join("snap/db").exists() {
+        } else if has_etcd_files && (self.has_role() || self.has_segments()) {
+            Etcd::Mixed
+        } else if guard::has_etcd_database(&member) {
             Etcd::Database
         } else if has(stored::CONVERTING) {
             // Only the exchange of names shows that the new files are complete, and that etcd has
             // not run since.
             if member.is_file() { Etcd::HalfConverted } else { Etcd::LostInConversion }
-        } else if member.join("snap").exists() || member.join("wal").exists() {
+        } else if has_etcd_files {
             Etcd::Remains
         } else {
             Etcd::None

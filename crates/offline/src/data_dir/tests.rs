@@ -39,9 +39,12 @@ fn facts(words: &str) -> Facts {
             "segments" => facts.files = Files::Journal,
             "remains" => facts.files = Files::Remains,
             "restoring" => facts.is_restoring = true,
+            "rearranging" => facts.whereabouts = Whereabouts::Rearranging,
+            "twice" => facts.whereabouts = Whereabouts::Twice,
             "neighbour" => facts.neighbour = Some("data".into()),
             "etcd" => facts.etcd = Etcd::Database,
             "etcd-remains" => facts.etcd = Etcd::Remains,
+            "etcd-mixed" => facts.etcd = Etcd::Mixed,
             "etcd-member-folder" => facts.etcd = Etcd::MemberFolder,
             "half-converted" => facts.etcd = Etcd::HalfConverted,
             "lost-in-conversion" => facts.etcd = Etcd::LostInConversion,
@@ -199,6 +202,24 @@ fn a_command() {
         file segments moved-out           | read   | refuse OnlyCache
         host                              | read   | refuse OfHost
         segments restoring                | read   | refuse Restoring
+        ",
+    );
+}
+
+#[test]
+fn files_that_are_not_in_one_place() {
+    check(
+        "
+        file segments rearranging | serve        | Resume
+        member rearranging        | serve shared | Resume
+        file segments rearranging | read         | refuse Rearranging
+        member rearranging        | repair       | refuse Rearranging
+        file segments twice       | serve        | refuse TwoStores
+        member twice              | serve shared | refuse TwoStores
+        file segments twice       | read         | refuse TwoStores
+        file segments etcd-mixed  | serve        | refuse Etcd
+        member etcd-mixed         | serve shared | refuse Etcd
+        file segments etcd-mixed  | read         | refuse Etcd
         ",
     );
 }

@@ -450,9 +450,14 @@ fn check_version(path: &Path, version: &[u8]) -> Result<(), StoreError> {
 }
 
 fn refused(path: &Path, error: &bolt::Error) -> StoreError {
+    let is_guard = crate::data_dir::guard::is_guard(path);
     let path = path.display();
     StoreError(match error {
         bolt::Error::Io { .. } => format!("{path}: {error}"),
+        bolt::Error::NotBolt(_) if is_guard => format!(
+            "{path} holds no data: it is the file that keeps etcd out of a data directory of \
+             Meridian. Name that directory, or its folder `member`"
+        ),
         bolt::Error::NotBolt(_) => format!(
             "{path}: {error}. What is wanted is a file of `etcdctl snapshot save`, an etcd's \
              member/snap/db, or a checkpoint of Meridian"

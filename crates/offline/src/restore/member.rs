@@ -21,6 +21,7 @@ const MAINTAIN_EVERY: u64 = 1000;
 
 /// Translates a request of the log into a command, or into `None` if it does not change the state.
 pub type Translate<'a> = &'a mut dyn FnMut(&[u8]) -> Result<Option<Command>, Box<dyn Error>>;
+use crate::data_dir::guard;
 
 /// An etcd's database and log.
 #[derive(Debug)]
@@ -236,5 +237,5 @@ impl Member {
 /// The folder that contains `snap`: `dir/member` or `dir` itself.
 fn folder(dir: &Path) -> Option<PathBuf> {
     let member = dir.join("member");
-    [member, dir.to_path_buf()].into_iter().find(|folder| folder.join("snap/db").exists())
+    [member, dir.to_path_buf()].into_iter().find(|folder| guard::has_etcd_database(folder))
 }

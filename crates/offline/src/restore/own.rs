@@ -61,7 +61,7 @@ impl Directory {
     ) -> Result<Self, StoreError> {
         let data_dir = DataDir::at(dir);
         data_dir.of_file_store()?;
-        let opened = FileJournal::open(dir, FileOptions::default());
+        let opened = FileJournal::open(&data_dir.folder(), FileOptions::default());
         let (journal, opening) = opened.map_err(|error| StoreError(error.to_string()))?;
         let encryption = encryption.for_other_store();
         let journal = encryption.journal(Arc::new(journal));

@@ -8,7 +8,6 @@ use std::path::Path;
 use config::Identity;
 use encryption::Encryption;
 use engine::{Clock, SystemClock};
-use journal::file::{RealDisk, refuse_mixed};
 use observe::progress::Lines;
 use offline::data_dir::DataDir;
 use offline::restore::{
@@ -68,11 +67,11 @@ impl LocalSource<'_> {
         if !path.is_dir() {
             return Ok((self.load_file(lines)?, None));
         }
+        let data_dir = DataDir::at(path);
         if Member::is_at(path) {
-            refuse_mixed(&RealDisk, path).map_err(|error| StoreError(error.to_string()))?;
+            data_dir.refuse_mixed()?;
             return self.load_etcd_directory(translate, lines);
         }
-        let data_dir = DataDir::at(path);
         let identity = data_dir.of_file_store()?.ids();
         if data_dir.has_segments() {
             let directory = lines.phase("reading the checkpoint", |step| {

@@ -8,7 +8,7 @@ use backup::{Progress, TimelineId};
 use engine::SystemClock;
 use journal::file::{Disk, RealDisk};
 use observe::progress::Lines;
-use offline::data_dir::DataDir;
+use offline::data_dir::{DataDir, Layout};
 use offline::restore::{Destination, StoreError};
 use offline::timeline::OpenStore;
 use recovery::proposal::{Archive, Journal, Member};
@@ -322,6 +322,9 @@ impl Examination<'_> {
             // The flags may still name a journal that the store has left.
             DataDir::at(aside).set_moves(record.moves.as_ref())?;
             exchange(&real_path(&config.data_dir)?, aside)?;
+        }
+        if self.recover.host_dir.is_none() {
+            self.recover.data_dir().arrange(Layout::of(config.level))?;
         }
         Ok(installed.without_receipt())
     }

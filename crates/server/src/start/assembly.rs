@@ -15,13 +15,13 @@ use journal::file::{Disk, Footprint, RealDisk, Reserve};
 use observe::metrics::{Metrics, Settings};
 use observe::spans::Spans;
 use observe::store::StoreMetrics;
-use offline::data_dir::Start;
+use offline::data_dir::{DataDir, Start};
 use peers::Dialer;
 use services::{Audience, Authentication, Identity, RollbackLog, Services};
 use state::Level;
 
 use super::archive::BoundArchive;
-use super::directory::Directory;
+use super::directory::{Directory, announce_nesting};
 use super::hosting::Hosting;
 use super::journal::Context;
 use super::moves::{Movable, Moves};
@@ -73,7 +73,9 @@ impl Assembly<'_> {
 
         let (reserve, footprint) = match hosting {
             Some(hosting) => (hosting.reserve.clone(), Footprint::Small),
-            None => (Reserve::new(Arc::new(RealDisk), &config.data_dir), Footprint::Full),
+            None => {
+                (Reserve::new(Arc::new(RealDisk), &directory.data_dir.folder()), Footprint::Full)
+            }
         };
         let context = Context {
             store: Arc::clone(&metrics.store),
@@ -181,6 +183,11 @@ async fn hand_over(
     member.extras.arrival = Some(arrival);
 
     prepare_for_old_releases(&storage, engine.cluster().level());
+    if storage.hosting.is_none() && storage.shared.is_some() {
+        let levels = engine.cluster().level_changes();
+        let data_dir = DataDir::at(&config.data_dir);
+        member.add_task("the layout of the data directory", announce_nesting(data_dir, levels));
+    }
 
     let archive = storage.archive.as_ref();
     let keys = archive.map(BoundArchive::keys);

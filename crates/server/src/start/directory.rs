@@ -3,10 +3,13 @@
 use std::fs::File;
 
 use config::{Config, Identity as Ids, InitialClusterState};
+use encryption::unblock;
 use engine::JournalContents;
 use offline::data_dir::{
-    DataDir, Etcd, Facts, Files, Founding, Intent, Member, Refusal, Start, decide,
+    DataDir, Etcd, Facts, Files, Founding, Intent, Layout, Member, Refusal, Start, decide,
 };
+use state::Level;
+use tokio::sync::watch;
 
 use super::StartError;
 use super::hosting::Hosting;
@@ -23,6 +26,8 @@ pub(crate) struct Directory<'a> {
     pub(super) facts: Facts,
     /// Held by a member of a shared journal once the directory is open.
     pub(super) lock: Option<File>,
+    /// Keeps other processes from moving the files until they are locked.
+    arranged: Option<File>,
 }
 
 impl<'a> Directory<'a> {
@@ -35,7 +40,14 @@ impl<'a> Directory<'a> {
         if config.journal.is_shared() && hosting.is_some_and(|hosting| hosting.is_account) {
             data_dir = data_dir.as_cache();
         }
-        Ok(Self { config, hosting, facts: data_dir.survey()?, data_dir, lock: None })
+        Ok(Self {
+            config,
+            hosting,
+            facts: data_dir.survey()?,
+            data_dir,
+            lock: None,
+            arranged: None,
+        })
     }
 
     /// Decides the start from the facts so far.
@@ -100,9 +112,14 @@ impl<'a> Directory<'a> {
         self.hosting.is_some_and(|hosting| hosting.is_account)
     }
 
-    /// Creates the directory unless it exists, and locks it if the journal does not.
+    /// Creates the directory unless it exists, arranges its files, and locks it if the journal
+    /// does not.
     pub(crate) fn open(&mut self) -> Result<(), StartError> {
         self.data_dir.create()?;
+        // The folder of a hosted store is flat already, unless `meridian restore` has made it.
+        if self.hosting.is_none() || !self.data_dir.is_flat() {
+            self.arranged = Some(self.data_dir.arrange(self.layout())?);
+        }
         if self.config.journal.is_shared() {
             self.lock = Some(self.data_dir.lock()?);
         }
@@ -110,6 +127,16 @@ impl<'a> Directory<'a> {
             announce::log_ids(self.ids().cluster_id, self.member_id());
         }
         Ok(())
+    }
+
+    fn layout(&self) -> Layout {
+        if self.hosting.is_some() {
+            Layout::Flat
+        } else if self.config.journal.is_shared() {
+            self.data_dir.layout_in_cluster(self.config.level)
+        } else {
+            Layout::of(self.config.level)
+        }
     }
 
     /// The ids with which the member starts. A shared journal may still change the member's.
@@ -123,5 +150,15 @@ impl<'a> Directory<'a> {
     /// The member id from an earlier start.
     pub(super) fn member_id(&self) -> Option<u64> {
         self.facts.record.ids().map(|ids| ids.member_id)
+    }
+}
+
+/// Lets the next start nest the files of a cluster's member, once no earlier release can join.
+pub(super) async fn announce_nesting(data_dir: DataDir, mut levels: watch::Receiver<Level>) {
+    if levels.wait_for(|level| Layout::of(*level) == Layout::Nested).await.is_err() {
+        return;
+    }
+    if let Ok(Err(error)) = unblock(move || data_dir.announce_nesting()).await {
+        tracing::warn!(%error, "cannot rearrange the data directory");
     }
 }

@@ -99,7 +99,8 @@ pub(super) fn file_from(
         on_flush: Arc::new(move |flush| store.flushed(flush)),
         ..FileOptions::default()
     };
-    let (journal, opening) = FileJournal::open_on(disk, &config.data_dir, options)?;
+    let folder = journal::stored::folder_of(&config.data_dir);
+    let (journal, opening) = FileJournal::open_on(disk, &folder, options)?;
     if let Some(cut) = &opening.cut {
         tracing::warn!(?cut, "truncated a torn journal tail that held no acknowledged writes");
     }

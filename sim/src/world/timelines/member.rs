@@ -77,7 +77,7 @@ impl Spec {
     }
 
     pub(super) fn checkpoints(&self) -> PathBuf {
-        self.folder.join("checkpoints")
+        journal::stored::folder_of(&self.folder).join("checkpoints")
     }
 
     fn config(&self) -> Config {

@@ -28,7 +28,8 @@ pub(crate) async fn ends_with(
         journal_ends_with(&*site.open_journal(store).await?.journal, entries).await
     } else {
         // Opening a file journal would lock it, and a client's load would then fail.
-        let survey = move || Survey::of(&ReadOnlyDisk, &config.data_dir, &mut |_, _| {});
+        let folder = journal::stored::folder_of(&config.data_dir);
+        let survey = move || Survey::of(&ReadOnlyDisk, &folder, &mut |_, _| {});
         let survey = spawn_blocking(survey).await.map_err(|error| failed(&error))?;
         let survey = survey.map_err(|error| failed(&error))?;
         match survey.stretches().pop().and_then(|last| survey.readable(last.start)) {

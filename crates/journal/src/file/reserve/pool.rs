@@ -93,8 +93,11 @@ impl Pool {
 
     /// True if everything in the data directory has been deleted, and not only pieces.
     pub(super) fn is_abandoned(&self) -> bool {
-        let is_empty = |dir| self.disk.list(dir).is_ok_and(|names| names.is_empty());
-        self.has_lost_pieces() && self.dir.parent().is_some_and(is_empty)
+        let is_emptied = |dir| match self.disk.list(dir) {
+            Ok(names) => names.is_empty(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        self.has_lost_pieces() && self.dir.parent().is_some_and(is_emptied)
     }
 
     fn forget_lost_pieces(&mut self) {

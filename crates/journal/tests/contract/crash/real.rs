@@ -30,22 +30,6 @@ fn second_open_reports_the_lock_holder() {
 }
 
 #[test]
-fn etcd_data_directory_is_left_untouched() {
-    for part in ["snap", "wal"] {
-        let dir = tempfile::tempdir().expect("a directory");
-        std::fs::create_dir_all(dir.path().join("member").join(part)).expect("member");
-        match FileJournal::open(dir.path(), small()) {
-            Err(JournalError::Occupied(message)) => {
-                assert!(message.contains("meridian import"), "{message}")
-            }
-            other => panic!("{other:?}"),
-        }
-        let names: Vec<_> = std::fs::read_dir(dir.path()).expect("list").collect();
-        assert_eq!(names.len(), 1, "something was left in it");
-    }
-}
-
-#[test]
 fn open_creates_missing_directories() {
     let dir = tempfile::tempdir().expect("a directory");
     let deep = dir.path().join("a/b/c");

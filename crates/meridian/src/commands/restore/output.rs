@@ -5,6 +5,7 @@ use config::Identity;
 use encryption::Encryption;
 use engine::SystemClock;
 use observe::progress::Lines;
+use offline::data_dir::{DataDir, Layout};
 use offline::restore::{Destination, StoreError};
 use recovery::targets::{Cluster, Directory, Journal};
 use recovery::{Difference, Installed, Plan, Present, Target, WRONG_CLOCK, risk};
@@ -106,6 +107,7 @@ impl<'a> Output<'a> {
         let identity = options.identity.or(origin.identity).unwrap_or(options.default_identity);
         let (installed, content) =
             self.install(plan, Directory { destination, identity }, "writing", lines)?;
+        DataDir::at(&options.data_dir).arrange(Layout::Nested)?;
         let saved = installed.receipt;
         lines.say(&format!(
             "{}, as member {:016x} of cluster {:016x}; {} bytes",
@@ -218,7 +220,7 @@ impl<'a> Output<'a> {
         let after = installed.revision;
         if after > before {
             lines.say(&format!(
-                "revision {before} became {after}, and everything before it compacted"
+                "revision {before} became {after}, and all earlier revisions are compacted"
             ));
         }
         if installed.is_clock_wrong {

@@ -1,0 +1,145 @@
+//! What stands in the place of etcd's folder `member`, so that etcd refuses to start instead of
+//! serving an empty store.
+//!
+//! In the flat [`Layout`](super::Layout), `member` is a file. In the nested one it is a folder with
+//! a text in the place of etcd's database, and another in the place of its log, in case somebody
+//! deletes the first. Installers test those paths to learn whether a directory is in use: k0s wants
+//! `snap/db` to be a file, and RKE2 wants `wal` to be a folder.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use journal::file::{Disk, RealDisk};
+use journal::stored::{ETCD_MEMBER, NEXT_MEMBER, STORE_FOLDER};
+
+/// How every guard begins, also that of an earlier release.
+const BEGINNING: &str = "This is a data directory of Meridian.";
+const PURPOSE: &str = "This file keeps etcd from starting here with an empty store.";
+const NO_BACKUP: &str = "It holds no data. To back the store up, use `etcdctl snapshot save`, or \
+                         copy the whole folder `member` of the stopped server.";
+
+const DATABASE: &str = "snap/db";
+const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
+
+/// True if `file` is a guard, or a copy of one.
+pub(crate) fn is_guard(file: &Path) -> bool {
+    let mut beginning = [0; BEGINNING.len()];
+    let read = File::open(file).and_then(|mut file| file.read_exact(&mut beginning));
+    read.is_ok() && beginning == BEGINNING.as_bytes()
+}
+
+/// True if `member` is a folder with guards.
+pub(super) fn is_folder(member: &Path) -> bool {
+    [DATABASE, LOG].iter().any(|name| is_guard(&member.join(name)))
+}
+
+/// True if `member` keeps etcd out, in either form.
+pub(super) fn is_present(member: &Path) -> bool {
+    member.is_file() || is_folder(member)
+}
+
+/// True if the folder `member` has a database that etcd or one of its tools has put there.
+pub(crate) fn has_etcd_database(member: &Path) -> bool {
+    let database = member.join(DATABASE);
+    database.exists() && !is_guard(&database)
+}
+
+/// True if the folder `member` has anything of etcd's.
+pub(super) fn has_etcd_files(member: &Path) -> bool {
+    let log = member.join("wal");
+    if !is_folder(member) && !member.join(STORE_FOLDER).is_dir() {
+        return member.join("snap").exists() || log.exists();
+    }
+
+    let is_etcds = |name: &String| name.ends_with(".wal") && !is_guard(&log.join(name));
+    has_etcd_database(member) || RealDisk.list(&log).unwrap_or_default().iter().any(is_etcds)
+}
+
+/// Writes the guards that `dir` lacks, in the form that it has.
+pub(super) fn complete(dir: &Path) -> io::Result<()> {
+    let member = dir.join(ETCD_MEMBER);
+    // This removes only an empty folder. One with etcd's data is refused before.
+    drop(fs::remove_dir(&member));
+    if member.is_dir() {
+        return fill(&member);
+    }
+    if member.exists() {
+        return Ok(());
+    }
+    fs::write(&member, format!("{BEGINNING} {PURPOSE}\n"))?;
+    RealDisk.sync_dir(dir)
+}
+
+/// Makes `member` in `dir` a folder with guards.
+pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
+    let member = dir.join(ETCD_MEMBER);
+    if member.is_dir() {
+        return fill(&member);
+    }
+    remove_next(dir)?;
+    fill(&dir.join(NEXT_MEMBER))?;
+    replace_member(dir)
+}
+
+/// Makes the folder `member` in `dir`, which has no store, a file.
+pub(super) fn make_file(dir: &Path) -> io::Result<()> {
+    remove_next(dir)?;
+    fs::write(dir.join(NEXT_MEMBER), format!("{BEGINNING} {PURPOSE}\n"))?;
+    replace_member(dir)
+}
+
+/// Removes what an interrupted [`make_folder`] or [`make_file`] has left.
+pub(super) fn remove_next(dir: &Path) -> io::Result<()> {
+    remove(&dir.join(NEXT_MEMBER))
+}
+
+fn fill(member: &Path) -> io::Result<()> {
+    for file in [DATABASE, LOG].map(|name| member.join(name)) {
+        if file.exists() {
+            continue;
+        }
+        let folder = file.parent().unwrap_or(member);
+        RealDisk.create_dir(folder)?;
+
+        // etcd would take an empty file for a new database, so the name comes after the text.
+        let unfinished = file.with_extension("unfinished");
+        fs::write(&unfinished, format!("{BEGINNING} {PURPOSE}\n{NO_BACKUP}\n"))?;
+        File::open(&unfinished)?.sync_all()?;
+        fs::rename(&unfinished, &file)?;
+        RealDisk.sync_dir(folder)?;
+    }
+    Ok(())
+}
+
+fn replace_member(dir: &Path) -> io::Result<()> {
+    let member = dir.join(ETCD_MEMBER);
+    let next = dir.join(NEXT_MEMBER);
+    if RealDisk.exchange(&member, &next).is_err() {
+        // NFS has no such step, and there may be no `member` yet.
+        remove(&member)?;
+        fs::rename(&next, &member)?;
+    }
+    RealDisk.sync_dir(dir)?;
+    remove(&next)
+}
+
+/// Removes a guard of either form. Fails on a folder with other files, which are somebody else's.
+fn remove(member: &Path) -> io::Result<()> {
+    let unless_missing = |result: io::Result<()>| match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    };
+    if !member.is_dir() {
+        return unless_missing(fs::remove_file(member));
+    }
+
+    for file in [DATABASE, LOG].map(|name| member.join(name)) {
+        if is_guard(&file) {
+            fs::remove_file(&file)?;
+        }
+        unless_missing(fs::remove_file(file.with_extension("unfinished")))?;
+        unless_missing(fs::remove_dir(file.parent().unwrap_or(member)))?;
+    }
+    fs::remove_dir(member)
+}
