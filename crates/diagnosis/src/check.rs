@@ -191,6 +191,10 @@ checks! {
     Disk "disk"
         "The data directory cannot be used."
         "Check its permissions, its mount and the disk."
+    DataLayout "data-layout"
+        "A single server's store is not in `DATA/member`, so a copy of that folder is no backup."
+        "Copy the whole data directory, or let a start \
+         [move the files](releases.md#the-layout-of-the-data-directory)."
     DiskSpace "disk-space"
         "The disk of the data directory is nearly full."
         "Free space, or enlarge the volume."

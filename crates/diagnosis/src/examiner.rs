@@ -42,6 +42,8 @@ pub struct Surroundings {
     pub peers: Arc<dyn Peers>,
     /// The connections that its listeners accept at a time.
     pub max_connections: usize,
+    /// The file system of a server's own files; `None` for a member of a host.
+    pub disk: Option<Arc<dyn journal::file::Disk>>,
 }
 
 /// Examines one member. It does nothing while nobody asks, and its tasks end when it is dropped.
@@ -178,8 +180,8 @@ impl Examiner {
     }
 
     async fn files(&self, asker: Asker) -> Option<Arc<Files>> {
-        let config = &self.surroundings()?.config;
-        let fetch = || gather::files(Arc::clone(config));
+        let Surroundings { config, disk, .. } = &*self.surroundings()?;
+        let fetch = || gather::files(Arc::clone(config), disk.clone());
         let reading = self.files.get(|_| Duration::ZERO, asker.patience(), fetch).await;
         match reading.pending {
             Some(waited) if waited >= PATIENCE => Some(Arc::new(gather::unanswered_files(waited))),

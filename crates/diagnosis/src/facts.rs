@@ -97,6 +97,10 @@ impl Backend {
 pub(super) struct Files {
     /// The journal should be in the data directory, which is known to have none of its files.
     pub(super) lacks_journal: bool,
+    /// The folder in which the running member has opened its files is no longer at its path.
+    pub(super) is_displaced: bool,
+    /// A single server has its journal outside the folder `member`.
+    pub(super) is_outside_member: bool,
     /// The archive is a folder in the data directory.
     pub(super) contains_archive: bool,
     pub(super) disk: Result<Disk, String>,

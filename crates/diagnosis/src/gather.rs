@@ -63,7 +63,7 @@ pub(super) async fn without_member(config: &Config, inspect: Inspect) -> Facts {
     let checkpoints = storage::DiskPath::real(folder.join(journal::stored::CHECKPOINTS));
     let applied = storage::checkpoint::read_applied(&checkpoints);
     let (files, database, shown) = tokio::join!(
-        timeout(TIMEOUT, files(Arc::new(config.clone()))),
+        timeout(TIMEOUT, files(Arc::new(config.clone()), None)),
         database(inspect, config, applied),
         timeout(TIMEOUT, (inspect.certificates)(config)),
     );
@@ -100,9 +100,17 @@ pub(super) fn settings(config: &Config) -> Settings {
 }
 
 /// Has no time limit, because a thread that hangs on a disk cannot be ended.
-pub(super) async fn files(config: Arc<Config>) -> Files {
+/// `own_disk` is that of a running server, and `None` for a host.
+pub(super) async fn files(
+    config: Arc<Config>,
+    own_disk: Option<Arc<dyn journal::file::Disk>>,
+) -> Files {
     let read = spawn_blocking(move || Files {
         lacks_journal: !config.journal.is_shared() && lacks_segments(&config.data_dir),
+        is_displaced: own_disk.as_ref().is_some_and(|disk| !disk.is_in_place()),
+        is_outside_member: own_disk.is_some()
+            && !config.journal.is_shared()
+            && journal::stored::folder_of(&config.data_dir) == config.data_dir,
         contains_archive: config.has_archive_in_data_dir(),
         disk: disk(&config.data_dir),
         certificates: certificates(&config),
@@ -119,6 +127,8 @@ pub(super) fn unanswered_files(waited: Duration) -> Files {
 const fn unreadable_files(why: String) -> Files {
     Files {
         lacks_journal: false,
+        is_displaced: false,
+        is_outside_member: false,
         contains_archive: false,
         disk: Err(why),
         certificates: Vec::new(),

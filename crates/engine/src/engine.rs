@@ -97,6 +97,12 @@ impl Engine {
         &self.shared.options.failure
     }
 
+    /// The file system of the checkpoints and value files.
+    #[must_use]
+    pub fn disk(&self) -> Arc<dyn journal::file::Disk> {
+        Arc::clone(&self.shared.options.disk)
+    }
+
     /// Users, roles and tokens; at least as new as any view taken before.
     #[must_use]
     pub fn auth(&self) -> Arc<Auth> {

@@ -67,6 +67,20 @@ fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
         );
         return out.add(Critical, Check::Disk, problem, remedy);
     }
+    if files.is_displaced {
+        let problem = "The server's files have been moved or replaced in its data directory. It \
+                       leaves alone what is there now, so a server on a file refuses writes.";
+        let remedy = "If its former files are gone, run `etcdctl snapshot save FILE`. Then \
+                      restart it, and it goes on with the files that are there now.";
+        return out.add(Critical, Check::Disk, problem, remedy);
+    }
+    if files.is_outside_member {
+        let problem = "The store is not in the folder `member` of the data directory, so a copy \
+                       of that folder is no backup.";
+        let remedy = "Copy the whole data directory, or restart without --hold-level. If this \
+                      stays, the log of the start says why the files cannot be moved.";
+        out.add(Notice, Check::DataLayout, problem, remedy);
+    }
 
     let disk = match &files.disk {
         Ok(disk) => disk,

@@ -34,6 +34,8 @@ fn healthy_files() -> Files {
     let disk = Ok(Disk { writable: true, ..Disk::default() });
     Files {
         lacks_journal: false,
+        is_displaced: false,
+        is_outside_member: false,
         contains_archive: false,
         disk,
         certificates: Vec::new(),

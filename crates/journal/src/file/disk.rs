@@ -87,6 +87,11 @@ pub trait Disk: Send + Sync + 'static {
     fn available(&self, _dir: &Path) -> Option<u64> {
         None
     }
+
+    /// False once its paths no longer lead to the [folder](super::PinnedFolder) that it is for.
+    fn is_in_place(&self) -> bool {
+        true
+    }
 }
 
 impl fmt::Debug for dyn Disk {

@@ -53,8 +53,8 @@ const MAX_SUCCESSOR: usize = 4096;
 /// one for when it goes on in the next segment.
 const CONFIRMATION_BYTES: u64 = frame::HEADER_BYTES as u64;
 
-const REMOVED: &str = "the journal's files have been deleted from --data-dir; do not stop the \
-                       server, and run `meridian doctor`";
+const REMOVED: &str = "the journal's files have been deleted from --data-dir, or moved; do not \
+                       stop the server, and run `meridian doctor`";
 
 /// The resources and recovered state that a [`Writer`] takes over.
 pub(crate) struct WriterParts {
@@ -403,7 +403,8 @@ impl Writer {
 
         // A removed file takes writes and syncs like any other. The journal does not fail, because
         // the member's memory may have the only copy of the store, which it must still hand out.
-        if self.frames.is_empty() && self.shows_removal && !self.file.has_name() {
+        let is_removed = || self.shows_removal && !self.file.has_name();
+        if self.frames.is_empty() && (is_removed() || !self.parts.disk.is_in_place()) {
             let reason = JournalError::Unavailable(REMOVED.to_owned());
             self.full = Some(NoRoom { reason: reason.clone(), at: Instant::now() });
             return Err(reason);

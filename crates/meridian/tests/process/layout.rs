@@ -1,8 +1,11 @@
 //! What scripts that were written for etcd's data directory do to Meridian's.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
+
+use wire::etcdserverpb as pb;
 
 use super::identity::{restore, stop};
 use super::running::{Process, free_address, meridian, run};
@@ -53,7 +56,7 @@ async fn a_copy_of_member_holds_the_store() {
     fs::rename(path("data/member"), path("monday")).unwrap();
     assert_eq!(fs::read_dir(path("data")).unwrap().count(), 0);
     restore(&path("monday/snap/db"), &path("restored"), &["--skip-hash-check"])
-        .said(1, &["holds no data", "its folder `member`"]);
+        .said(1, &["holds no data", "the whole data directory"]);
 
     // etcd's way to restore in place.
     restore(&path("monday"), &path("restored"), &[]).said(0, &[]);
@@ -147,4 +150,144 @@ async fn a_directory_that_etcd_has_used_too_gives_up_either_store() {
         etcds.iter().for_each(|name| fs::remove_dir_all(dir.join(name)).unwrap());
         assert_eq!(keys(&Process::start(&dir)).await, 1);
     }
+}
+
+/// Every file below `folder`, with its checksum.
+fn checksums(folder: &Path) -> String {
+    let mut find = Command::new("find");
+    find.arg(folder).args(["-type", "f", "-exec", "cksum", "{}", "+"]);
+    String::from_utf8(find.output().unwrap().stdout).unwrap()
+}
+
+#[tokio::test]
+async fn a_backup_that_replaces_the_member_of_a_running_server_is_left_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("data"), &[]).await;
+    copy(path("data/member"), &path("backup"));
+
+    let address = free_address();
+    let mut command = meridian(&path("data"), address);
+    command.arg("--checkpoint-bytes=4096");
+    let server = Process::run(command, address);
+    let mut client = server.client().await;
+    client.put("second", &"large".repeat(4000)).await;
+
+    fs::create_dir(path("aside")).unwrap();
+    fs::rename(path("data/member"), path("aside/member")).unwrap();
+    fs::rename(path("backup/member"), path("data/member")).unwrap();
+    let untouched = checksums(&path("data"));
+
+    let put = pb::PutRequest { key: "third".into(), ..pb::PutRequest::default() };
+    let refused = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await;
+    assert!(refused.is_err());
+    assert!(findings(address).contains("moved or replaced"));
+    server.signal("TERM");
+    server.ended();
+
+    assert_eq!(checksums(&path("data")), untouched);
+    assert_eq!(keys(&start(&path("data"), &[])).await, 1);
+    assert_eq!(keys(&start(&path("aside"), &[])).await, 2);
+}
+
+fn findings(address: std::net::SocketAddr) -> String {
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    doctor.args(["doctor", &format!("http://{address}"), "--write-out=json"]);
+    String::from_utf8(doctor.output().unwrap().stdout).unwrap()
+}
+
+#[test]
+fn doctor_says_when_a_copy_of_member_is_no_backup() {
+    for flags in [&[HELD][..], &[]] {
+        let folder = tempfile::tempdir().unwrap();
+        let address = free_address();
+        let mut command = meridian(folder.path(), address);
+        command.args(flags);
+        let _server = Process::run(command, address);
+
+        let found = findings(address);
+        assert!(found.contains("findings"), "{found}");
+        assert_eq!(found.contains("data-layout"), !flags.is_empty(), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn a_member_on_another_volume_holds_the_store_and_is_missed() {
+    let folder = tempfile::tempdir().unwrap();
+    let volume = tempfile::tempdir_in("/dev/shm").unwrap();
+    let member = volume.path().join("member");
+    fs::create_dir(&member).unwrap();
+    symlink(&member, folder.path().join("member")).unwrap();
+
+    store_with_a_key(folder.path(), &[]).await;
+    assert!(member.join("meridian/identity").exists());
+
+    drop(volume);
+    run(meridian(folder.path(), free_address())).said(1, &["leads nowhere", "mount the volume"]);
+}
+
+#[test]
+fn an_etcd_whose_member_is_a_link_is_not_converted_onto_another_volume() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    copy(ETCD, &path("volume"));
+    fs::create_dir(path("data")).unwrap();
+    symlink(path("volume/member"), path("data/member")).unwrap();
+
+    run(meridian(&path("data"), free_address())).said(1, &["symbolic link", "--data-dir"]);
+    assert_eq!(fs::read_dir(path("data")).unwrap().count(), 1);
+}
+
+#[tokio::test]
+async fn no_store_is_founded_above_a_backup_that_lies_one_level_too_deep() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("source"), &[]).await;
+    copy(path("source/member"), &path("own/member"));
+    copy(ETCD, &path("etcds/member"));
+
+    for dir in ["own", "etcds"] {
+        run(meridian(&path(dir), free_address())).said(1, &["member holds a store"]);
+    }
+}
+
+#[test]
+fn no_store_is_founded_beside_the_original_of_a_conversion() {
+    let folder = tempfile::tempdir().unwrap();
+    copy(ETCD, folder.path());
+    stop(start(folder.path(), &[]));
+    fs::remove_dir_all(folder.path().join("member")).unwrap();
+
+    run(meridian(folder.path(), free_address())).said(1, &["has held a store"]);
+}
+
+#[tokio::test]
+async fn recover_mends_a_store_over_which_an_older_backup_was_unpacked() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("data"), &[]).await;
+    copy(path("data/member"), &path("backup"));
+
+    // The segments between the backup's and the oldest that is left have to be trimmed.
+    let server = start(&path("data"), &["--checkpoint-bytes=4096"]);
+    let mut client = server.client().await;
+    let oldest = || {
+        let names = fs::read_dir(path("data/member/meridian")).unwrap();
+        let names = names.map(|it| it.unwrap().file_name().into_string().unwrap());
+        names.filter_map(|it| it.strip_suffix(".journal")?.parse::<u64>().ok()).min().unwrap()
+    };
+    soon(async {
+        while oldest() < 4 {
+            client.put("later", &"large".repeat(4000)).await;
+        }
+    })
+    .await;
+    stop(server);
+    copy(path("backup/member"), &path("data"));
+    run(meridian(&path("data"), free_address())).said(1, &["meridian recover"]);
+
+    let mut recover = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    recover.args(["recover", "--yes", "--data-dir"]).arg(path("data"));
+    assert!(recover.output().unwrap().status.success());
+    assert_eq!(keys(&start(&path("data"), &[])).await, 2);
 }

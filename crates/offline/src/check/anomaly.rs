@@ -35,6 +35,8 @@ pub struct Anomaly {
     pub means: String,
     /// The remedy.
     pub advice: String,
+    /// A server refuses the directory because of it, although nothing is lost.
+    pub prevents_start: bool,
     /// True if `what` has the path of the file at fault, so that the text needs none before it.
     has_path: bool,
 }
@@ -47,6 +49,7 @@ impl Anomaly {
             what: what.into(),
             means: String::new(),
             advice: String::new(),
+            prevents_start: false,
             has_path: false,
         }
     }
@@ -69,6 +72,10 @@ impl Anomaly {
     pub(super) fn means(mut self, means: impl Into<String>) -> Self {
         self.means = means.into();
         self
+    }
+
+    pub(super) fn preventing_start(self) -> Self {
+        Self { prevents_start: true, ..self }
     }
 
     pub(super) fn advice(mut self, advice: impl Into<String>) -> Self {

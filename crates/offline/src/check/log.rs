@@ -84,6 +84,7 @@ fn damaged(file: &Surveyed, following: Option<Slot>, covered: Slot) -> Option<An
     if last <= covered {
         return Some(
             anomaly(Severity::Harmless)
+                .preventing_start()
                 .means(format!(
                     "slots {} to {last} cannot be read, and a checkpoint holds all up to slot \
                      {covered}",

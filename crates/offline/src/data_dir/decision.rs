@@ -63,6 +63,8 @@ pub enum Whereabouts {
     Rearranging,
     /// It has a store in each layout, as when a backup was unpacked over it.
     Twice,
+    /// Its `member` is a link that leads nowhere.
+    Unreachable,
 }
 
 /// The files of an etcd that a directory has.
@@ -154,6 +156,8 @@ pub enum Refusal {
     Rearranging,
     /// It has a store in each layout.
     TwoStores,
+    /// Its `member` is a link that leads nowhere.
+    BrokenLink,
     /// A part of its record cannot be understood.
     Damaged(Part),
     /// It has these files of an etcd.
@@ -215,6 +219,7 @@ pub fn decide(facts: &Facts, intent: &Intent) -> Result<Start, Refusal> {
     }
     match (facts.whereabouts, intent) {
         (Whereabouts::Twice, _) => return Err(Refusal::TwoStores),
+        (Whereabouts::Unreachable, _) => return Err(Refusal::BrokenLink),
         (Whereabouts::Together, _) | (_, Intent::Serve(_)) => {}
         (Whereabouts::Rearranging, _) => return Err(Refusal::Rearranging),
     }

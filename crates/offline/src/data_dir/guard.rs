@@ -7,7 +7,7 @@
 //! `snap/db` to be a file, and RKE2 wants `wal` to be a folder.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 use journal::file::{Disk, RealDisk};
@@ -16,8 +16,7 @@ use journal::stored::{ETCD_MEMBER, NEXT_MEMBER, STORE_FOLDER};
 /// How every guard begins, also that of an earlier release.
 const BEGINNING: &str = "This is a data directory of Meridian.";
 const PURPOSE: &str = "This file keeps etcd from starting here with an empty store.";
-const NO_BACKUP: &str = "It holds no data. To back the store up, use `etcdctl snapshot save`, or \
-                         copy the whole folder `member` of the stopped server.";
+const NO_BACKUP: &str = "It holds no data. To back the store up, use `etcdctl snapshot save`.";
 
 const DATABASE: &str = "snap/db";
 const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
@@ -85,7 +84,8 @@ pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
 /// Makes the folder `member` in `dir`, which has no store, a file.
 pub(super) fn make_file(dir: &Path) -> io::Result<()> {
     remove_next(dir)?;
-    fs::write(dir.join(NEXT_MEMBER), format!("{BEGINNING} {PURPOSE}\n"))?;
+    // On a full disk an empty file has to do.
+    drop(writeln!(File::create(dir.join(NEXT_MEMBER))?, "{BEGINNING} {PURPOSE}"));
     replace_member(dir)
 }
 

@@ -44,6 +44,7 @@ impl Layout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     GuardWithFolder,
+    CreateInMember,
     CreateStaging,
     /// Moves a file of the directory into `rearranging`.
     Stage(String),
@@ -116,7 +117,9 @@ impl DataDir {
                     Layout::Nested => "a copy of its folder `member` is no backup",
                     Layout::Flat => "an earlier release cannot start on it",
                 };
-                tracing::warn!(%dir, %error, consequence, "cannot rearrange the data directory");
+                let remedy = "remove the cause and restart; `member` must be on the same volume";
+                let message = "cannot rearrange the data directory";
+                tracing::warn!(%dir, %error, consequence, remedy, "{message}");
             }
         }
         Ok(lock)
@@ -162,11 +165,16 @@ impl DataDir {
             Layout::Nested if self.is_nested() => {}
             Layout::Nested => {
                 steps.extend(needs_guard.then_some(Step::GuardWithFolder));
-                steps.push(Step::CreateStaging);
                 let names = RealDisk.list(&self.path).unwrap_or_default();
                 let own = stored::select(&[Place::Scratch, Place::Member], &names, |_| true);
-                steps.extend(own.into_iter().map(Step::Stage));
-                steps.push(Step::EnterMember);
+                if own.is_empty() && !self.is_rearranging() {
+                    // No rename would reach a `member` that is another volume.
+                    steps.push(Step::CreateInMember);
+                } else {
+                    steps.push(Step::CreateStaging);
+                    steps.extend(own.into_iter().map(Step::Stage));
+                    steps.push(Step::EnterMember);
+                }
             }
             Layout::Flat => {
                 let folder = if self.is_nested() {
@@ -199,6 +207,7 @@ impl DataDir {
 
         match step {
             Step::GuardWithFolder => guard::make_folder(dir),
+            Step::CreateInMember => RealDisk.create_dir(&member.join(STORE_FOLDER)),
             Step::CreateStaging => RealDisk.create_dir(&staging),
             Step::Stage(name) => move_file(name, dir, &staging),
             Step::EnterMember => {

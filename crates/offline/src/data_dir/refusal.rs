@@ -23,13 +23,17 @@ impl DataDir {
             ),
             Refusal::Rearranging => format!(
                 "a server was interrupted while it rearranged the files of {dir}: start it again, \
-                 or move everything in {dir}/{} up into {dir}",
+                 or move everything in {dir}/{} up into {dir} and remove that folder",
                 stored::REARRANGING
             ),
             Refusal::TwoStores => format!(
                 "{dir} holds two stores, one in {dir}/member and one beside that folder, as when a \
                  backup is unpacked over a data directory; both were left untouched. Keep the one \
                  that you want: move {dir}/member out of the directory, or everything else"
+            ),
+            Refusal::BrokenLink => format!(
+                "{dir}/member is a symbolic link that leads nowhere: mount the volume that it \
+                 leads to, or remove the link to begin with a new store"
             ),
             Refusal::Damaged(part) => self.explain_damage(*part),
             Refusal::Etcd(etcd) => self.explain_etcd(*etcd),
@@ -150,8 +154,8 @@ impl DataDir {
                     "{dir} holds Meridian's data, and in {dir}/member that of an etcd which was \
                      started or restored here later; both were left untouched. To go on with \
                      Meridian's data, stop that etcd, move {etcds} out of the directory and start \
-                     again. To take etcd's instead, run `meridian restore {dir}/member --data-dir \
-                     DIR`"
+                     again. If etcd's has keys that you want instead, run `meridian restore \
+                     {dir}/member --data-dir DIR`"
                 )
             }
             Etcd::HalfConverted => format!(

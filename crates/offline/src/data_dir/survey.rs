@@ -49,12 +49,23 @@ impl DataDir {
         }
     }
 
+    /// True if it has anything that shows that a store has been here.
+    #[must_use]
+    pub fn has_had_store(&self) -> bool {
+        self.store_id().is_some() || self.files() != Files::None
+    }
+
     /// True if its folder `member` has anything that etcd has written.
     pub(crate) fn has_etcd_files(&self) -> bool {
         guard::has_etcd_files(&self.path.join(stored::ETCD_MEMBER))
     }
 
     fn whereabouts(&self) -> Whereabouts {
+        let member = self.path.join(stored::ETCD_MEMBER);
+        if member.is_symlink() && !member.exists() {
+            return Whereabouts::Unreachable;
+        }
+
         let has_flat_store = self.path.join(stored::IDENTITY).exists() || has_segments(&self.path);
         match (self.is_nested(), self.is_rearranging()) {
             (true, is_rearranging) if is_rearranging || has_flat_store => Whereabouts::Twice,
@@ -69,11 +80,9 @@ impl DataDir {
         }
         let has_checkpoints =
             fs::read_dir(self.checkpoints()).is_ok_and(|mut it| it.next().is_some());
-        if has_checkpoints || guard::is_present(&self.path.join(stored::ETCD_MEMBER)) {
-            Files::Remains
-        } else {
-            Files::None
-        }
+        let was_converted = self.path.join(stored::ETCD_ORIGINAL).is_dir();
+        let is_guarded = guard::is_present(&self.path.join(stored::ETCD_MEMBER));
+        if has_checkpoints || was_converted || is_guarded { Files::Remains } else { Files::None }
     }
 
     fn etcd(&self) -> Etcd {
@@ -103,12 +112,14 @@ impl DataDir {
 
     /// The unit, the image and the chart keep the store in the folder `data` of their volume, and
     /// one is easily taken for the other. The static pod sees such a volume as its own `data`.
+    /// And `cp -r` puts a backup one level too deep if `member` exists.
     fn neighbour(&self) -> Option<PathBuf> {
         let above = if self.path.ends_with("data") { self.path.parent() } else { None };
-        let below = ["data", "data/data"].map(|folder| self.path.join(folder));
+        let below = ["data", "data/data", stored::ETCD_MEMBER].map(|folder| self.path.join(folder));
         let has_store = |path: &PathBuf| Self::at(path).has_role() && Self::at(path).has_segments();
         let has_etcd = |path: &PathBuf| Self::at(path).etcd() == Etcd::Database;
-        let found = below.into_iter().find(|path| has_store(path) || has_etcd(path));
+        let is_own = |path: &PathBuf| Self::at(path).folder() == self.folder();
+        let found = below.into_iter().find(|it| !is_own(it) && (has_store(it) || has_etcd(it)));
         found.or_else(|| above.map(Path::to_owned).filter(has_store))
     }
 }

@@ -40,6 +40,7 @@ fn facts(words: &str) -> Facts {
             "remains" => facts.files = Files::Remains,
             "restoring" => facts.is_restoring = true,
             "rearranging" => facts.whereabouts = Whereabouts::Rearranging,
+            "broken-link" => facts.whereabouts = Whereabouts::Unreachable,
             "twice" => facts.whereabouts = Whereabouts::Twice,
             "neighbour" => facts.neighbour = Some("data".into()),
             "etcd" => facts.etcd = Etcd::Database,
@@ -214,6 +215,7 @@ fn files_that_are_not_in_one_place() {
         member rearranging        | serve shared | Resume
         file segments rearranging | read         | refuse Rearranging
         member rearranging        | repair       | refuse Rearranging
+        broken-link               | serve        | refuse BrokenLink
         file segments twice       | serve        | refuse TwoStores
         member twice              | serve shared | refuse TwoStores
         file segments twice       | read         | refuse TwoStores

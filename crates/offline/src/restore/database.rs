@@ -456,7 +456,7 @@ fn refused(path: &Path, error: &bolt::Error) -> StoreError {
         bolt::Error::Io { .. } => format!("{path}: {error}"),
         bolt::Error::NotBolt(_) if is_guard => format!(
             "{path} holds no data: it is the file that keeps etcd out of a data directory of \
-             Meridian. Name that directory, or its folder `member`"
+             Meridian. Name the whole data directory, or another backup"
         ),
         bolt::Error::NotBolt(_) => format!(
             "{path}: {error}. What is wanted is a file of `etcdctl snapshot save`, an etcd's \

@@ -123,8 +123,8 @@ fn has_files(recover: &Recover) -> Result<bool, StartError> {
 fn judge(recover: &Recover, mut checked: Checked, remains: &mut Remains) -> (Journal, Found) {
     let data_dir = recover.data_dir();
     let state = checked.state.take();
-    let damage = checked.report.findings.iter().filter(|it| it.severity == Severity::Damage);
-    let damage = Vec::from_iter(damage);
+    let needs_recovery = |it: &&Anomaly| it.severity == Severity::Damage || it.prevents_start;
+    let damage = Vec::from_iter(checked.report.findings.iter().filter(needs_recovery));
     let causes = Vec::from_iter(damage.iter().map(|it| it.cause()));
 
     let is_in_checkpoints = |it: &&Anomaly| it.file.starts_with(data_dir.checkpoints());

@@ -117,7 +117,7 @@ impl<'a> Examination<'a> {
             }
             _ if Destination::check(dir).is_ok() => Step::FillDirectory,
             (_, Journal::Missing, file::Found::Nothing)
-                if self.recover.data_dir().store_id().is_none() =>
+                if !self.recover.data_dir().has_had_store() =>
             {
                 return Err(StartError::Flags(format!(
                     "nothing has changed, because {} has files and none of a store: check \

@@ -74,14 +74,15 @@ impl Assembly<'_> {
         let (reserve, footprint) = match hosting {
             Some(hosting) => (hosting.reserve.clone(), Footprint::Small),
             None => {
-                (Reserve::new(Arc::new(RealDisk), &directory.data_dir.folder()), Footprint::Full)
+                let disk = directory.disk(Arc::new(RealDisk));
+                (Reserve::new(disk, &directory.data_dir.folder()), Footprint::Full)
             }
         };
         let context = Context {
             store: Arc::clone(&metrics.store),
             commit_runtime: self.committer.handle(),
             failure: self.failure,
-            disk: self.disk,
+            disk: directory.disk(self.disk),
             reserve,
             footprint,
             clients: hosting.map(|hosting| hosting.clients.clone()).unwrap_or_default(),
@@ -123,10 +124,9 @@ impl Assembly<'_> {
             let peers = cluster::inquirer(&services.identity, dialer.clone());
             (Examiner::of_account(config, name, peers), Audience::Tenant)
         } else {
-            (
-                Examiner::new(cluster::surroundings(config, &services.identity, dialer.clone())),
-                Audience::Owner,
-            )
+            let disk = hosting.is_none().then(|| member.engine().disk());
+            let around = cluster::surroundings(config, &services.identity, dialer.clone(), disk);
+            (Examiner::new(around), Audience::Owner)
         };
         let services = services.with_examiner(examiner);
         let moves = Moves::start(movable, dialer, &services, &mut member);

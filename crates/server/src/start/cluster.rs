@@ -111,8 +111,14 @@ pub(super) fn inquirer(identity: &Identity, dialer: Dialer) -> Arc<Inquirer> {
 }
 
 /// What the diagnosis of a member looks at besides its memory.
-pub(super) fn surroundings(config: &Config, identity: &Identity, dialer: Dialer) -> Surroundings {
+pub(super) fn surroundings(
+    config: &Config,
+    identity: &Identity,
+    dialer: Dialer,
+    disk: Option<Arc<dyn journal::file::Disk>>,
+) -> Surroundings {
     Surroundings {
+        disk,
         config: Arc::new(config.clone()),
         inspect: crate::backends::INSPECT,
         peers: inquirer(identity, dialer),

@@ -1,12 +1,14 @@
 //! The data directory of a starting member: its survey, the decision, and the words for a refusal.
 
 use std::fs::File;
+use std::sync::Arc;
 
 use config::{Config, Identity as Ids, InitialClusterState};
 use encryption::unblock;
 use engine::JournalContents;
+use journal::file::{Disk, PinnedFolder};
 use offline::data_dir::{
-    DataDir, Etcd, Facts, Files, Founding, Intent, Layout, Member, Refusal, Start, decide,
+    DataDir, Etcd, Facts, Files, Founding, Intent, Layout, Member, Refusal, Start, decide, unusable,
 };
 use state::Level;
 use tokio::sync::watch;
@@ -28,6 +30,8 @@ pub(crate) struct Directory<'a> {
     pub(super) lock: Option<File>,
     /// Keeps other processes from moving the files until they are locked.
     arranged: Option<File>,
+    /// The folder of a server's files, once the directory is open. A host replaces its own.
+    pinned: Option<PinnedFolder>,
 }
 
 impl<'a> Directory<'a> {
@@ -47,6 +51,7 @@ impl<'a> Directory<'a> {
             data_dir,
             lock: None,
             arranged: None,
+            pinned: None,
         })
     }
 
@@ -120,6 +125,11 @@ impl<'a> Directory<'a> {
         if self.hosting.is_none() || !self.data_dir.is_flat() {
             self.arranged = Some(self.data_dir.arrange(self.layout())?);
         }
+        if self.hosting.is_none() {
+            let folder = self.data_dir.folder();
+            let pinned = PinnedFolder::open(folder.clone());
+            self.pinned = Some(pinned.map_err(|error| unusable(&folder, &error))?);
+        }
         if self.config.journal.is_shared() {
             self.lock = Some(self.data_dir.lock()?);
         }
@@ -127,6 +137,14 @@ impl<'a> Directory<'a> {
             announce::log_ids(self.ids().cluster_id, self.member_id());
         }
         Ok(())
+    }
+
+    /// `disk`, as the member may use it for the files of the open directory.
+    pub(super) fn disk(&self, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {
+        match &self.pinned {
+            Some(folder) => folder.guard(disk),
+            None => disk,
+        }
     }
 
     fn layout(&self) -> Layout {

@@ -96,7 +96,8 @@ impl Encrypted {
         let journal = Arc::clone(&self.journal);
         let objects = self.objects.clone();
         let checkpoints = DataDir::at(&config.data_dir).checkpoints();
-        let checkpoints = CheckpointKeys::new(DiskPath::real(checkpoints), objects.clone());
+        let checkpoints =
+            CheckpointKeys::new(DiskPath::new(engine.disk(), checkpoints), objects.clone());
         let store = Box::new(EngineStore { engine: engine.clone(), checkpoints });
         let mut rotation = Rotation::new(encryption, Storage { store, journal, objects, archive });
         if config.holds_level {

@@ -13,7 +13,7 @@ use encryption::Encryption;
 use engine::replication::{Peers, Process};
 use engine::{Engine, JournalContents, Options, StoreId, SystemClock};
 use futures::future::{OptionFuture, join};
-use journal::file::Reserve;
+use journal::file::{Disk, RealDisk, Reserve};
 use journal::{FailureSignal, Objects};
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Role, Start};
@@ -46,6 +46,8 @@ pub struct Storage<'a> {
     pub(super) config: &'a Config,
     pub(super) hosting: Option<&'a Hosting>,
     data_dir: DataDir,
+    /// For the checkpoints and value files.
+    disk: Arc<dyn Disk>,
     pub(super) start: Start,
     pub(super) ids: Ids,
     /// `None` while a shared journal has none.
@@ -135,6 +137,7 @@ impl<'a> Storage<'a> {
         let storage = Self {
             config,
             hosting,
+            disk: directory.disk(Arc::new(RealDisk)),
             data_dir: directory.data_dir,
             start,
             ids,
@@ -172,6 +175,7 @@ impl<'a> Storage<'a> {
             later_objects: self.encrypted.objects.clone(),
             failure: self.failure.clone(),
             reserve: self.reserve.clone(),
+            disk: Arc::clone(&self.disk),
             ..engine_options(config)
         };
         if let Some(hosting) = hosting {
@@ -223,7 +227,8 @@ impl<'a> Storage<'a> {
     #[must_use]
     pub fn bases(&self) -> Bases {
         let Encrypted { encryption, objects, .. } = &self.encrypted;
-        Bases::new(&DiskPath::real(self.data_dir.checkpoints()), objects.clone(), encryption)
+        let folder = DiskPath::new(Arc::clone(&self.disk), self.data_dir.checkpoints());
+        Bases::new(&folder, objects.clone(), encryption)
     }
 
     /// The archiver, if there is an archive. `adjust` may change its settings. The key rotation

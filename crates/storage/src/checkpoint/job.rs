@@ -202,6 +202,14 @@ fn trim_behind(folder: &DiskPath, slot: Slot, journal: &dyn Journal) -> io::Resu
     // A trim cannot be undone, so this does not rely on the result of the write. It asks the
     // folder, as recovery will.
     let newest = newest(folder)?;
+    if newest.is_none() && !folder.exists() {
+        // An operator has taken the folder away, and the member's memory may be all that is left.
+        return Err(io::Error::new(
+            io::ErrorKind::NotFound,
+            "its folder has been moved or deleted",
+        ));
+    }
+
     let durable = newest.and_then(|path| slot_of(&path)).unwrap_or_default();
     assert!(slot <= durable, "trim never passes the newest durable checkpoint");
 

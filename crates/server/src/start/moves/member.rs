@@ -127,7 +127,8 @@ impl MovingMember {
             // The diagnosis of an account is for its tenant, and looks at nothing of the host.
             if self.storage.tenancy.is_none_or(|tenancy| !tenancy.is_account) {
                 let dialer = self.dialer.lock().clone();
-                let surroundings = cluster::surroundings(&config, &self.identity, dialer);
+                let disk = self.storage.tenancy.is_none().then(|| self.engine.disk());
+                let surroundings = cluster::surroundings(&config, &self.identity, dialer, disk);
                 self.examiner.set_surroundings(surroundings);
             }
         }
