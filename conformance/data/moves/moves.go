@@ -251,6 +251,12 @@ func (j *migration) alarmed(kind pb.AlarmType) {
 		s.kill()
 		s = j.move(p, file, name+"-"+p.name)
 		must.Do(os.Remove(file))
+		if kind == pb.AlarmType_NOSPACE {
+			must.Do(process.Await(s.ctx(), time.Minute, "the alarm to end", func(context.Context) (bool, string) {
+				alarms := s.alarms()
+				return len(alarms) == 0, fmt.Sprint(alarms)
+			}))
+		}
 		j.same(name+"-"+p.name, want, s.underAlarm())
 	}
 	s.kill()

@@ -234,8 +234,16 @@ func (i *injection) refused(m *cluster.Member, old, good program) {
 	i.affect(m)
 	must.Do(m.Stop())
 	m.Become(old.binary, old.args...)
-	if err := m.Restart(); err == nil {
-		must.Do(errors.New(old.name + " serves in a cluster that has gone beyond it"))
+	start := func() {
+		if err := m.Restart(); err == nil {
+			must.Do(errors.New(old.name + " serves in a cluster that has gone beyond it"))
+		}
+	}
+	start()
+	// An earlier release takes the folder `member` for an etcd's, and so gets to the journal only with an empty directory.
+	if strings.Contains(m.LogTail(1), "of an etcd") {
+		must.Do(m.Empty(i.ctx))
+		start()
 	}
 	why := refusal(m.LogTail(5))
 	if why == "" {
