@@ -84,9 +84,15 @@ func inFiles(dir, part string) search {
 	}
 }
 
-// contains also finds hexadecimal and base64. A value repeats its 16-byte marker, so one copy is aligned for base64.
+// contains also finds hexadecimal and base64. Compression leaves one copy of the marker, which may begin at any of the three
+// bytes of a group of base64.
 func contains(data []byte, marker string) bool {
-	raw := []byte(marker[:len(marker)/3*3])
-	return bytes.Contains(data, raw) || bytes.Contains(data, hex.AppendEncode(nil, raw)) ||
-		bytes.Contains(data, base64.StdEncoding.AppendEncode(nil, raw))
+	for skipped := range 3 {
+		rest := marker[skipped:]
+		if bytes.Contains(data, base64.StdEncoding.AppendEncode(nil, []byte(rest[:len(rest)/3*3]))) {
+			return true
+		}
+	}
+	raw := []byte(marker[:len(marker)-1])
+	return bytes.Contains(data, raw) || bytes.Contains(data, hex.AppendEncode(nil, raw))
 }

@@ -115,10 +115,8 @@ class Host:
 
     def supervise(self) -> None:
         (command,) = self.unit["ExecStart"]
-        is_endless = self.unit["StartLimitIntervalSec"][-1] == "0"
-        starts_left = int(self.unit["StartLimitBurst"][-1])
-        while is_endless or starts_left:
-            starts_left -= 1
+        assert self.unit["StartLimitIntervalSec"][-1] == "0", "systemd would give the unit up"
+        while True:
             self.run_wanted_services()
             self.make_state_directory()
             if all(self.execute(line) == 0 for line in self.unit["ExecStartPre"]):
