@@ -7,7 +7,7 @@ use wire::doctor::Severity::{self, Critical, Notice, Warning};
 
 use super::format::{period, quoted};
 use crate::check::Check;
-use crate::facts::{Certificate, Facts, Files, Origin, Share};
+use crate::facts::{Backend, Certificate, Facts, Files, Origin, Share};
 use crate::findings::Findings;
 use crate::subject::Subject;
 
@@ -50,9 +50,11 @@ fn check_descriptors(descriptors: Option<Share>, connections: Option<Share>, out
 }
 
 fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
-    if files.lacks_journal && facts.runtime.is_some() {
-        let problem = "The journal has been deleted from the data directory, so writes are \
-                       refused, and the store ends with this process.";
+    let is_replaced = files.is_displaced && facts.settings.backend == Backend::File;
+    if (files.lacks_journal || is_replaced) && facts.runtime.is_some() {
+        let problem = "The journal has been deleted from the data directory, or moved or \
+                       replaced. So writes are refused, and this process may have the only copy \
+                       of the store.";
         // Only `restore` reads a snapshot. Its result is a new store, which the archive refuses.
         let source = match &facts.settings.archive {
             Some(_) => {
@@ -63,15 +65,15 @@ fn check_disk(facts: &Facts, files: &Files, out: &mut Findings) {
         };
         let remedy = format!(
             "Do not stop the server yet. Run `etcdctl snapshot save FILE`. Then stop it, move its \
-             data directory away, and run {source}."
+             data directory away, and run {source}. If you have only moved the files, move them \
+             back instead, and the server goes on."
         );
         return out.add(Critical, Check::Disk, problem, remedy);
     }
     if files.is_displaced {
-        let problem = "The server's files have been moved or replaced in its data directory. It \
-                       leaves alone what is there now, so a server on a file refuses writes.";
-        let remedy = "If its former files are gone, run `etcdctl snapshot save FILE`. Then \
-                      restart it, and it goes on with the files that are there now.";
+        let problem = "The member's files have been deleted, moved or replaced in its data \
+                       directory, so it stores no more checkpoints or values.";
+        let remedy = "Restart the member. It fetches what it lacks from the backend.";
         return out.add(Critical, Check::Disk, problem, remedy);
     }
     if files.is_outside_member {

@@ -5,50 +5,73 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::disk::{Access, Disk, DiskFile, Lock, Metadata, SyncDir};
 
-/// A folder as it was when it was pinned.
+/// A folder as it was when it was pinned, with its lock file. Unpacking an archive over the folder
+/// keeps the folder, but replaces every file.
 #[derive(Clone, Debug)]
 pub struct PinnedFolder {
-    path: PathBuf,
-    /// While it is open, no other folder gets its inode.
-    opened: Arc<File>,
+    folder: Pin,
+    lock: Pin,
 }
 
 impl PinnedFolder {
-    /// Pins the folder that is at `path` now.
+    /// Pins the folder that is at `path` now, and its file `lock`, which is created if necessary.
     ///
     /// # Errors
-    /// If it cannot be opened.
-    pub fn open(path: PathBuf) -> io::Result<Self> {
-        Ok(Self { opened: Arc::new(File::open(&path)?), path })
+    /// If one of them cannot be opened.
+    pub fn open(path: &Path, lock: &str) -> io::Result<Self> {
+        let folder = Pin { opened: Arc::new(File::open(path)?), path: path.to_owned() };
+        let path = path.join(lock);
+        let opened = File::options().append(true).create(true).mode(0o600).open(&path)?;
+        Ok(Self { folder, lock: Pin { opened: Arc::new(opened), path } })
     }
 
     /// A disk that does what `disk` does, but finds no path once this folder has left its place.
     /// Files that are open stay usable.
     #[must_use]
     pub fn guard(&self, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {
-        Arc::new(PinnedDisk { folder: self.clone(), disk })
+        Arc::new(PinnedDisk { pinned: self.clone(), disk })
     }
 
+    /// A lock file that is only missing does no harm until another takes its name.
     fn is_in_place(&self) -> bool {
+        self.folder.look() == Found::Same && self.lock.look() != Found::Other
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Pin {
+    path: PathBuf,
+    /// While it is open, nothing else gets its inode.
+    opened: Arc<File>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Found {
+    Same,
+    Other,
+    Nothing,
+}
+
+impl Pin {
+    fn look(&self) -> Found {
+        use io::ErrorKind::{NotADirectory, NotFound};
         match (self.opened.metadata(), fs::metadata(&self.path)) {
-            (Ok(own), Ok(found)) => (own.dev(), own.ino()) == (found.dev(), found.ino()),
-            (_, Err(error)) => {
-                !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
-            }
+            (Ok(own), Ok(it)) if (own.dev(), own.ino()) != (it.dev(), it.ino()) => Found::Other,
+            (_, Err(error)) if matches!(error.kind(), NotFound | NotADirectory) => Found::Nothing,
             // A disk that fails is reported by the operation itself.
-            (Err(_), Ok(_)) => true,
+            _ => Found::Same,
         }
     }
 }
 
 struct PinnedDisk {
-    folder: PinnedFolder,
+    pinned: PinnedFolder,
     disk: Arc<dyn Disk>,
 }
 
@@ -57,14 +80,15 @@ impl PinnedDisk {
         if self.is_in_place() {
             return Ok(&*self.disk);
         }
-        let why = format!("{} has been moved, replaced or deleted", self.folder.path.display());
+        let folder = self.pinned.folder.path.display();
+        let why = format!("{folder} has been moved, replaced or deleted");
         Err(io::Error::new(io::ErrorKind::NotFound, why))
     }
 }
 
 impl Disk for PinnedDisk {
     fn is_in_place(&self) -> bool {
-        self.folder.is_in_place()
+        self.pinned.is_in_place()
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {

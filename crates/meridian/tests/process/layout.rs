@@ -181,7 +181,7 @@ async fn a_backup_that_replaces_the_member_of_a_running_server_is_left_alone() {
     let put = pb::PutRequest { key: "third".into(), ..pb::PutRequest::default() };
     let refused = client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await;
     assert!(refused.is_err());
-    assert!(findings(address).contains("moved or replaced"));
+    assert!(findings(address).contains("or moved or replaced"));
     server.signal("TERM");
     server.ended();
 
@@ -220,7 +220,9 @@ async fn a_member_on_another_volume_holds_the_store_and_is_missed() {
     symlink(&member, folder.path().join("member")).unwrap();
 
     store_with_a_key(folder.path(), &[]).await;
+    assert_eq!(keys(&start(folder.path(), &[HELD])).await, 1);
     assert!(member.join("meridian/identity").exists());
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
 
     drop(volume);
     run(meridian(folder.path(), free_address())).said(1, &["leads nowhere", "mount the volume"]);
@@ -290,4 +292,47 @@ async fn recover_mends_a_store_over_which_an_older_backup_was_unpacked() {
     recover.args(["recover", "--yes", "--data-dir"]).arg(path("data"));
     assert!(recover.output().unwrap().status.success());
     assert_eq!(keys(&start(&path("data"), &[])).await, 2);
+}
+
+#[tokio::test]
+async fn recover_does_not_take_a_store_off_the_volume_of_its_member() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    ["volume", "data", "archive"].into_iter().for_each(|name| fs::create_dir(path(name)).unwrap());
+    symlink(path("volume"), path("data/member")).unwrap();
+    let archive = format!("--archive=file://{}", path("archive").display());
+    store_with_a_key(&path("data"), &[&archive]).await;
+    fs::remove_dir_all(path("volume/meridian")).unwrap();
+
+    let mut recover = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    recover.args(["recover", "--yes", &archive, "--data-dir"]).arg(path("data"));
+    let said = String::from_utf8(recover.output().unwrap().stderr).unwrap();
+    assert!(said.contains("symbolic link or a mount point"), "{said}");
+    assert!(path("data/member").is_symlink());
+}
+
+#[tokio::test]
+async fn doctor_notices_a_backup_that_was_unpacked_over_a_running_server() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("data"), &[]).await;
+    copy(path("data/member"), &path("backup"));
+    let address = free_address();
+    let _server = Process::run(meridian(&path("data"), address), address);
+
+    // As tar does it.
+    let mut unpack = Command::new("cp");
+    unpack.args(["-R", "--remove-destination"]).arg(path("backup/member")).arg(path("data"));
+    assert!(unpack.status().unwrap().success());
+    assert!(findings(address).contains("or moved or replaced"));
+}
+
+#[tokio::test]
+async fn the_contents_of_member_in_the_data_directory_are_refused_with_a_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("source"), &[]).await;
+    fs::rename(path("source/member"), path("data")).unwrap();
+
+    run(meridian(&path("data"), free_address())).said(1, &["into a new folder", "data/member"]);
 }

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use encryption::Encryption;
 use journal::stored::{CONVERTING, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL};
 pub use revert::{Revert, Reverted};
-use rustix::fs::{AtFlags, CWD, RenameFlags, StatxFlags, renameat_with, statx};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use crate::data_dir::{DataDir, Etcd, Refusal};
@@ -72,7 +72,7 @@ impl Conversion {
     /// If the directory holds the data of an earlier Meridian too, or cannot be written.
     pub fn destination(&self, encryption: &Encryption) -> Result<Destination, StoreError> {
         DataDir::at(&self.dir).refuse_mixed()?;
-        refuse_other_volume(&self.dir)?;
+        DataDir::at(&self.dir).refuse_member_elsewhere()?;
         let original = self.dir.join(ORIGINAL);
         if original.is_dir() {
             return Err(StoreError(format!(
@@ -127,24 +127,6 @@ impl Conversion {
             _ => Ok(()),
         }
     }
-}
-
-/// The exchange would take a link out of use, and leave the store on the volume of `dir`. It fails
-/// for a mount point.
-fn refuse_other_volume(dir: &Path) -> Result<(), StoreError> {
-    let member = dir.join(MEMBER);
-    let mount = |path: &Path| {
-        let found = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
-        Some((found.stx_dev_major, found.stx_dev_minor, found.stx_mnt_id))
-    };
-    if !member.is_symlink() && mount(&member) == mount(dir) {
-        return Ok(());
-    }
-    Err(StoreError(format!(
-        "{} is a symbolic link or a mount point, which a conversion cannot rename. Move its \
-         `snap` and `wal` into a new folder `member` inside it, and give it as --data-dir",
-        member.display()
-    )))
 }
 
 /// Gives each of two files or folders the name of the other, in one step.

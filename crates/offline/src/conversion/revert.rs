@@ -70,6 +70,7 @@ impl Revert {
             return Ok(revert);
         }
         check_converted(dir)?;
+        data_dir.refuse_member_elsewhere()?;
         check_log(dir, wal_dir)?;
 
         let directory = Directory::open(dir, encryption, &mut |_, _| {})?;

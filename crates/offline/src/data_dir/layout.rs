@@ -18,6 +18,7 @@ use std::path::Path;
 
 use journal::file::{Disk, RealDisk};
 use journal::stored::{self, ETCD_MEMBER, Place, REARRANGING, STORE_FOLDER};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use state::Level;
 
 use super::{DataDir, guard, in_use, unusable};
@@ -93,6 +94,22 @@ impl DataDir {
         }
         drop(guard::remove_next(&self.path));
 
+        let dir = self.path.display();
+        let mut layout = layout;
+        if self.has_member_elsewhere() {
+            // The store stays on the volume that it is on, and a new one goes where it is expected.
+            let present =
+                if self.is_flat() && self.has_role() { Layout::Flat } else { Layout::Nested };
+            if present != layout {
+                let cause = "`member` is a symbolic link or a mount point";
+                tracing::warn!(%dir, cause, "cannot rearrange the data directory");
+            }
+            if present == Layout::Flat {
+                return Ok(lock);
+            }
+            layout = present;
+        }
+
         let had_store = self.has_role();
         let steps = self.steps_to(layout);
         if steps.is_empty() {
@@ -102,7 +119,6 @@ impl DataDir {
             return if self.is_rearranging() { Err(in_use(&self.path)) } else { Ok(lock) };
         };
 
-        let dir = self.path.display();
         match self.take(&steps) {
             Ok(()) if had_store => tracing::info!(%dir, ?layout, "rearranged the data directory"),
             Ok(()) => {}
@@ -117,12 +133,36 @@ impl DataDir {
                     Layout::Nested => "a copy of its folder `member` is no backup",
                     Layout::Flat => "an earlier release cannot start on it",
                 };
-                let remedy = "remove the cause and restart; `member` must be on the same volume";
-                let message = "cannot rearrange the data directory";
-                tracing::warn!(%dir, %error, consequence, remedy, "{message}");
+                tracing::warn!(%dir, %error, consequence, "cannot rearrange the data directory");
             }
         }
         Ok(lock)
+    }
+
+    /// Refuses to replace a `member` that is a link or a mount point. What took its place would be
+    /// on the volume of the directory, and hidden by the next mount.
+    ///
+    /// # Errors
+    /// If it is one.
+    pub fn refuse_member_elsewhere(&self) -> Result<(), StoreError> {
+        if !self.has_member_elsewhere() {
+            return Ok(());
+        }
+        Err(StoreError(format!(
+            "nothing has changed, because {0} is a symbolic link or a mount point and cannot be \
+             replaced: move everything in it into a new folder {0}/data/member, and use {0}/data \
+             as --data-dir from now on",
+            self.path.join(ETCD_MEMBER).display()
+        )))
+    }
+
+    fn has_member_elsewhere(&self) -> bool {
+        let mount = |path: &Path| {
+            let found = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
+            Some((found.stx_dev_major, found.stx_dev_minor, found.stx_mnt_id))
+        };
+        let member = self.path.join(ETCD_MEMBER);
+        member.is_dir() && (member.is_symlink() || mount(&member) != mount(&self.path))
     }
 
     /// Brings the files into the flat layout, for a caller that has locked them and the directory.

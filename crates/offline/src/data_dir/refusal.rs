@@ -130,6 +130,10 @@ impl DataDir {
     fn explain_etcd(&self, etcd: Etcd) -> String {
         let dir = self.path.display();
         match etcd {
+            Etcd::MemberFolder if !self.path.iter().any(|it| it == stored::ETCD_MEMBER) => format!(
+                "{dir} holds what belongs into the folder `member` of a data directory: move \
+                 everything in it into a new folder {dir}/member"
+            ),
             Etcd::MemberFolder => format!(
                 "{dir} is the folder `member` of a data directory, or a part of it: give the \
                  folder above `member` as --data-dir"

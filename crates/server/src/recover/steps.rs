@@ -336,6 +336,7 @@ fn real_path(dir: &Path) -> Result<PathBuf, StoreError> {
 
 /// A name beside `dir` that is free, or has what an interrupted recovery has left.
 fn name_aside(dir: &Path) -> Result<PathBuf, StartError> {
+    DataDir::at(dir).refuse_member_elsewhere()?;
     let dir = real_path(dir)?;
     let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
     if device(&dir) != dir.parent().and_then(device) {

@@ -7,6 +7,7 @@ use config::{Config, Identity as Ids, InitialClusterState};
 use encryption::unblock;
 use engine::JournalContents;
 use journal::file::{Disk, PinnedFolder};
+use journal::stored::{JOURNAL_LOCK, LOCK};
 use offline::data_dir::{
     DataDir, Etcd, Facts, Files, Founding, Intent, Layout, Member, Refusal, Start, decide, unusable,
 };
@@ -127,7 +128,8 @@ impl<'a> Directory<'a> {
         }
         if self.hosting.is_none() {
             let folder = self.data_dir.folder();
-            let pinned = PinnedFolder::open(folder.clone());
+            let lock = if self.config.journal.is_shared() { LOCK } else { JOURNAL_LOCK };
+            let pinned = PinnedFolder::open(&folder, lock);
             self.pinned = Some(pinned.map_err(|error| unusable(&folder, &error))?);
         }
         if self.config.journal.is_shared() {
