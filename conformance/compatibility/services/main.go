@@ -41,8 +41,11 @@ func Main(context.Context) error {
 }
 
 // forAccounts ends a script before it changes a member or the version. An account refuses that, because the service runs its
-// members.
+// members. And it raises CORRUPT for no member, which is all that a tenant can do.
 func forAccounts(requests []beside.Request) []beside.Request {
+	for i := range requests {
+		requests[i].Line = strings.Replace(requests[i].Line, "memberID:1 alarm:CORRUPT", "memberID:0 alarm:CORRUPT", 1)
+	}
 	end := slices.IndexFunc(requests, func(r beside.Request) bool {
 		return strings.HasPrefix(r.Line, "Cluster/MemberUpdate ID:{member_id}") ||
 			strings.HasPrefix(r.Line, "Maintenance/Downgrade action:ENABLE")
