@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 
 	"conformance/harness/beside"
+	"conformance/harness/options"
 )
 
 // Pair is etcd and the judged server, fresh and asked the same, one step at a time.
@@ -81,12 +82,7 @@ func (p *Pair) do(step Step) []Diff {
 		diffs = p.doWatch(step)
 	case closeStream:
 		diffs = p.settle()
-		for _, side := range p.sides {
-			if stream := side.streams[step.Stream]; stream != nil {
-				stream.cancel()
-				delete(side.streams, step.Stream)
-			}
-		}
+		p.endStream(step.Stream)
 	default:
 		diffs = p.doCall(step)
 	}
@@ -97,10 +93,28 @@ func (p *Pair) do(step Step) []Diff {
 	return diffs
 }
 
+func (p *Pair) endStream(number int) {
+	for _, side := range p.sides {
+		if stream := side.streams[number]; stream != nil {
+			stream.cancel()
+			delete(side.streams, number)
+		}
+	}
+}
+
 func (p *Pair) doCall(step Step) (diffs []Diff) {
-	if _, ok := step.Request.(*pb.CompactionRequest); ok {
+	switch step.Request.(type) {
+	case *pb.CompactionRequest:
 		// A lagging watcher's events depend on whether it read them before the compaction.
 		diffs = p.settle()
+	case *pb.AuthUserChangePasswordRequest, *pb.AuthUserAddRequest:
+		// In an account, a user's new password ends the streams that were opened with the old one. In etcd they go on.
+		if options.InAccount() {
+			diffs = p.settle()
+			for number := range watchStreams {
+				p.endStream(number)
+			}
+		}
 	}
 	responses := beside.Both(func(side int) Outcome { return p.sides[side].ask(step) })
 	want, got := responses[0], responses[1]

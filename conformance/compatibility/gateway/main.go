@@ -47,6 +47,10 @@ func Main(context.Context) error {
 		return err
 	}
 	report := beside.Report{Masks: masks, Known: known}
+	if options.InAccount() {
+		report.Known = append(report.Known, beside.Known{Want: `"alarms":\[\{"memberID":"5","alarm":"CORRUPT"\}\]`,
+			Got: `"alarms":\[\{"alarm":"CORRUPT"\}\]`, Reason: "a tenant's CORRUPT alarm names no member"})
+	}
 	for _, script := range append(scripts, everyRoute()) {
 		if err := report.Run(programs, script); err != nil {
 			return err
