@@ -7,6 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"conformance/harness/options"
 )
 
 const (
@@ -268,11 +270,16 @@ func (g *generator) watchStart() int64 {
 // alarm raises one, lets a few requests meet it, and then disarms all.
 func (g *generator) alarm() Step {
 	g.delayed = append(g.delayed, delayed{4 + g.IntN(20), g.disarm})
-	return ask(&pb.AlarmRequest{
+	request := &pb.AlarmRequest{
 		Action:   pb.AlarmRequest_ACTIVATE,
 		MemberID: pick(g, g.pair.member, g.pair.member, 0, 42),
 		Alarm:    pick(g, pb.AlarmType_NOSPACE, pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT, pb.AlarmType_NONE),
-	})
+	}
+	// A tenant's CORRUPT alarm names no member.
+	if options.InAccount() && request.Alarm == pb.AlarmType_CORRUPT {
+		request.MemberID = 0
+	}
+	return ask(request)
 }
 
 func (g *generator) disarm() (steps []Step) {
