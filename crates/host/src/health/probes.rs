@@ -27,9 +27,10 @@ use crate::links::link::{self, LinkError, Purpose, Stream};
 /// The hosts that are asked at a time to connect this one to another.
 const BYPASSES_TRIED: usize = 3;
 
-/// A probe is one byte. An earlier release sends 0, and reads only one byte in return.
-const READS_DETAILS: u8 = 1;
-/// The bits of that byte. With `DETAILS`, the whole [`Answer`] follows.
+/// A probe is one byte. An earlier release sends 0, and reads only one byte in return. `c723b8ad`
+/// answers with the probe itself, so this must have none of the bits of an answer.
+const READS_DETAILS: u8 = 16;
+/// The bits of an answer's byte. With `DETAILS`, the whole [`Answer`] follows.
 const FAULT_BITS: [(HostFault, u8); 2] = [(HostFault::Database, 1), (HostFault::Disk, 2)];
 const PROBER_DOWN: u8 = 4;
 const DETAILS: u8 = 8;
@@ -296,5 +297,14 @@ mod tests {
         assert_eq!(other.read_u8().await.unwrap(), 6);
         assert_eq!(read_answer(&mut other).await.unwrap(), short);
         assert_eq!(read_answer(&mut other).await.unwrap(), whole);
+    }
+
+    #[tokio::test]
+    async fn a_release_that_echoes_the_probe_has_no_trouble() {
+        let (own, mut other) = tokio::io::duplex(1);
+        other.write_u8(READS_DETAILS).await.unwrap();
+
+        let mut stream: Stream = Box::new(own);
+        assert_eq!(read_answer(&mut stream).await.unwrap(), Answer::default());
     }
 }
