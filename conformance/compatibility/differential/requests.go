@@ -285,6 +285,9 @@ func (g *generator) alarm() Step {
 func (g *generator) disarm() (steps []Step) {
 	for _, member := range []uint64{g.pair.member, 0, 42} {
 		for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
+			if options.InAccount() && kind == pb.AlarmType_CORRUPT && member != 0 {
+				continue
+			}
 			steps = append(steps, ask(&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: member, Alarm: kind}))
 		}
 	}
