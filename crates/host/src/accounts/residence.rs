@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use account::{Account, AccountKey, Change, Contents, Host, Phase, placement};
 use budget::Seat;
-use engine::Engine;
 use engine::replication::{OwnFault, Role};
+use engine::{Engine, EngineError};
 use fairness::Share;
 use server::hosted::{Door, StoreName};
 use server::member::{Member, MemberError, Stopped};
@@ -506,9 +506,21 @@ impl Residence {
             let is_visited = tokio::select! {
                 biased;
                 () = self.entry.dismissed.notified() => false,
-                came = timeout(self.context.parts.unload_after, visitors.changed()) => came.is_ok(),
+                _ = visitors.changed() => true,
+                () = self.rest(engine) => false,
             };
             if !is_visited && self.close_if_idle(engine) {
+                return;
+            }
+        }
+    }
+
+    /// Waits for `--unload-after`, and then until the journal answers. If that has lost entries,
+    /// only a member that runs finds it out and fails, which is how the operator learns of it.
+    async fn rest(&self, engine: &Engine) {
+        loop {
+            sleep(self.context.parts.unload_after).await;
+            if matches!(engine.check_journal().await, Ok(()) | Err(EngineError::Damaged(_))) {
                 return;
             }
         }
