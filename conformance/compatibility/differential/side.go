@@ -83,6 +83,10 @@ func (s *Side) ask(step Step) Outcome {
 		}
 	}
 	outcome := s.send(ctx, step)
+	// etcd ends a stream whose deadline has passed as canceled, and on a busy machine that comes before the client's own timer.
+	if deadline, _ := ctx.Deadline(); outcome.Code == codes.Canceled && !time.Now().Before(deadline) {
+		outcome.Code = codes.DeadlineExceeded
+	}
 	if changesRights(step) && outcome.Code == codes.OK {
 		if err := s.spreadRights(); err != nil {
 			outcome.Broken = append(outcome.Broken, "a member does not catch up: "+err.Error())
