@@ -16,7 +16,7 @@ pub struct Facts {
     pub is_restoring: bool,
     /// Its files of a store.
     pub files: Files,
-    /// Where those are.
+    /// Where the files of a store are.
     pub whereabouts: Whereabouts,
     /// Its files of an etcd.
     pub etcd: Etcd,
@@ -61,9 +61,9 @@ pub enum Whereabouts {
     Together,
     /// On their way to another layout.
     Rearranging,
-    /// It has a store in each layout, as when a backup was unpacked over it.
+    /// The directory has a store in each layout, as when a backup was unpacked over it.
     Twice,
-    /// Its `member` is a link that leads nowhere.
+    /// The directory's `member` is a link that leads nowhere.
     Unreachable,
 }
 
@@ -77,10 +77,10 @@ pub enum Etcd {
     Database,
     /// It is one that lacks its database.
     Remains,
-    /// It has them beside a store of Meridian. That never writes into etcd's directory, so it was
-    /// there first, and etcd knew nothing of its data.
+    /// The directory has etcd's files beside a store of Meridian. Meridian never writes into etcd's
+    /// directory, so its store was there first, and etcd knew nothing of that data.
     Mixed,
-    /// It is the folder `member` of a data directory, or the folder of the store in that.
+    /// The directory is the folder `member` of a data directory, or its `member/meridian`.
     MemberFolder,
     /// A conversion has made it Meridian's, and has yet to move the new files up.
     HalfConverted,
@@ -154,9 +154,9 @@ pub enum Refusal {
     Restoring,
     /// Its files are on their way to another layout, and only a start takes them there.
     Rearranging,
-    /// It has a store in each layout.
+    /// The directory has a store in each layout.
     TwoStores,
-    /// Its `member` is a link that leads nowhere.
+    /// The directory's `member` is a link that leads nowhere.
     BrokenLink,
     /// A part of its record cannot be understood.
     Damaged(Part),

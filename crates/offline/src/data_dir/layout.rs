@@ -92,6 +92,7 @@ impl DataDir {
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(in_use(&self.path));
         }
+        // A leftover that stays does no harm until a step needs its name, which then reports it.
         drop(guard::remove_next(&self.path));
 
         let dir = self.path.display();
@@ -123,6 +124,7 @@ impl DataDir {
             Ok(()) if had_store => tracing::info!(%dir, ?layout, "rearranged the data directory"),
             Ok(()) => {}
             Err(error) => {
+                // The files must not stay in two places. If they do, the next check refuses.
                 if !self.is_nested() {
                     drop(self.flatten());
                 }
@@ -275,7 +277,8 @@ impl DataDir {
 
 /// Moves a file or folder, but never onto another.
 fn move_file(name: &str, from: &Path, to: &Path) -> io::Result<()> {
-    let (source, target) = (from.join(name), to.join(name));
+    let source = from.join(name);
+    let target = to.join(name);
     let fail = |why: &str, path: &Path| Err(io::Error::other(format!("{} {why}", path.display())));
 
     if fs::read_link(&source).is_ok_and(|it| it.is_relative()) {
