@@ -122,6 +122,19 @@ func (a Admin) Unavailable(ctx context.Context, name string) (sum time.Duration,
 	return sum, err
 }
 
+// Outage is a time in which an account could not be served.
+type Outage struct {
+	Start   string
+	Seconds float64
+}
+
+// Outages are the last ones in the account's service record, the latest first.
+func (a Admin) Outages(ctx context.Context, name string) ([]Outage, error) {
+	var record struct{ Outages []Outage }
+	err := a.call(ctx, http.MethodGet, "/v1/accounts/"+name+"/record", nil, &record)
+	return record.Outages, err
+}
+
 // Create applies a document, and has the service issue credentials for the account.
 func (a Admin) Create(ctx context.Context, document Document) (config *tls.Config, err error) {
 	defer must.Return(&err)

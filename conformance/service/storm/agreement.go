@@ -126,7 +126,8 @@ func (r *run) compareRecords(ctx context.Context, before map[string]time.Duratio
 
 		slack := stalled + time.Duration(len(joined(seen.troubled))+1)*slackPerOutage
 		if recorded < seen.least()-slack || recorded > seen.most()+slack {
-			failures = append(failures, errors.New(line))
+			outages, err := r.service.Admin().Outages(ctx, t.name)
+			failures = append(failures, fmt.Errorf("%s; the record lists %+v", line, outages), err)
 		}
 	}
 	return errors.Join(failures...)

@@ -326,8 +326,14 @@ impl DriverHandle {
         let end = self.end_of_journal().await?.max(announced);
         if self.applied() < end {
             self.send(Input::Event(Event::ReadWaiting(end))).await?;
+            // One of the missing entries may be the one that stops this member.
+            tokio::select! {
+                biased;
+                applied = wait_for(&self.applied, end) => applied?,
+                () = self.inputs.closed() => return Err(EngineError::Stopped),
+            }
         }
-        wait_for(&self.applied, end).await.map(|()| end)
+        Ok(end)
     }
 
     /// Asks the leader. `None` if it has no answer, or one from another history than this member's.
@@ -361,6 +367,7 @@ impl DriverHandle {
                     drop(self.send(Input::Stop(StopReason::Diverged, why.clone())).await);
                     return Err(EngineError::Unavailable(why));
                 }
+                Err(_) if self.inputs.is_closed() => return Err(EngineError::Stopped),
                 Err(error) => tracing::debug!(%error, "cannot read the end of the journal"),
             }
             tokio::time::sleep(backoff.next_pause()).await;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::StopReason;
 use engine::replication::Role;
+use engine::{EngineError, StopReason};
 use futures::FutureExt;
 use state::{Command, Level, MemberId};
 use tokio::sync::{mpsc, watch};
@@ -75,6 +75,25 @@ async fn a_member_that_is_retired_while_cut_off_opens_again_and_joins() {
     assert_eq!(member.engine.status().stop_reason, Some(StopReason::Overtaken));
     let _again = pod.with_directory(member.member).start(&cluster).await;
     assert_eq!(listed(&leader).await, [at("a", 1), at("b", 2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_waits_for_a_retired_member_ends_when_that_stops() {
+    let cluster = cluster();
+    let leader = Pod::new("a", 1).start(&cluster).await;
+    let journal = Arc::new(PausableJournal::over(&cluster.journal));
+    let mut pod = Pod::new("b", 2);
+    pod.journal = Some(journal.clone());
+    cluster.network.cut(leader.member, MemberId(2), true);
+    let member = pod.start(&cluster).await;
+
+    journal.paused.send_replace(true);
+    sleep(RETIRE_AFTER + MARGIN).await;
+    leader.engine.commit(put("key", "value")).await.unwrap();
+
+    journal.paused.send_replace(false);
+    let read = member.engine.linearizable_view().await;
+    assert!(matches!(read, Err(EngineError::Stopped)), "{:?}", read.map(drop));
 }
 
 #[tokio::test(start_paused = true)]
