@@ -30,6 +30,8 @@ pub(super) struct Backend {
     pub(super) moved_to: Mutex<Option<Incarnation>>,
     /// This member has seen its seal.
     pub(super) is_sealed: AtomicBool,
+    /// It has reported lost entries, and no seal explains them.
+    pub(super) has_lost_entries: AtomicBool,
 }
 
 impl Backend {
@@ -41,6 +43,7 @@ impl Backend {
             opened,
             moved_to: Mutex::default(),
             is_sealed: AtomicBool::new(false),
+            has_lost_entries: AtomicBool::new(false),
         }
     }
 

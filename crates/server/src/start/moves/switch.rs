@@ -147,19 +147,28 @@ impl Switch {
         old: Arc<Backend>,
         successor: Option<Successor>,
     ) -> Result<bool, JournalError> {
-        if successor.is_some() {
+        let is_loss_reported = successor.is_none();
+        if !is_loss_reported {
             old.is_sealed.store(true, Ordering::Relaxed);
         }
         let _alone = self.following.lock().await;
         if !Arc::ptr_eq(&self.current()?, &old) {
             return Ok(true);
         }
+        // A search for the seal can outlast the request that began it. If each request searched
+        // again, none would live to report the loss.
+        if is_loss_reported && old.has_lost_entries.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
 
         let is_expected = old.is_sealed.load(Ordering::Relaxed) || self.prepared.lock().is_some();
         let (source, successor) = match self.find_seal(&old, successor).await {
             Ok(Some(sealed)) => sealed,
             Err(error) if is_expected => return Err(cannot_follow(error)),
-            Ok(None) | Err(_) => return Ok(false),
+            Ok(None) | Err(_) => {
+                old.has_lost_entries.store(is_loss_reported, Ordering::Relaxed);
+                return Ok(false);
+            }
         };
         old.is_sealed.store(true, Ordering::Relaxed);
 
@@ -496,5 +505,57 @@ impl MovableLock for Closer {
 impl Drop for Closer {
     fn drop(&mut self) {
         drop(self.close());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::pending;
+    use journal::{FailureSignal, MemoryJournal, MemoryObjects};
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::start::{Clients, Supplied, Supplier};
+
+    /// A database that takes no new connection.
+    struct Silent;
+
+    impl Supplier for Silent {
+        fn open<'a>(
+            &'a self,
+            _place: &'a config::JournalPlace,
+            _failure: FailureSignal,
+        ) -> BoxFuture<'a, Result<Supplied, JournalError>> {
+            pending().boxed()
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_loss_is_reported_although_each_request_gives_up_before_the_search_for_a_seal() {
+        let flags = ["meridian", "--journal=s3://bucket/store"].map(Into::into);
+        let config::Parsed::Serve(config, _) =
+            config::from_process(flags, [], |_| Ok(String::new()))
+        else {
+            panic!("the flags are refused");
+        };
+        let store = Arc::new(observe::store::StoreMetrics::new(Duration::MAX));
+        let clients = Clients { supplier: Some(Arc::new(Silent)), ..Clients::default() };
+        let context = Context { clients, ..Context::of_command(store) };
+        let mut opened = Opened {
+            journal: Arc::new(MemoryJournal::default()),
+            shared: None,
+            objects: Some(Arc::new(MemoryObjects::default())),
+            database: None,
+            log: None,
+        };
+        let switch = Switch::wrap(&mut opened, &config, context, None);
+        switch.remember(Slot(5), None);
+
+        for _ in 0..10 {
+            if let Ok(answer) = timeout(Duration::from_secs(3), switch.tail()).await {
+                return assert!(answer.as_ref().is_err_and(is_loss), "{answer:?}");
+            }
+        }
+        panic!("no request has got an answer");
     }
 }
