@@ -17,6 +17,9 @@ from play.web import Endpoint, UnansweredError
 NAMES = ["one", "two"]
 ACCOUNTS = ["shop", "blog"]
 EXIT_CODE_AFTER_A_LOSS = 3
+FINDINGS_AFTER_A_LOSS = {"account-failed", "lost-writes-kept"}
+# A host that does not use its database waits for that first, and then for the other host.
+SECONDS_FOR_A_DIAGNOSIS = 20
 
 
 class LossNoticedError(ViolationError):
@@ -108,13 +111,15 @@ class Fleet:
                 raise LossNoticedError(detail)
             raise ViolationError(Invariant.WORKS, detail)
 
-    def require_not_failed(self, node: Node, store: str) -> None:
+    def require_no_loss_noticed(self) -> None:
+        """A host that has noticed a loss in one account serves none, so all are asked about."""
         self.require_alive()
-        with suppress(UnansweredError):
-            if self._has_hosts:
-                account = json.loads(Endpoint(node.admin_port).get(f"/v1/accounts/{store}"))
-                if account["state"] == "failed":
-                    raise LossNoticedError(f"{store} has failed: {account}")
+        for node in self.nodes if self._has_hosts else []:
+            with suppress(UnansweredError):
+                admin = Endpoint(node.admin_port, timeout=SECONDS_FOR_A_DIAGNOSIS)
+                for finding in json.loads(admin.get("/v1/diagnosis"))["findings"]:
+                    if finding["check"] in FINDINGS_AFTER_A_LOSS:
+                        raise LossNoticedError(f"{node.name} reports {finding}")
 
     def _administer(self, *words: str) -> None:
         admin = f"--admin=http://127.0.0.1:{self.nodes[0].admin_port}"

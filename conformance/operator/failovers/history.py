@@ -79,5 +79,5 @@ class Clients:
             try:
                 return request(self._fleet.endpoint(node, store))
             except UnansweredError:
-                self._fleet.require_not_failed(node, store)
+                self._fleet.require_no_loss_noticed()
         raise AssertionError("attempts end only by an error")

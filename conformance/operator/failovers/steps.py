@@ -104,6 +104,7 @@ def fail_over(life: Life) -> None:
     try:
         fleet.start()
         life.clients.use_all()
+        fleet.require_no_loss_noticed()
     except LossNoticedError:
         life.say("  a loss is noticed, and all start again without their disks")
         fleet.kill(fleet.nodes, keeps_disks=False)

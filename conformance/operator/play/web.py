@@ -20,6 +20,7 @@ class Endpoint:
 
     port: int
     tls: ssl.SSLContext | None = None
+    timeout: float = TIMEOUT
 
     def get(self, path: str) -> str:
         return self._request("GET", path, None)
@@ -40,9 +41,11 @@ class Endpoint:
 
     def _request(self, method: str, path: str, body: str | None) -> str:
         connection = (
-            http.client.HTTPSConnection("127.0.0.1", self.port, timeout=TIMEOUT, context=self.tls)
+            http.client.HTTPSConnection(
+                "127.0.0.1", self.port, timeout=self.timeout, context=self.tls
+            )
             if self.tls
-            else http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT)
+            else http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)
         )
         try:
             connection.request(method, path, body, {"Content-Type": "application/json"})

@@ -410,6 +410,10 @@ checks! {
         "If its journal is lost or damaged, run [`meridian account restore \
          NAME`](../service/accounts.md#restore-an-account). Otherwise fix what the reason names; \
          the host tries again when a client connects."
+    LostWritesKept "lost-writes-kept"
+        "A host has writes of an account that the database has lost, so the account would fail \
+         there."
+        "[Restore the account, or give those writes up](recovery.md#when-hosts-find-writes-missing)."
     AccountWaiting "account-waiting"
         "An account fits on no host, or is suspected of having ended hosts."
         "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. It \

@@ -192,6 +192,29 @@ fn check_trusted(all: &[Trusted], field: &str, now: i64, out: &mut Findings) {
     }
 }
 
+/// For a `folder` on `host` in which the account's member cannot start.
+pub(super) fn check_diverged_folder(
+    account: &Account,
+    host: &str,
+    folder: &str,
+    out: &mut Findings,
+) {
+    let name = account.name().as_str();
+    out.of(Owner::Account(name)).add(
+        Warning,
+        Check::LostWritesKept,
+        format!(
+            "Host {host} has writes of this account that the database has lost. The account fails \
+             when it is next loaded there."
+        ),
+        format!(
+            "If the account does not serve, `meridian account restore {name}` brings the writes \
+             back. If it has gone on without them, stop host {host}, move {folder} out of its data \
+             directory, and start the host again."
+        ),
+    );
+}
+
 /// For an erasure that `why` holds up on `host`.
 pub(super) fn check_erasure(account: &Account, host: &str, why: &str, out: &mut Findings) {
     out.of(Owner::Account(account.name().as_str())).add(

@@ -162,6 +162,11 @@ fn check_observed_accounts(facts: &Facts, out: &mut Findings) {
         let Ok(observation) = answer else { continue };
         upkeep::check(&facts.contents, host, observation, out);
         out.all.extend(observation.possible_losses.iter().cloned());
+        for (id, folder) in &observation.diverged_folders {
+            if let Some(account) = facts.contents.account_by_id(*id) {
+                accounts::check_diverged_folder(account, host, folder, out);
+            }
+        }
         for (id, why) in &observation.erasures {
             if let Some(account) = facts.contents.account_by_id(*id) {
                 accounts::check_erasure(account, host, why, out);

@@ -13,6 +13,7 @@ use host::life::missing::{self, Missing};
 use host::life::schedule::{Interruption, JobStatus, Task};
 use host::{Refused, Resident};
 use serde::{Deserialize, Serialize};
+use server::hosted::StoreName;
 use storage::values::Pressure;
 use tokio::time::{Instant, timeout};
 use wire::doctor::{Diagnosis, Finding};
@@ -95,6 +96,10 @@ pub(crate) struct Observation {
     /// The findings about possible losses that members of accounts have left behind.
     #[serde(default)]
     pub(crate) possible_losses: Vec<Finding>,
+    /// The folders that have entries which the database has lost, unless their account is among
+    /// those that have failed.
+    #[serde(default)]
+    pub(crate) diverged_folders: BTreeMap<AccountId, String>,
 }
 
 /// The host's member of the catalogue, which also examines its disk, certificates and database.
@@ -200,6 +205,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         certificates: own_certificates,
         visitors: certificates::of_visitors(&api.host),
         possible_losses: possible_losses(api),
+        diverged_folders: diverged_folders(api, &accounts),
         outdated_backends: outages.keys().filter(is_outdated).cloned().collect(),
         outages,
         emptied_backends,
@@ -236,6 +242,17 @@ async fn emptied_backends(
         (is_emptied == Ok(true)).then_some(name)
     };
     join_all(outages.keys().cloned().map(if_emptied)).await.into_iter().flatten().collect()
+}
+
+fn diverged_folders(api: &Api, members: &[Loaded]) -> BTreeMap<AccountId, String> {
+    let has_failed = |id| members.iter().any(|it| it.id == id && it.failure.is_some());
+    let folder = |store| match store {
+        StoreName::Account(id) if !has_failed(AccountId(id)) => {
+            Some((AccountId(id), api.site.folder(store).display().to_string()))
+        }
+        _ => None,
+    };
+    api.site.diverged_stores().into_iter().filter_map(folder).collect()
 }
 
 fn possible_losses(api: &Api) -> Vec<Finding> {

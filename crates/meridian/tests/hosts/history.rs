@@ -419,6 +419,30 @@ async fn entries_that_the_database_loses_under_a_host_come_back_from_that_host()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_a_folder_with_lost_writes_before_the_account_is_loaded_from_it() {
+    let bucket = Bucket::start().await;
+    let host = Host::start_on(&bucket, &[]);
+    let shop = host.create("shop").await;
+    put(&host, &shop, "first").await;
+    let lose = write_to_lose(&bucket, &host, &shop).await;
+    let setup = host.stop("TERM");
+    lose();
+
+    let host = setup.start();
+    failure_of(&host, "shop", &shop).await;
+    let host = host.stop("TERM").start();
+    let folder = host.setup.data_dir().join("accounts").join(id_of(&host, "shop").await);
+    let remedy = finds(&host, "lost-writes-kept").await["remedy"].to_string();
+    assert!(remedy.contains(&format!("accounts/{}", id_of(&host, "shop").await)), "{remedy}");
+
+    let setup = host.stop("TERM");
+    fs::rename(&folder, setup.dir.path().join("given-up")).unwrap();
+    let host = setup.start();
+    clears(&host, "lost-writes-kept").await;
+    assert_eq!(read(&host, &shop).await, "first");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn entries_whose_loss_no_host_has_seen_come_back_from_the_archive() {
     let bucket = Bucket::start().await;
     let first = start_on(&bucket);

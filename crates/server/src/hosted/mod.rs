@@ -10,6 +10,7 @@
 mod audit;
 mod backends;
 mod directory;
+mod diverged;
 mod journals;
 mod keys;
 mod moves;

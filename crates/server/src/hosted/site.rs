@@ -14,7 +14,6 @@ use encryption::{Encryption, unblock};
 use engine::{JournalContents, Readers};
 use futures::FutureExt;
 use journal::file::{Disk, RealDisk, Reserve};
-use journal::stored;
 use journal::{FailureSignal, StoreFailure};
 use object_journal::Prefix;
 use offline::data_dir::DataDir;
@@ -30,6 +29,7 @@ use tracing::{Instrument, Span};
 use super::audit::Trails;
 use super::backends::Backends;
 use super::directory::{self, HostDirectory};
+use super::diverged::Diverged;
 use super::tenant::{self, Founding, StoreName, Tenant};
 use super::threads::CommitThreads;
 use crate::keys;
@@ -41,9 +41,6 @@ use crate::start::{
     self, Assembly, Buckets, Clients, Directory, Hosting, StartError, after_moves, remedy,
 };
 
-/// The file in the folder of a member whose last start has found that the database lost entries.
-const DIVERGED: &str = stored::DIVERGED;
-
 /// What the members of one host share. Cheap to clone. It must outlive its members, whose commit
 /// loops run on its threads.
 #[derive(Clone)]
@@ -54,6 +51,7 @@ struct Shared {
     template: Config,
     service: String,
     directory: HostDirectory,
+    diverged: Diverged,
     /// The keys of `--encryption-config`.
     keys: Encryption,
     backends: Backends,
@@ -118,11 +116,13 @@ impl Site {
         let backends = backends.map_err(|why| moves::explain(&catalogue, why))?;
         let clients = Clients::of_host(config, &backends.connections)?;
         let archive_threads = config.archive.as_ref().map(|_| ArchiveThreads::start()).transpose();
+        let directory = HostDirectory::open(config, service)?;
 
         Ok(Self(Arc::new(Shared {
             template: config.clone(),
             service: service.to_owned(),
-            directory: HostDirectory::open(config, service)?,
+            diverged: Diverged::find(&directory),
+            directory,
             keys,
             backends,
             clients,
@@ -178,11 +178,10 @@ impl Site {
             return self.assemble_after_moves(tenant).await;
         }
 
-        // A failure to write the mark loses no more than the protection of `keeps_lost_entries`.
-        let mark = self.0.directory.folder(tenant.store).join(DIVERGED);
+        let Shared { diverged, directory, .. } = &*self.0;
         match &started {
-            Err(MemberError::Diverged(_)) => drop(std::fs::write(mark, "")),
-            Ok(_) => drop(std::fs::remove_file(mark)),
+            Err(MemberError::Diverged(_)) => diverged.mark(directory, tenant.store),
+            Ok(_) => diverged.unmark(directory, tenant.store),
             Err(_) => {}
         }
         if let (Ok(member), StoreName::Catalogue) = (&started, tenant.store) {
@@ -212,7 +211,13 @@ impl Site {
     pub fn keeps_lost_entries(&self, store: StoreName) -> bool {
         let folder = self.0.directory.folder(store);
         let saved = DataDir::at(&folder).checkpoints().join(storage::checkpoint::PRESERVED);
-        folder.join(DIVERGED).exists() || saved.exists()
+        self.0.diverged.contains(store) || saved.exists()
+    }
+
+    /// The stores whose last start here has found that the database lacks entries of their folder.
+    #[must_use]
+    pub fn diverged_stores(&self) -> Vec<StoreName> {
+        self.0.diverged.all()
     }
 
     /// True if the account's journal has been filled anew since this host's folder was last used,
@@ -491,8 +496,9 @@ impl Site {
     pub async fn remove_folder(&self, store: StoreName) -> Result<(), MemberError> {
         let folder = self.0.directory.folder(store);
         let removed = spawn_blocking(move || directory::remove(&folder)).await;
-        Ok(removed
-            .map_err(|error| StartError::part(format!("cannot remove a folder: {error}")))??)
+        removed.map_err(|error| StartError::part(format!("cannot remove a folder: {error}")))??;
+        self.0.diverged.forget(store);
+        Ok(())
     }
 
     /// The clients through which a store reaches its backend and its archive.
