@@ -149,6 +149,10 @@ pub(super) async fn share(
         Err(error) => return Err(error.into()),
     }
 
+    // An upload can take minutes. If the database has gone back meanwhile, what this checkpoint
+    // would replace is all that can be loaded there, and a trim need not notice.
+    journal.tail().await?;
+
     let names = objects.names().await?;
     let mut kept = slots_among(&names);
     // The list may not show the new object yet.
@@ -333,4 +337,67 @@ fn pieces(path: &DiskPath) -> impl Iterator<Item = Result<Bytes, JournalError>> 
             }
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use futures::future::BoxFuture;
+    use journal::{Append, Body, MemoryJournal, MemoryObjects, Nonce, Record, Successor};
+
+    use super::*;
+
+    /// Leaves its trims for later, as the client of a database does.
+    #[derive(Default)]
+    struct LazyJournal(MemoryJournal);
+
+    impl Journal for LazyJournal {
+        fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
+            self.0.append(slot, nonce, body)
+        }
+
+        fn read(
+            &self,
+            from: Slot,
+            limit: usize,
+        ) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
+            self.0.read(from, limit)
+        }
+
+        fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
+            self.0.remember(slot, nonce);
+        }
+
+        fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
+            self.0.tail()
+        }
+
+        fn trim(&self, _before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+            future::ok(()).boxed()
+        }
+
+        fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
+            self.0.seal(successor)
+        }
+
+        fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
+            self.0.successor()
+        }
+    }
+
+    #[tokio::test]
+    async fn nothing_is_deleted_if_the_database_goes_back_during_an_upload() {
+        let journal = Arc::new(LazyJournal::default());
+        let objects = MemoryObjects::default();
+        let content = || stream::once(future::ok(Bytes::from_static(b"state")));
+        for slot in [1, 2] {
+            objects.put(&name_of(Slot(slot)), content().boxed()).await.unwrap();
+        }
+
+        let losing = Arc::clone(&journal);
+        let pieces = content().inspect(move |_| losing.remember(Slot(3), None));
+        let shared = share(pieces.boxed(), Slot(3), &*journal, &objects).await;
+        assert!(shared.is_err());
+        assert_eq!(slots(&objects).await.unwrap(), [1, 2, 3].map(Slot));
+    }
 }
