@@ -42,7 +42,8 @@ impl Settings {
 pub(super) struct Due {
     pub(super) task: Task,
     pub(super) at: Instant,
-    /// It needs a member, and none may run. It is only reported.
+    /// It may not begin, for example because it needs a member and none may run. It is only
+    /// reported.
     pub(super) is_held: bool,
 }
 
@@ -123,7 +124,7 @@ fn of_store(situation: Situation<'_>, observed: &Observed, now: Instant, tasks: 
         let at = last.map_or(now, |last| ever_later(observed.phase_since, last.at));
         tasks.push((Task::Survey(Subject::Filling), at));
     }
-    if !account.is_founded || !matches!(account.phase, Phase::Active | Phase::Deleted { .. }) {
+    if !account.is_founded || account.phase == Phase::Filling || is_to_be_erased(account) {
         return;
     }
 

@@ -185,6 +185,10 @@ impl Queue {
         self.jobs.get(&(store, lane)).is_some_and(|job| job.is_begun)
     }
 
+    pub(super) fn is_running(&self, store: StoreName, lane: Lane) -> bool {
+        self.jobs.get(&(store, lane)).is_some_and(|job| job.is_running)
+    }
+
     pub(super) fn all(&self) -> impl Iterator<Item = (StoreName, &Job)> {
         self.jobs.iter().map(|((store, _), job)| (*store, job))
     }

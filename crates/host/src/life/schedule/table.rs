@@ -143,7 +143,12 @@ impl Schedule {
             },
         };
         let Self { contents, service, settings, .. } = self;
-        let dues = next(Situation { contents, service, settings }, account, now);
+        let mut dues = next(Situation { contents, service, settings }, account, now);
+
+        // A survey opens the journal, which would create it again behind the erasure.
+        if self.queue.is_running(store, Lane::Survey) {
+            dues.iter_mut().for_each(|due| due.is_held |= due.task == Task::Erasure);
+        }
         self.queue.plan(store, &dues, now);
     }
 

@@ -235,6 +235,23 @@ fn a_step_goes_on_until_the_phase_changes() {
 }
 
 #[test]
+fn an_erasure_and_a_survey_of_one_account_never_overlap() {
+    let over = || Phase::Deleted { at: 0, erase_at: WEEK, waited: WEEK };
+    let mut rig = Rig::new();
+    rig.put(SHOP, deleted_at(0));
+    let surveys = std::iter::from_fn(|| rig.begin(Lane::Survey));
+    let survey = surveys.filter(|it| it.store == StoreName::Account(SHOP.0)).last().unwrap();
+
+    rig.put(SHOP, over());
+    assert!(rig.begin(Lane::Erasure).is_none());
+    rig.end(&survey, &Ending::Done);
+    assert!(rig.begin(Lane::Erasure).is_some());
+
+    rig.put(BANK, over());
+    assert_eq!(rig.due(Some(BANK)), [Task::Erasure]);
+}
+
+#[test]
 fn a_slow_erasure_says_what_it_waits_for() {
     let mut rig = Rig::new();
     rig.put(SHOP, Phase::Erasing);
