@@ -144,8 +144,11 @@ impl<'a> Follower<'a> {
                 }
             }
             self.seat = None;
-            // All followers lose their seats together, and no client waits for a new one.
-            sleep(rand::random_range(SLOW_BEAT..PROBATION)).await;
+            // All followers lose their seats together, and no client waits for a new one. But one
+            // that leads needs its seat to hand the lead back.
+            let longest =
+                if engine.cluster().role() == Role::Leader { RECOVERY } else { PROBATION };
+            sleep(rand::random_range(SLOW_BEAT..longest)).await;
         }
     }
 }
