@@ -19,7 +19,9 @@ use crate::runtime::rng::Rng;
 use crate::runtime::time::{Nanos, SECOND};
 
 const PAUSE: Duration = Duration::from_millis(50);
-const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
+/// One lease is renewed often, so that short faults meet a renewal. Another is renewed as seldom as
+/// etcd's client does, so that the grace after an election cannot hide a deadline that is too early.
+const RENEWAL_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_nanos(LEASE_TTL / 3)];
 /// Other clients share only leases with lower ids.
 const FIRST_LEASE: i64 = 1_500_000_000;
 /// The probers' keys are from here up to [`END_OF_KEYS`], where no other client writes.
@@ -29,7 +31,7 @@ const END_OF_KEYS: &str = "q";
 /// What the prober of each endpoint has seen so far.
 pub(crate) type Experiences = Arc<Mutex<BTreeMap<Node, Experience>>>;
 
-/// Writes, reads, watches and renews a lease at one endpoint, and abandons another lease there.
+/// Writes, reads, watches and renews leases at one endpoint, and abandons another lease there.
 pub(crate) struct Prober {
     pub(crate) workload: Workload,
     pub(crate) node: Node,
@@ -42,9 +44,10 @@ impl Prober {
     pub(crate) fn start(self, clients: &Host) {
         self.note(|_| {});
         clients.spawn(async move {
+            let [often, seldom] = RENEWAL_PAUSES.map(|pause| self.renew(pause));
             tokio::select! {
                 biased;
-                _ = async { tokio::join!(self.write(), self.read(), self.renew()) } => {}
+                _ = async { tokio::join!(self.write(), self.read(), often, seldom) } => {}
                 () = self.watch() => {}
             }
         });
@@ -116,10 +119,10 @@ impl Prober {
         }
     }
 
-    async fn renew(&self) {
+    async fn renew(&self, pause: Duration) {
         let mut worker = self.worker();
         let id = self.grant(&mut worker).await;
-        while self.pause(RENEWAL_PAUSE).await {
+        while self.pause(pause).await {
             let renewed = self.call(&mut worker, Op::KeepAlive { id }).await;
             if matches!(renewed, Some((_, Reply::KeepAlive { ttl: ..=0 }))) {
                 return self.note(|seen| seen.has_lost_lease = true);

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use super::disk::SimDisk;
 use crate::runtime::rng::Rng;
 
+const SECTOR: usize = 512;
+
 /// Inode numbers by file name.
 type Names = BTreeMap<String, u64>;
 
@@ -142,11 +144,21 @@ impl CheckpointDir {
 /// Picks the content of an unsynced file after a power loss.
 fn torn(seen: &[u8], kept: Option<&Vec<u8>>, rng: &mut Rng) -> Vec<u8> {
     let mut bytes = seen.to_vec();
+    if let Some(kept) = kept.filter(|kept| kept.len() == seen.len()) {
+        // It was written in place. Each sector is old or new, so those that were not written stay.
+        for (sector, old) in bytes.chunks_mut(SECTOR).zip(kept.chunks(SECTOR)) {
+            if sector != old && rng.chance(500) {
+                sector.copy_from_slice(old);
+            }
+        }
+        return bytes;
+    }
+
     match rng.below(4) {
         0 => return kept.cloned().unwrap_or_default(),
         1 => bytes.truncate(rng.below(seen.len() as u64 + 1) as usize),
         2 => {
-            for sector in bytes.chunks_mut(512).filter(|_| rng.chance(300)) {
+            for sector in bytes.chunks_mut(SECTOR).filter(|_| rng.chance(300)) {
                 sector.fill(0);
             }
         }

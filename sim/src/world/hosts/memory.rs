@@ -19,6 +19,7 @@ const MIB: u64 = 1 << 20;
 /// A host has room for two of the largest accounts, and not for three. So four accounts always fit
 /// on three hosts, and may not fit on one.
 const ROOM: u64 = 96 * MIB;
+const RESERVE: u64 = (PROGRAM_MEMORY + ROOM) / 8;
 const SIZES: [u64; 4] = [MIB, 30 * MIB, 40 * MIB, 40 * MIB];
 /// An account that has ended two hosts must not end a third within this time.
 const HOLD: Nanos = 40 * SECOND;
@@ -65,10 +66,12 @@ impl Memory {
         self.0.lock().sizes.entry(id).and_modify(|size| *size = *rng.pick(&SIZES));
     }
 
-    /// Fails the run if the members of one host take more than it has.
-    pub(super) fn check(members: u64) {
-        if members > ROOM {
-            capture::fail(format!("a host with {ROOM} bytes has loaded accounts of {members}"));
+    /// Fails the run if the members of one host take more than it has. A store that is past its own
+    /// limit may be loaded into the host's reserve, so that it can be compacted.
+    pub(super) fn check(members: u64, may_use_reserve: bool) {
+        let most = if may_use_reserve { ROOM + RESERVE } else { ROOM };
+        if members > most {
+            capture::fail(format!("a host with {most} bytes has loaded accounts of {members}"));
         }
     }
 

@@ -119,8 +119,9 @@ pub(super) struct Site {
     pub(super) spawner: SimSpawner,
     /// Until when the disk fails its checks.
     pub(super) bad_disk_until: Arc<AtomicU64>,
-    /// The budgets of the accounts that this process has loaded.
-    pub(super) budgets: Mutex<BTreeMap<StoreName, MemoryBudget>>,
+    /// The budgets of the accounts that this process has loaded, and whether each was past its
+    /// own limit then.
+    pub(super) budgets: Mutex<BTreeMap<StoreName, (MemoryBudget, bool)>>,
 }
 
 impl Site {
@@ -143,8 +144,10 @@ impl Site {
             return Err(MemberError::NoRoom);
         }
         let mut budgets = self.budgets.lock();
-        budgets.insert(tenant.store, budget.clone());
-        Memory::check(budgets.values().map(MemoryBudget::data_bytes).sum());
+        budgets.insert(tenant.store, (budget.clone(), size > budget.limit()));
+        let loaded = || budgets.values().filter(|(budget, _)| budget.data_bytes() > 0);
+        let bytes = loaded().map(|(budget, _)| budget.data_bytes()).sum();
+        Memory::check(bytes, loaded().any(|(_, is_past_limit)| *is_past_limit));
         Ok(())
     }
 

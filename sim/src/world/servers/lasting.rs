@@ -6,13 +6,13 @@ use super::tick::run_for;
 use super::world::World;
 use crate::clients::prober::{Experiences, Prober};
 use crate::member::machine::Member;
-use crate::oracle::progress::{self, BEGIN, END, Promise, SETTLED, STRIKE};
+use crate::oracle::progress::{self, BEGIN, END, LEASE_TTL, Promise, SETTLED, STRIKE};
 use crate::runtime::node::{JOURNAL, Node};
 use crate::runtime::time::{Nanos, SECOND};
 
 /// The machines of the probers follow this one.
 const PROBERS: u8 = 40;
-/// The time between two blows of a fault that repeats.
+/// A fault that repeats strikes only at the start of a round.
 const ROUND: Nanos = 3 * SECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,10 +27,12 @@ enum Fault {
     KeepTransferring,
     /// Whoever leads is killed in every round, and starts again.
     KeepKilling,
+    /// The lead is handed on twice, and a lease could run out in between.
+    TransferSeldom,
 }
 
 /// Seeds take these in turn.
-const FAULTS: [Fault; 7] = [
+const FAULTS: [Fault; 8] = [
     Fault::CutOneLink,
     Fault::CutFollowerFromPeers,
     Fault::CutAllLinks,
@@ -38,18 +40,24 @@ const FAULTS: [Fault; 7] = [
     Fault::CutLeaderFromJournal,
     Fault::KeepTransferring,
     Fault::KeepKilling,
+    Fault::TransferSeldom,
 ];
 
 impl Fault {
-    const fn repeats(self) -> bool {
-        matches!(self, Self::KeepTransferring | Self::KeepKilling)
+    /// The time between its blows, if it repeats.
+    const fn period(self) -> Option<Nanos> {
+        match self {
+            Self::KeepTransferring | Self::KeepKilling => Some(ROUND),
+            Self::TransferSeldom => Some(LEASE_TTL + ROUND),
+            _ => None,
+        }
     }
 
     fn promise(self, endpoint: Node, leader: Node) -> Option<Promise> {
         match self {
             Self::FreezeLeader | Self::CutLeaderFromJournal if endpoint == leader => None,
             Self::KeepKilling => Some(Promise::Served(3 * SECOND)),
-            Self::KeepTransferring => Some(Promise::Unnoticed(SECOND)),
+            Self::KeepTransferring | Self::TransferSeldom => Some(Promise::Unnoticed(SECOND)),
             _ => Some(Promise::Unnoticed(3 * SECOND)),
         }
     }
@@ -72,7 +80,7 @@ pub(super) fn run(world: &mut World) {
     let first_leader = world.members[leader(world)].node;
     let mut settled = None;
     for moment in (STRIKE..END).step_by(ROUND as usize) {
-        if moment == STRIKE || fault.repeats() {
+        if (moment - STRIKE).is_multiple_of(fault.period().unwrap_or(Nanos::MAX)) {
             strike(world, fault);
         }
         if moment <= SETTLED {
@@ -82,7 +90,7 @@ pub(super) fn run(world: &mut World) {
     }
 
     let mut findings = progress::check(&experiences.lock(), |at| fault.promise(at, first_leader));
-    if !fault.repeats() {
+    if fault.period().is_none() {
         findings.extend(progress::check_rest(settled, epoch(world)));
     }
     world.findings.extend(findings.iter().map(|finding| format!("{fault:?}: {finding}")));
@@ -106,7 +114,7 @@ fn strike(world: &mut World, fault: Fault) {
         Fault::CutAllLinks => cut(world, &[(leader, one), (other, one), (leader, other)]),
         Fault::CutLeaderFromJournal => cut(world, &[(leader, JOURNAL)]),
         Fault::FreezeLeader => world.members[at].paused_until = Some(Nanos::MAX),
-        Fault::KeepTransferring => nemesis::transfer_leadership(world, at),
+        Fault::KeepTransferring | Fault::TransferSeldom => nemesis::transfer_leadership(world, at),
         Fault::KeepKilling => {
             world.members[at].crash(false);
             world.members[at].restart_at = Some(world.now() + SECOND);
