@@ -13,6 +13,7 @@ use boxed::boxed;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use journal::remote::EntryId;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
 use rand::Rng;
 use state::{Command, Entry, Level, Outcome, State};
@@ -139,13 +140,15 @@ pub async fn append_and_apply(
     commands: Vec<Command>,
     own_level: Level,
 ) -> Result<Option<Vec<Outcome>>, OpenError> {
-    append_and_note(state, &Provenance::default(), journal, clock, commands, own_level).await
+    let (provenance, last) = (&Provenance::default(), &mut EntryId::default());
+    append_and_note(state, last, provenance, journal, clock, commands, own_level).await
 }
 
 /// As [`append_and_apply`], for a member that will serve: the entry that takes the slot may have
-/// the writes of clients.
+/// the writes of clients. It becomes the `last` one.
 pub(crate) async fn append_and_note(
     state: &mut State,
+    last: &mut EntryId,
     provenance: &Provenance,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
@@ -154,11 +157,14 @@ pub(crate) async fn append_and_note(
 ) -> Result<Option<Vec<Outcome>>, OpenError> {
     let slot = state.slot().next();
     let entry = Entry { epoch: state.epoch(), clock: clock.wall(), commands, origins: Vec::new() };
-    let append =
-        append_until_known(Arc::clone(journal), slot, random_nonce(), entry.encode(), own_level);
-    match append.await {
-        AppendOutcome::Committed => Ok(Some(provenance.apply(state, slot, &entry))),
-        AppendOutcome::Lost(winner, _) => {
+    let nonce = random_nonce();
+    match append_until_known(Arc::clone(journal), slot, nonce, entry.encode(), own_level).await {
+        AppendOutcome::Committed => {
+            *last = EntryId { slot, nonce: Some(nonce) };
+            Ok(Some(provenance.apply(state, slot, &entry)))
+        }
+        AppendOutcome::Lost(winner, record) => {
+            *last = EntryId { slot, nonce: Some(record.nonce) };
             provenance.apply(state, slot, &winner);
             OpenError::check_decided(state).map(|()| None)
         }

@@ -29,9 +29,9 @@
 //!
 //! A member records the slot and nonce of its last applied entry in its data directory
 //! (`storage/src/checkpoint/applied.rs`): every
-//! [`record_applied_every`](crate::Options::record_applied_every) while it runs, and once more when
-//! it stops. At the next start, [`check_after_restart`] has the new client compare that entry
-//! before anything is replayed.
+//! [`record_applied_every`](crate::Options::record_applied_every) while it runs, before each
+//! checkpoint, and once more when it stops. At the next start, [`check_after_restart`] has the new
+//! client compare that entry before anything is replayed.
 //!
 //! # Followers and a new leader
 //!

@@ -143,7 +143,7 @@ impl Engine {
         let shared = Shared::new(&state, status, admission, continuity, provenance, clock, options);
         let shared = Arc::new(shared);
         let (hub, watches) = start_hub(&shared);
-        let applier = Applier::new(
+        let mut applier = Applier::new(
             state,
             Arc::clone(&shared),
             hub.clone(),
@@ -152,6 +152,7 @@ impl Engine {
             mover,
             scrubber,
         );
+        applier.last = found.last;
         let mut node = Node::new(Arc::clone(&shared), Arc::clone(&journal), applier);
         node.lacks_claim = lacks_claim;
         node.publish_status();
@@ -245,7 +246,7 @@ impl Parts {
                 joined
             }
         };
-        let Recovered { state, provenance, .. } = &mut found;
+        let state = &found.state;
 
         // If the member has a record of its last entry, the recovery has found that entry in the
         // journal. The database decides whether that is evidence enough.
@@ -271,7 +272,7 @@ impl Parts {
         });
         let mut lacks_claim = false;
         if claims && !has_claimed && state.undecided().is_none() {
-            let claimed = recover::claim(state, provenance, journal, &**clock, member, own_level);
+            let claimed = recover::claim(&mut found, journal, &**clock, member, own_level);
             match (claimed.await, cluster) {
                 // Reads need no epoch, so a member serves them until the database has room.
                 (Err(OpenError::Journal(JournalError::Full(why))), Some(_)) => {

@@ -57,7 +57,7 @@ pub struct Recovered {
     pub(crate) tail_bytes: u64,
     /// The times and senders of the revisions that were replayed.
     pub(crate) provenance: Provenance,
-    /// The last entry that was replayed; slot 0 if none was.
+    /// The last entry that the state has got since its checkpoint; slot 0 if it has got none.
     pub(crate) last: EntryId,
 }
 
@@ -580,8 +580,7 @@ pub fn from_checkpoint(
 /// had accepted, so their senders must see that epoch end. And an append of its previous run may
 /// still arrive: the claim either applies it first, or takes its slot, or makes it void.
 pub(crate) async fn claim(
-    state: &mut State,
-    provenance: &Provenance,
+    Recovered { state, last, provenance, .. }: &mut Recovered,
     journal: &Arc<dyn Journal>,
     clock: &dyn Clock,
     member: MemberId,
@@ -592,7 +591,8 @@ pub(crate) async fn claim(
     // A learner's claim is never granted: it follows the voter that claims instead.
     while state.cluster().may_lead(member) {
         let claim = Command::Claim { epoch: Epoch(state.epoch().0 + 1), member };
-        let appended = append_and_note(state, provenance, journal, clock, vec![claim], own_level);
+        let appended =
+            append_and_note(state, last, provenance, journal, clock, vec![claim], own_level);
         if appended.await?.is_some() {
             break;
         }

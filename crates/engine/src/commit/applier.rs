@@ -48,7 +48,7 @@ pub(crate) struct Applier {
     compacting_since: Option<Duration>,
     /// The newest entry applied since the start. It is recorded in the data directory, so that the
     /// next start notices if the journal has lost it (`lost_entries.rs`).
-    pub(super) last: EntryId,
+    pub(crate) last: EntryId,
 }
 
 /// When an entry passed the stages before apply.
@@ -306,6 +306,7 @@ impl Applier {
         }
         self.checkpointer.consider(
             &self.state,
+            self.last,
             &self.mover,
             self.shared.clock.monotonic(),
             is_leader,
@@ -358,7 +359,7 @@ impl Applier {
         // This goes first. After a loss, the record is what keeps the next start from serving.
         self.checkpointer.remember(self.last).await;
         if is_silent && self.shared.diverged.get().is_none() && self.state.superseded().is_none() {
-            self.checkpointer.begin_last(&self.state, &self.mover).await;
+            self.checkpointer.begin_last(&self.state, self.last, &self.mover).await;
         }
         self.checkpointer.abandon().await;
         if self.mover.is_running() {

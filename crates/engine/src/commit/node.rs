@@ -88,7 +88,7 @@ impl Node {
         &self.applier.state
     }
 
-    /// The nonce of the last entry that was applied since the start, if it is known.
+    /// The nonce of the last entry that was applied, if it is known.
     pub(crate) fn last_nonce(&self) -> Option<Nonce> {
         self.applier.last.nonce
     }

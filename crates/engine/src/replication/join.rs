@@ -97,7 +97,7 @@ pub(crate) async fn join(
         options,
         introduction,
         level: levels.own,
-        last: *last,
+        last,
         heard: BTreeSet::new(),
         claimed: None,
     };
@@ -204,8 +204,8 @@ struct Joiner<'a> {
     options: &'a ClusterOptions,
     introduction: &'a Introduction,
     level: Level,
-    /// The newest entry that was read. The state may be further.
-    last: EntryId,
+    /// See [`Recovered::last`].
+    last: &'a mut EntryId,
     /// The members that have registered in the entries read since the last call.
     heard: BTreeSet<MemberId>,
     /// The epoch that this process was granted.
@@ -258,7 +258,9 @@ impl Joiner<'_> {
     /// Offers `commands` to the next slot.
     async fn append(&mut self, commands: Vec<Command>) -> Result<Attempt, OpenError> {
         let Self { provenance, journal, clock, level, .. } = *self;
-        match append_and_note(self.state, provenance, journal, clock, commands, level).await {
+        let appended =
+            append_and_note(self.state, self.last, provenance, journal, clock, commands, level);
+        match appended.await {
             Ok(Some(outcomes)) => {
                 let last = outcomes.last().map(|outcome| &outcome.result);
                 if matches!(last, Some(Ok(Reply::Claim { granted: true }))) {
@@ -481,7 +483,7 @@ impl Joiner<'_> {
             for record in records {
                 let entry = decode(record.slot, &record.body, self.level)?;
                 let outcomes = self.provenance.apply(self.state, record.slot, &entry);
-                self.last = EntryId { slot: record.slot, nonce: Some(record.nonce) };
+                *self.last = EntryId { slot: record.slot, nonce: Some(record.nonce) };
                 OpenError::check_decided(self.state)?;
                 self.heard.extend(entry.commands.iter().filter_map(registered_member));
                 found |= !is_void(&outcomes) && wanted(&entry, &outcomes)?;

@@ -3,7 +3,7 @@
 //!
 //! A checkpoint alone would not do: it is often far behind, and the lost entries are the newest.
 //! The record is written after the entry was applied, so it can lag, but never claims an entry that
-//! the journal has not committed.
+//! the journal has not committed. It does not lag behind a checkpoint that the member writes.
 
 use std::io::{self, Write};
 

@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use encryption::CheckpointSealer;
 use journal::file::is_full;
+use journal::remote::EntryId;
 use journal::{Journal, Objects, Slot};
 use state::{Checkpoint, IncrementalCheckpoint, Timestamp};
 
+use super::applied::AppliedFile;
 use super::error::SaveError;
 use super::file::{self, Installed, Room, newest, slot_of};
 use super::packing::Packing;
@@ -77,6 +79,8 @@ impl Scope {
 /// Everything that the checkpoint thread needs.
 pub(super) struct Job {
     pub(super) folder: DiskPath,
+    /// With a shared journal: the last entry of the state, and where to record it.
+    pub(super) applied: Option<(Arc<AppliedFile>, EntryId)>,
     pub(super) pinned: Pinned,
     pub(super) sealer: CheckpointSealer,
     pub(super) journal: Arc<dyn Journal>,
@@ -107,6 +111,12 @@ impl Job {
                 (checkpoint.full(), Some(*full_due_in), Box::new(checkpoint.chunks().map(Ok)))
             }
         };
+
+        // A checkpoint names only a slot. If a crash left it ahead of the record, and the database
+        // filled that slot anew, the next start would continue it with another history.
+        if let Some((file, entry)) = self.applied {
+            file.write(entry);
+        }
 
         let slot = full.slot();
         let begun = Instant::now();

@@ -5,6 +5,7 @@
 //! only those name. One job at a time does that, outside the commit loop, in this order:
 //!
 //! 1. It writes a temporary file and syncs it, so that a file with a checkpoint's name is whole.
+//!    With a shared journal, it records the checkpoint's last entry first (`applied`).
 //! 2. It renames the file and syncs the folder, so that a power loss cannot take the name back.
 //! 3. It removes the older checkpoints, and the value files that the new one does not name.
 //! 4. It trims the journal.
@@ -151,8 +152,8 @@ pub struct Checkpointer {
     failed: bool,
     /// Present for a shared journal, whose database can lose entries.
     applied: Option<Arc<AppliedFile>>,
-    /// The time of the last write to `applied`.
-    kept: Duration,
+    /// When the next write to `applied` may begin.
+    keep_at: Duration,
     keep_every: Duration,
 }
 
@@ -174,7 +175,7 @@ impl Checkpointer {
         schedule.appended(since_last);
         Self {
             applied: applied.map(Arc::new),
-            kept: Duration::ZERO,
+            keep_at: Duration::ZERO,
             keep_every: options.record_applied_every,
             folder,
             journal,
@@ -218,11 +219,11 @@ impl Checkpointer {
     #[inline]
     pub fn follow(&mut self, last: EntryId, now: Duration) {
         let Some(applied) = self.applied_file().cloned() else { return };
-        if now.saturating_sub(self.kept) < self.keep_every || !applied.lacks(last) {
+        if now < self.keep_at || !applied.lacks(last) {
             return;
         }
 
-        self.kept = now;
+        self.keep_at = now.saturating_add(self.keep_every);
         // The write syncs, which the commit loop must not wait for.
         if let Err(error) = self.spawner.run("applied", Box::new(move || applied.write(last))) {
             tracing::warn!(%error, "cannot start the thread that records the applied slot");
@@ -238,7 +239,7 @@ impl Checkpointer {
         let work = Duty::busy_if(has_work || is_wanted || self.keeper.is_busy());
 
         if self.applied_file().is_some_and(|applied| applied.lacks(last)) {
-            return work.min(Duty::At(self.kept.saturating_add(self.keep_every)));
+            return work.min(Duty::At(self.keep_at));
         }
         work
     }
@@ -291,8 +292,15 @@ impl Checkpointer {
     }
 
     /// Starts a checkpoint if one is due. In a cluster, only the leader shares it and trims the
-    /// journal.
-    pub fn consider(&mut self, state: &State, mover: &Mover, now: Duration, is_leader: bool) {
+    /// journal. `entry` is the last one that `state` has applied.
+    pub fn consider(
+        &mut self,
+        state: &State,
+        entry: EntryId,
+        mover: &Mover,
+        now: Duration,
+        is_leader: bool,
+    ) {
         if self.folder.is_none() {
             return;
         }
@@ -332,9 +340,9 @@ impl Checkpointer {
 
         let Written { slot: last, bytes, .. } = self.last;
         if due || self.frees_space(state, mover) || self.relieves_disk(state, mover) {
-            self.begin(state, mover, is_leader, Occasion::Bytes);
+            self.begin(state, entry, mover, is_leader, Occasion::Bytes);
         } else if self.entry_limit.is_some_and(|it| it.is_reached(last, bytes, state.slot())) {
-            self.begin(state, mover, is_leader, Occasion::Entries);
+            self.begin(state, entry, mover, is_leader, Occasion::Entries);
         }
     }
 
@@ -399,7 +407,14 @@ impl Checkpointer {
     /// The state and the lists of value files are all taken here, in one step of the commit loop,
     /// so they describe the same moment. A file that is replaced while the job runs is still named
     /// by this checkpoint, and has to stay until the next.
-    fn begin(&mut self, state: &State, mover: &Mover, is_leader: bool, occasion: Occasion) {
+    fn begin(
+        &mut self,
+        state: &State,
+        entry: EntryId,
+        mover: &Mover,
+        is_leader: bool,
+        occasion: Occasion,
+    ) {
         let Some(folder) = self.folder.clone() else { return };
 
         let pinned = if mover.has_files() {
@@ -435,6 +450,7 @@ impl Checkpointer {
         let stopping = Arc::clone(&self.stopping);
         let job = Job {
             folder,
+            applied: self.applied_file().map(|file| (Arc::clone(file), entry)),
             pinned,
             sealer,
             journal,
@@ -515,13 +531,13 @@ impl Checkpointer {
 
     /// Begins a last checkpoint that needs no backend, unless the newest one has all of `state`.
     /// [`Checkpointer::abandon`] waits for it.
-    pub async fn begin_last(&mut self, state: &State, mover: &Mover) {
+    pub async fn begin_last(&mut self, state: &State, entry: EntryId, mover: &Mover) {
         self.stopping.store(true, Ordering::Relaxed);
         if self.job.is_some() {
             drop(self.finished().await);
         }
         if state.slot() > self.last.slot {
-            self.begin(state, mover, false, Occasion::Bytes);
+            self.begin(state, entry, mover, false, Occasion::Bytes);
         }
     }
 

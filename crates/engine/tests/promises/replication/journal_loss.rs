@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::{EngineError, StopReason};
 use futures::future::join_all;
-use journal::{Journal, JournalError, MemoryJournal, Nonce, Slot};
+use journal::{Journal, JournalError, MemoryJournal, MemoryObjects, Nonce, Slot};
 use storage::OpenError;
 
 use super::cluster::{Cluster, TestMember, assert_agree};
@@ -128,6 +128,35 @@ async fn lost_entries_are_detected_after_a_member_restarts() {
     let refused = cluster.try_start_on(std::sync::Arc::new(journal.clone()), 2).await.err();
     assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
     assert!(one.engine.linearizable_view().await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_killed_member_does_not_continue_its_checkpoint_with_another_history() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let journal = MemoryJournal::default();
+    let client = || std::sync::Arc::new(journal.clone());
+    let mut cluster = Cluster::new(client());
+    cluster.folder = Some(dir.path().to_owned());
+    cluster.options.checkpoint_after = 20_000;
+    cluster.options.record_applied_every = Duration::from_hours(1_000);
+
+    let first = cluster.try_start_on(client(), 1).await.expect("starts");
+    cluster.try_start_on(client(), 2).await.expect("starts").stop().await;
+    commit_entries(&first, 3).await;
+    let lost = tail(&first);
+    first.engine.commit(put("lost", &"v".repeat(30_000))).await.expect("committed");
+    while first.engine.status().checkpoint.0 < lost.0 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    first.kill().await;
+
+    journal.forget(lost);
+    cluster.objects = MemoryObjects::default();
+    let second = cluster.try_start_on(client(), 2).await.expect("starts");
+    commit_entries(&second, 5).await;
+
+    let refused = cluster.try_start_on(client(), 1).await.err();
+    assert!(matches!(refused, Some(OpenError::Journal(JournalError::Diverged(_)))), "{refused:?}");
 }
 
 /// Has the leader commit `count` entries, and gives its followers time to receive them.
