@@ -18,6 +18,8 @@ NAMES = ["one", "two"]
 ACCOUNTS = ["shop", "blog"]
 EXIT_CODE_AFTER_A_LOSS = 3
 FINDINGS_AFTER_A_LOSS = {"account-failed", "lost-writes-kept"}
+# Such a host may still forward its clients to the other, and the manual has it restarted.
+REFUSAL = "lacks entries that were acknowledged"
 # A host that does not use its database waits for that first, and then for the other host.
 SECONDS_FOR_A_DIAGNOSIS = 20
 
@@ -118,7 +120,7 @@ class Fleet:
             with suppress(UnansweredError):
                 admin = Endpoint(node.admin_port, timeout=SECONDS_FOR_A_DIAGNOSIS)
                 for finding in json.loads(admin.get("/v1/diagnosis"))["findings"]:
-                    if finding["check"] in FINDINGS_AFTER_A_LOSS:
+                    if finding["check"] in FINDINGS_AFTER_A_LOSS or REFUSAL in finding["problem"]:
                         raise LossNoticedError(f"{node.name} reports {finding}")
 
     def _administer(self, *words: str) -> None:

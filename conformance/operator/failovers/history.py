@@ -50,13 +50,14 @@ class Clients:
         if not may_be_lost:
             history.kept.add(key)
 
-    def use_all(self) -> None:
+    def use_all(self, only: list[Node] | None = None) -> None:
         """Writes to each store through each node, and then reads it through each."""
+        nodes = self._fleet.nodes if only is None else only
         for store, history in self._histories.items():
-            for node in self._fleet.nodes:
+            for node in nodes:
                 self.write(node, store)
 
-            for node in self._fleet.nodes:
+            for node in nodes:
                 keys = self._insist(node, store, lambda endpoint: gateway.keys_at(endpoint, 0))
                 if missing := history.kept - keys.keys():
                     detail = f"{store} lacks {sorted(missing)} on {node.name}"

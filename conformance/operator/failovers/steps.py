@@ -102,6 +102,8 @@ def fail_over(life: Life) -> None:
     # Even a standby that follows may lack a last entry of the processes' own. Without their disks,
     # only the database's account of itself keeps them from giving a revision out again.
     try:
+        # Those that are left must not need the others.
+        life.clients.use_all([node for node in fleet.nodes if node not in dying])
         fleet.start()
         life.clients.use_all()
         fleet.require_no_loss_noticed()

@@ -72,7 +72,8 @@ impl Engine {
     }
 
     /// Checks that this member itself can read the journal. A linearizable read does not show
-    /// that, because a far member has it confirmed by the leader.
+    /// that, because a far member has it confirmed by the leader. Nor does its failure show the
+    /// opposite: after a change of the database it waits for a leader, which may have died.
     ///
     /// # Errors
     /// As [`Engine::linearizable_view`].

@@ -235,10 +235,10 @@ impl DriverHandle {
         self.in_time(self.shared.catch_up_beyond_doubt(|| self.apply_to_end())).await
     }
 
-    /// As [`Self::catch_up`], but the leader's word does not stand in for the journal's.
+    /// As [`Self::catch_up_with_journal`], but the leader's word does not stand in for the
+    /// journal's.
     pub(crate) async fn catch_up_unaided(&self) -> Result<(), EngineError> {
-        let by_journal = || async { self.reach_end_by_journal().await.map(drop) };
-        self.in_time(self.shared.catch_up_beyond_doubt(by_journal)).await
+        self.in_time(async { self.reach_end_by_journal().await.map(drop) }).await
     }
 
     /// Waits until every entry is published that the journal has now. This is for connections of

@@ -207,6 +207,17 @@ async fn no_member_reads_below_an_acknowledged_revision_while_a_loss_is_possible
     }
 }
 
+/// A host that took the doubt for an outage would keep its members from electing the leader that
+/// has to end it.
+#[tokio::test]
+async fn a_journal_in_doubt_counts_as_answering() {
+    let (_site, database, all) = on_database(2).await;
+    *database.account.lock() = Some(Continuation::Pending);
+    database.present.lock().branch += 1;
+
+    all[1].engine.check_journal().await.unwrap();
+}
+
 #[tokio::test]
 async fn a_read_of_a_store_behind_its_archive_is_above_it() {
     let site = Site::new(1);
