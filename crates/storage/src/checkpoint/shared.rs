@@ -131,8 +131,8 @@ pub(super) fn check_running(stopping: &AtomicBool) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// Uploads a checkpoint. Trims the journal only up to the previous checkpoint, so that a member can
-/// catch up after a short absence.
+/// Uploads a checkpoint. Trims the journal only up to the previous checkpoint, if there is one, so
+/// that a member can catch up after a short absence.
 pub(super) async fn share(
     pieces: Pieces,
     slot: Slot,
@@ -149,10 +149,6 @@ pub(super) async fn share(
         Err(error) => return Err(error.into()),
     }
 
-    // An upload can take minutes. If the database has gone back meanwhile, what this checkpoint
-    // would replace is all that can be loaded there, and a trim need not notice.
-    journal.tail().await?;
-
     let names = objects.names().await?;
     let mut kept = slots_among(&names);
     // The list may not show the new object yet.
@@ -162,9 +158,9 @@ pub(super) async fn share(
 
     // A checkpoint later than this one may be from before the database was restored, and hold
     // entries that the journal no longer has. So it justifies no trim.
-    let covered = kept.iter().rev().filter(|kept| **kept <= slot);
-    let Some(&previous) = covered.take(KEPT).last() else { return Ok(()) };
-    let is_useful = previous == slot || objects.holds(&name_of(previous)).await != Ok(false);
+    let mut covered = kept.iter().rev().filter(|kept| **kept <= slot);
+    let Some(&previous) = covered.nth(KEPT - 1) else { return check_not_gone_back(journal).await };
+    let is_useful = objects.holds(&name_of(previous)).await != Ok(false);
     let oldest = if is_useful { previous } else { slot };
 
     // The trim comes first. If it fails, the older checkpoints stay, and still fit the journal.
@@ -172,6 +168,9 @@ pub(super) async fn share(
     if basics::planted("trim-past-checkpoint") {
         journal.trim(Slot(slot.0 + 9)).await?;
     }
+
+    // A trim can take minutes.
+    check_not_gone_back(journal).await?;
 
     // The packs go before their checkpoints, by which a key rotation knows of them. If they cannot
     // go now, they go with the next.
@@ -185,7 +184,14 @@ pub(super) async fn share(
     for old in kept.into_iter().filter(|slot| *slot < oldest) {
         objects.delete(&name_of(old)).await?;
     }
-    Ok(())
+
+    // The caller deletes the bases next.
+    check_not_gone_back(journal).await
+}
+
+/// A database that has gone back lacks the newest checkpoint, and needs what that would replace.
+async fn check_not_gone_back(journal: &dyn Journal) -> Result<(), SaveError> {
+    Ok(journal.tail().await.map(drop)?)
 }
 
 /// Deletes the bases that a shared checkpoint at `revision` has made unnecessary. An entry that
@@ -347,11 +353,11 @@ mod tests {
 
     use super::*;
 
-    /// Leaves its trims for later, as the client of a database does.
+    /// Its database goes back during the first trim.
     #[derive(Default)]
-    struct LazyJournal(MemoryJournal);
+    struct LosingJournal(MemoryJournal);
 
-    impl Journal for LazyJournal {
+    impl Journal for LosingJournal {
         fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
             self.0.append(slot, nonce, body)
         }
@@ -373,6 +379,7 @@ mod tests {
         }
 
         fn trim(&self, _before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
+            self.0.remember(Slot(3), None);
             future::ok(()).boxed()
         }
 
@@ -386,17 +393,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_deleted_if_the_database_goes_back_during_an_upload() {
-        let journal = Arc::new(LazyJournal::default());
+    async fn nothing_is_deleted_if_the_database_goes_back_during_the_trim() {
+        let journal = LosingJournal::default();
         let objects = MemoryObjects::default();
         let content = || stream::once(future::ok(Bytes::from_static(b"state")));
         for slot in [1, 2] {
             objects.put(&name_of(Slot(slot)), content().boxed()).await.unwrap();
         }
 
-        let losing = Arc::clone(&journal);
-        let pieces = content().inspect(move |_| losing.remember(Slot(3), None));
-        let shared = share(pieces.boxed(), Slot(3), &*journal, &objects).await;
+        let shared = share(content().boxed(), Slot(3), &journal, &objects).await;
         assert!(shared.is_err());
         assert_eq!(slots(&objects).await.unwrap(), [1, 2, 3].map(Slot));
     }
