@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use account::{Account, AccountId, Change, Contents, Phase};
+use backup::Point;
 use server::hosted::StoreName;
 use services::Services;
+use state::Revision;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::backups::Backups;
@@ -58,7 +60,8 @@ async fn await_tasks(life: &Life, turn: &Attempt, id: AccountId, services: &Serv
     if let Some(archiver) = services.archiver() {
         archiver.inspect();
     }
-    let goal = Goal { life, id, services, slot: engine.status().applied.0 };
+    let status = engine.status();
+    let goal = Goal { life, id, services, slot: status.applied.0, revision: status.revision };
     let failed_tests = || services.archiver().map_or(0, |it| it.stats().proof_failures);
     let failed_before = failed_tests();
 
@@ -102,6 +105,8 @@ struct Goal<'a> {
     services: &'a Services,
     /// The slot that the backup must have.
     slot: u64,
+    /// Its revision. After a restore the slots begin anew, so the earlier timeline may have more.
+    revision: Revision,
 }
 
 impl Goal<'_> {
@@ -112,7 +117,9 @@ impl Goal<'_> {
                 matches!(life.site.is_whole_in_backend(StoreName::Account(id.0)).await, Ok(true))
             }
             Task::Backup => self.backups().await.is_some_and(|backups| {
-                backups.ends().iter().any(|end| end.link.slot.0 >= self.slot)
+                let has_all =
+                    |end: &Point| end.link.slot.0 >= self.slot && end.revision >= self.revision;
+                backups.ends().iter().any(has_all)
             }),
             Task::Expiry => {
                 self.backups().await.is_some_and(|it| it.until_expiry(life) != Some(Duration::ZERO))
