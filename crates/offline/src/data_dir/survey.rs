@@ -112,7 +112,7 @@ impl DataDir {
 
     /// The unit, the image and the chart keep the store in the folder `data` of their volume, and
     /// one is easily taken for the other. The static pod sees such a volume as its own `data`.
-    /// And `cp -r` puts a backup one level too deep if `member` exists.
+    /// And `cp -r` puts a backup too deep if `member` exists.
     fn neighbour(&self) -> Option<PathBuf> {
         let above = if self.path.ends_with("data") { self.path.parent() } else { None };
         let below = ["data", "data/data", stored::ETCD_MEMBER].map(|folder| self.path.join(folder));
@@ -120,13 +120,32 @@ impl DataDir {
         let has_etcd = |path: &PathBuf| Self::at(path).etcd() == Etcd::Database;
         let is_own = |path: &PathBuf| Self::at(path).folder() == self.folder();
         let found = below.into_iter().find(|it| !is_own(it) && (has_store(it) || has_etcd(it)));
-        found.or_else(|| above.map(Path::to_owned).filter(has_store))
+        let in_member = || {
+            let entries = fs::read_dir(self.path.join(stored::ETCD_MEMBER)).ok()?;
+            entries.flatten().map(|it| it.path()).filter(|it| !is_own(it) && has_store(it)).min()
+        };
+        found.or_else(in_member).or_else(|| above.map(Path::to_owned).filter(has_store))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_store_in_any_folder_of_member_is_a_neighbour() {
+        for (neighbour, member) in
+            [("member/data", "member/data/member"), ("member/meridian", "member/meridian")]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let member = dir.path().join(member);
+            for file in ["snap/db", "meridian/identity", "meridian/1.journal"] {
+                fs::create_dir_all(member.join(file).parent().unwrap()).unwrap();
+                fs::write(member.join(file), "").unwrap();
+            }
+            assert_eq!(DataDir::at(dir.path()).neighbour(), Some(dir.path().join(neighbour)));
+        }
+    }
 
     #[test]
     fn an_etcd_is_a_neighbour_below_the_directory_but_not_above_it() {
