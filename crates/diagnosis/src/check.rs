@@ -413,7 +413,8 @@ checks! {
     LostWritesKept "lost-writes-kept"
         "A host has writes of an account that the database has lost, so the account would fail \
          there."
-        "[Restore the account, or give those writes up](recovery.md#when-hosts-find-writes-missing)."
+        "[Restore the account, or give those writes \
+         up](recovery.md#when-hosts-find-writes-missing)."
     AccountWaiting "account-waiting"
         "An account fits on no host, or is suspected of having ended hosts."
         "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. It \

@@ -20,7 +20,7 @@ use crate::runtime::time::{Nanos, SECOND};
 
 const PAUSE: Duration = Duration::from_millis(50);
 /// One lease is renewed often, so that short faults meet a renewal. Another is renewed as seldom as
-/// etcd's client does, so that the grace after an election cannot hide a deadline that is too early.
+/// etcd's client does, so that the grace after an election cannot hide an early deadline.
 const RENEWAL_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_nanos(LEASE_TTL / 3)];
 /// Other clients share only leases with lower ids.
 const FIRST_LEASE: i64 = 1_500_000_000;

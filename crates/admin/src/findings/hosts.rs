@@ -315,8 +315,8 @@ const fn remedy(check: Check) -> Option<&'static str> {
              --timeline N` for its timeline. An account that needs the same says so."
         }
         Check::Database => {
-            "Start the database, or fix what the error names. Leave the hosts running: they go on \
-             by themselves."
+            "Start the database, or fix what the error names. The hosts then go on by themselves, \
+             so restart them only if the error asks for that."
         }
         Check::LostEntries => "When it has stopped, run `meridian recover host` with its flags.",
         Check::EmptyDatabase => {

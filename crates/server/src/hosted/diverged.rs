@@ -1,4 +1,4 @@
-//! The folders in which a member cannot start, because they have entries that the database has lost.
+//! The folders in which a member cannot start, because the database has lost their entries.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::directory::HostDirectory;
 use super::tenant::StoreName;
 
-/// The stores whose folder has the file [`DIVERGED`]. Asking for them needs no disk, which may hang.
+/// The stores whose folder has the file [`DIVERGED`]. Asking needs no disk, which may hang.
 pub(super) struct Diverged(Mutex<BTreeSet<StoreName>>);
 
 impl Diverged {
