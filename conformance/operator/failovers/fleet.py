@@ -96,7 +96,7 @@ class Fleet:
             if node.process:
                 node.process.kill()
                 node.process = None
-            if not keeps_disks:
+            if not keeps_disks and node.directory.exists():
                 shutil.rmtree(node.directory)
 
     def send(self, node: Node, number: signal.Signals) -> None:
