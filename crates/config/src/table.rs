@@ -151,8 +151,8 @@ declare_flags! {
             "gather-writes",
             Text,
             "auto",
-            "How long writes to a busy shared journal may wait, to be appended together: 0 is \
-             quickest, and 1s cheapest.",
+            "How long a write to a busy shared journal may wait to share an append with others: 0 \
+             is quickest, and 1s cheapest.",
         ),
         used("values-in-memory", Bool, "false", "Write no value files, to allow a downgrade."),
         used(
@@ -335,7 +335,7 @@ declare_flags! {
             "initial-cluster-token",
             Text,
             "etcd-cluster",
-            "Makes ids unique to this cluster, and names it in a shared journal.",
+            "Makes ids unique to this cluster, and is the cluster's name in a shared journal.",
         ),
         used(
             "advertise-client-urls",
@@ -462,7 +462,7 @@ declare_flags! {
             "A list of stdout, stderr and paths; or default (stderr); or systemd/journal.",
         ),
         used("log-level", Text, "info", "debug, info, warn, error, dpanic, panic or fatal."),
-        used("log-format", Text, "json", "json or console. Without it, a terminal gets text."),
+        used("log-format", Text, "json", "json or console. If unset, a terminal gets text."),
         used("enable-log-rotation", Bool, "false", "Rotate the single log file by size."),
         used(
             "log-rotation-config-json",

@@ -80,9 +80,11 @@ checks! {
          member's flags."
     PossibleLoss "possible-loss"
         "The leader has begun a timeline by itself, because the database may have lost \
-         acknowledged writes. This is a warning for an hour, and a notice for the rest of a day."
-        "Ask the member that led then, with `--cluster`. The finding has the `rollback --dry-run` \
-         that shows what could come back. It ends early when that member or its host restarts."
+         acknowledged writes. This is a warning for an hour, and then a notice until 24 hours have \
+         passed."
+        "Use `--cluster`, so that you also ask the member that was the leader at the time. The \
+         finding gives a `rollback --dry-run` command, which shows the writes that could be \
+         recovered. The finding disappears early if that member or its host restarts."
     Read "read"
         "A linearizable read fails."
         "Check the journal's storage and the member's log."
@@ -106,8 +108,9 @@ checks! {
         "The store has moved, and `--journal` still names the journal that it has left."
         "Give the member the `--journal` that `meridian move` was given, and restart it."
     MayCreateStore "may-create-store"
-        "The member or host has no archive and is still permitted to create a store, so on an \
-         empty directory it would take an emptied or mistyped database for a new one."
+        "The member or host has no archive and is still permitted to create a store. If it started \
+         with an empty directory and an emptied or mistyped database, it would create an empty \
+         store."
         "Add [`--initial-cluster-state existing`](../deploy/cluster.md#what-a-start-checks)."
     NotExamined "not-examined"
         "The database or bucket was not examined."
@@ -148,7 +151,8 @@ checks! {
         "If that member is an observer, restart it without `--observer`. Otherwise see why it has \
          not caught up."
     UnnamedRegion "unnamed-region"
-        "Far members without a region of their own seem to be in one place."
+        "Several members far from the leader seem to be close to one another, but have no \
+         `--region`, or the same one as the leader."
         "Give them the same `--region`."
 
     ["The store"]
@@ -165,7 +169,7 @@ checks! {
         "The CORRUPT alarm is raised."
         "Stop the member that it names, and run `meridian check`."
     ClientAlarm "client-alarm"
-        "A client of an account has raised the CORRUPT alarm, or a snapshot has brought it along."
+        "A client of an account has raised the CORRUPT alarm, or the alarm came with a snapshot."
         "Run `etcdctl alarm disarm` in the account."
     Import "import"
         "The store is being imported, and serves no clients yet."
@@ -180,8 +184,8 @@ checks! {
         "The keys under a prefix keep growing."
         "See what is written there."
     LongRevisions "long-revisions"
-        "Revisions have more than 14 digits, which clients in Lua round."
-        "Nothing, unless you have such clients, as APISIX is. Then copy their keys into a new \
+        "Revisions have more than 14 digits, so clients written in Lua round them."
+        "Nothing, unless you have such a client, for example APISIX. Then copy its keys into a new \
          store with `etcdctl make-mirror`."
 
     ["The machine"]
@@ -259,7 +263,7 @@ checks! {
          verify`."
     ArchiveForked "archive-forked"
         "Another store has written a timeline of its own to the archive."
-        "Stop the store that does not count, and [abandon its \
+        "Stop the store that you do not want to keep, and [abandon its \
          timeline](../operate/incidents.md#the-archive-has-forked)."
     Encryption "encryption"
         "The KMS, the key file or the key rotation is failing."
@@ -283,7 +287,7 @@ checks! {
         "Writes go on if synchronous replication is turned off."
         "Add `durability=standby` to `--journal`."
     Pooler "pooler"
-        "A pooler in transaction or statement mode is in the way."
+        "The connection goes through a pooler in transaction or statement mode."
         "Connect to the server itself, or use session mode."
     UniqueIndex "unique-index"
         "A table has no unique index on its key."
@@ -345,7 +349,7 @@ checks! {
         "A host answers, but another cannot reach it."
         "Check its processor load, and the network between the hosts."
     HostDrained "host-drained"
-        "A host is drained, so it gets no accounts while another can."
+        "A host is drained, so it gets no accounts as long as another host can take them."
         "Wait while the finding names accounts that it still runs. Then stop it, or run `meridian \
          host undrain`."
     HostMemory "host-memory"
@@ -385,14 +389,15 @@ checks! {
         "A record of the catalogue cannot be read."
         "Upgrade the host if a newer release has written the record."
     OldKey "old-key"
-        "The service has a key that it does not write with."
+        "The service has an encryption key that it does not use for new data."
         "Keep it while the finding says that it is needed. Once it may be destroyed, remove it \
          from `--encryption-config` on every host."
 
     ["Accounts"]
     NoHost "no-host"
         "No host is up in the regions of an account."
-        "Bring a host there back, start a new one with such a `--region`, or change `regions`."
+        "Bring back a host in one of those regions, start a new one there with `--region`, or \
+         change the account's `regions`."
     EmptyRegion "empty-region"
         "One of the regions of an account has no host for it."
         "Start or undrain a host with that `--region`, or remove the region from `regions`."
@@ -411,14 +416,14 @@ checks! {
          NAME`](../service/accounts.md#restore-an-account). Otherwise fix what the reason names; \
          the host tries again when a client connects."
     LostWritesKept "lost-writes-kept"
-        "A host has writes of an account that the database has lost, so the account would fail \
-         there."
+        "The database has lost writes of an account that a host still has, so the account would \
+         fail if that host loaded it."
         "[Restore the account, or give those writes \
          up](recovery.md#when-hosts-find-writes-missing)."
     AccountWaiting "account-waiting"
-        "An account fits on no host, or is suspected of having ended hosts."
-        "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. It \
-         is loaded without a command."
+        "An account fits on no host, or is suspected of having crashed hosts."
+        "Add a host or raise `--memory-limit`, or read the logs of the hosts that have crashed. \
+         The hosts load the account by themselves once they can."
     ClientMemory "client-memory"
         "The connections and streams of an account fill their budget."
         "Find the client that leaks them, or raise [`memory`](hosts.md#memory)."
@@ -433,7 +438,8 @@ checks! {
         "An account could not be backed up, tested or encrypted."
         "Fix what the reason names. The host tries again within an hour."
     JobOverdue "job-overdue"
-        "A host is [late](hosts.md#jobs) with a survey, an expiry or a step towards an erasure."
+        "A host is [late](hosts.md#jobs) with a job: comparing an account's archive with its \
+         journal, expiring backups, or a step towards erasing an account."
         "Check that it reaches its archive and its backends."
     AccountThrottled "account-throttled"
         "The requests of an account have been delayed for five minutes, or it writes too much."

@@ -160,7 +160,8 @@ declare! {
         ENCRYPTION_PROBLEMS: Gauge "meridian_encryption_problems"
             "The number of present failures of the KMS, the key file or the rotation.";
         ENCRYPTION_ROTATING: Gauge "meridian_encryption_rotating"
-            "1 until the journal and all checkpoints have the first key.";
+            "1 until the journal and all checkpoints are encrypted with the first key in \
+             `--encryption-config`.";
         ENCRYPTION_KEY_NEEDED: Gauge "meridian_encryption_key_needed" ["key"]
             "1 if stored data needs the key, and 0 if it may be destroyed.";
         AUDIT_BLOCKED: Gauge "meridian_audit_blocked"
@@ -188,7 +189,7 @@ declare! {
         LEVEL: Gauge "meridian_level"
             "The feature level that is in force in the cluster.";
         LEVEL_LOWEST_MEMBER: Gauge "meridian_level_lowest_member"
-            "The lowest feature level of any member, to which the cluster's level rises.";
+            "The lowest feature level of any member. The cluster's level rises to this value.";
         LEVEL_OWN: Gauge "meridian_level_own"
             "This member's feature level.";
     }
@@ -206,8 +207,8 @@ declare! {
         LEADER_DISTANCE_SECONDS: Gauge "meridian_leader_distance_seconds"
             "A round trip from the member to the leader.";
         MEMBER_LAG_SECONDS: Gauge "meridian_member_lag_seconds"
-            "How much later than the leader the member has an entry. That is about half its \
-             distance to the leader, unless it is overloaded or cut off.";
+            "The delay between the leader having an entry and this member having it. That is about \
+             half its distance to the leader, unless it is overloaded or cut off.";
     }
 
     "archive" {
@@ -303,9 +304,9 @@ declare! {
             "1 for each check that has found something in the account, also if it is not loaded.";
         ACCOUNT_REFUSED_CONNECTIONS_TOTAL: Counter "meridian_account_refused_connections_total"
             ["account", "reason"]
-            "The connections of the account's own clients that this host has refused, also if it \
-             is not loaded. The reason is `expired`, `revoked` or `connections`. The series ends \
-             ten minutes after the last refusal.";
+            "The connections of the account's own clients that this host has refused, even if the \
+             account is not loaded. The reason is `expired`, `revoked` or `connections`. The \
+             series ends ten minutes after the last refusal.";
         ACCOUNT_QUOTA_BYTES: Gauge "meridian_account_quota_bytes" ["account"]
             "The `quota` of the account's document.";
         ACCOUNT_REGION_STATE: Gauge "meridian_account_region_state" ["account", "region", "state"]
@@ -314,8 +315,8 @@ declare! {
         ACCOUNT_IS_LEADER: Gauge "meridian_account_is_leader" ["account"]
             "1 if the account's member on this host leads.";
         ACCOUNT_LAG_SECONDS: Gauge "meridian_account_lag_seconds" ["account"]
-            "How much later than the leader the account's member on this host has a write. A \
-             member that is alone has none.";
+            "The delay between the leader having a write and the account's member on this host \
+             having it. It is absent if the account has only one member.";
     }
 
     "serving account" {
@@ -404,10 +405,12 @@ declare! {
         POOL_APPENDS_TOTAL: Counter "meridian_pool_appends_total"
             "The entries that all stores of this host have appended.";
         POOL_COMMITS_TOTAL: Counter "meridian_pool_commits_total"
-            "The transactions that the appends of this host's stores have shared.";
+            "The transactions that have committed the appends of this host's stores. Several \
+             appends can share one.";
         POOL_READS_TOTAL: Counter "meridian_pool_reads_total"
             "The reads of journals by all stores of this host.";
         POOL_BARRIERS_TOTAL: Counter "meridian_pool_barriers_total"
-            "The read barriers that the reads of this host's stores have shared.";
+            "The read barriers, for which linearizable reads of this host's stores wait. Several \
+             reads can share one.";
     }
 }

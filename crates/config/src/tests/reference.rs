@@ -23,9 +23,9 @@ There are three ways to give a setting:
   example, `--data-dir` is `ETCD_DATA_DIR` and `--journal` is `MERIDIAN_JOURNAL`. Only `--version`
   has no variable. It is an error to set both a flag and its variable.
 * **In a YAML or JSON file**, which `--config-file` or `ETCD_CONFIG_FILE` names. As in etcd, other
-  flags and variables are then ignored, except Meridian's own that the file does not set. In the
-  file, lists are YAML lists, and URLs are one string with commas. An unknown key is logged with its
-  line. Text files may be UTF-8 or UTF-16.
+  flags and variables are then ignored. Meridian's own flags and variables still apply, unless the
+  file has the same setting. In the file, lists are YAML lists, and URLs are one string with commas.
+  An unknown key is logged with its line. Text files may be UTF-8 or UTF-16.
 
 Sizes and durations may have units in all three:
 
@@ -34,16 +34,18 @@ Sizes and durations may have units in all three:
 * **A duration** is written as in `100ms`, `1h30m` or `7d`. The units are `ns`, `us`, `ms`, `s`,
   `m`, `h`, and `d` for 24 hours.
 * **A number without a unit** means what it means to etcd: bytes, or the unit that the flag's
-  description names, such as milliseconds for `--election-timeout`. A value with a unit must come to
-  a whole number of those. Other durations need a unit, except in the file, where a bare number
-  counts nanoseconds.
+  description names, such as milliseconds for `--election-timeout`. If you do write a unit, the
+  value must equal a whole number of bytes, or of the flag's unit. A duration whose flag names no
+  unit must be written with one, except in the file, where a bare number counts nanoseconds.
 
-etcd itself takes no `d`, and no unit on a size, on a flag that it counts in a fixed unit, or on a
-duration in the file. Keep to its forms in settings that etcd may have to read again.
+etcd itself does not accept the unit `d`. It accepts no unit at all on a size, on a flag with a
+fixed unit such as `--election-timeout`, or on a duration in the file. Keep to its forms in settings
+that etcd may have to read again.
 
 The server exits with 2 for an unknown flag, or for a value that is not of its flag's type, such as
-a word for a number. It exits with 1 for every other wrong setting: a variable or a key of the file,
-flags that conflict, or text that is checked later, such as that of `--archive-retention`.
+a word for a number. It exits with 1 for every other wrong setting: a wrong variable, a wrong
+setting in the file, flags that conflict, or a wrong value of a flag that takes text, such as
+`--archive-retention`.
 
 It accepts the `--experimental-…` names of etcd 3.5 and 3.6, with a warning.
 
