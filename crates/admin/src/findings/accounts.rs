@@ -208,9 +208,9 @@ pub(super) fn check_diverged_folder(
              when it is next loaded there."
         ),
         format!(
-            "If the account does not serve, `meridian account restore {name}` brings the writes \
-             back. If it has gone on without them, stop host {host}, move {folder} out of its data \
-             directory, and start the host again."
+            "If the account does not serve, run `meridian account restore {name}`. That brings the \
+             writes back, unless the account has already gone on without them. If it serves, stop \
+             host {host}, move {folder} out of its data directory, and start the host again."
         ),
     );
 }

@@ -150,7 +150,10 @@ fn check_outage(
          {cause}",
         period(outage.lasted.as_secs())
     );
-    let remedy = format!("{} Do not restart the member: it goes on by itself.", mend(backend));
+    let remedy = format!(
+        "{} The member then goes on by itself. Restart it only if the error says so.",
+        mend(backend)
+    );
     out.add(Critical, Check::Database, problem, remedy);
 }
 

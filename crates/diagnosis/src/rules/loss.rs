@@ -45,7 +45,9 @@ pub fn check_possible_loss(
         let rollback = rollback_command(account);
         format!("`{rollback} --to {before} --dry-run` shows what could come back from the archive.")
     } else {
-        "Without an archive, only the former database can have those writes.".to_owned()
+        "Without an archive, only the former database, or a member or host that was down at the \
+         time, can have those writes."
+            .to_owned()
     };
     out.add(severity, Check::PossibleLoss, problem, format!("{for_clients} {for_writes}"));
 }

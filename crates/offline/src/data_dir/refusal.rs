@@ -81,8 +81,8 @@ impl DataDir {
             ),
             Refusal::BesideStore(store) => format!(
                 "{dir} holds no store of Meridian, but {} holds a store: give that as \
-                 --data-dir, or move its files. In a container, look up which folder is mounted \
-                 there. For a new store, choose a directory elsewhere",
+                 --data-dir, or move its contents into {dir}. In a container, look up which folder \
+                 is mounted there. For a new store, choose a directory elsewhere",
                 store.display()
             ),
             Refusal::JournalLost => format!(
