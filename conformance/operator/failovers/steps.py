@@ -12,10 +12,13 @@ from .history import Clients
 from .server import Server
 from .world import Replication, World
 
-# A replica that was promoted less than this long ago cannot be told from a successor.
-SECONDS_UNTIL_A_DRILL_IS_PLAIN = 18
 # Each process looks at the registry and the standbys this often. Until then it is no witness.
 SECONDS_BETWEEN_HEARTBEATS = 6
+# A successor may lack 16 s of heartbeats. A drill is plain once the primary has a later one.
+SECONDS_UNTIL_A_DRILL_IS_PLAIN = 17 + SECONDS_BETWEEN_HEARTBEATS
+# A leader records a change of the database only after its timeline has begun. If it dies in
+# between, the next leader must begin another.
+SECONDS_UNTIL_A_CHANGE_IS_RECORDED = 3
 
 
 @dataclass(frozen=True)
@@ -49,6 +52,7 @@ def restart_database(life: Life) -> None:
 
 def restart_processes(life: Life) -> None:
     nodes = life.fleet.nodes if life.draws("all of them") else life.fleet.nodes[:1]
+    time.sleep(SECONDS_UNTIL_A_CHANGE_IS_RECORDED)
     with life.clients.without_timeline():
         life.fleet.kill(nodes, keeps_disks=not life.draws("without their disks"))
         life.fleet.start()
