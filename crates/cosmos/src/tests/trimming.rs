@@ -225,3 +225,32 @@ async fn deletion_keeps_up_although_another_member_appends_faster_than_its_share
     let (left, _) = item_counts(&container);
     assert!(left < 2500, "{left} of 6000");
 }
+
+/// A member that dies while it prepares the target of a move leaves any of these states.
+#[tokio::test(start_paused = true)]
+async fn a_log_that_was_interrupted_in_a_skip_opens_and_can_skip_again() {
+    let container = Container::new(1);
+    let journal = open(&container).await;
+    container.delay(Duration::from_millis(10));
+
+    let mut states = Vec::new();
+    let mut skip = journal.begin_at(Slot(27));
+    while (&mut skip).now_or_never().is_none() {
+        states.push(container.back_up());
+        sleep(Duration::from_millis(5)).await;
+    }
+    let sizes: Vec<_> = states.iter().map(|state| state.len()).collect();
+    assert!(sizes.first() < sizes.last(), "the states must span the skip: {sizes:?}");
+
+    for state in states {
+        for first in [Slot(27), Slot(30)] {
+            let container = Container::new(1);
+            container.restore(state.clone());
+            open(&container).await.begin_at(first).await.expect("begun");
+
+            let journal = open(&container).await;
+            fill(&journal, 1).await;
+            assert_eq!(journal.tail().await, Ok(first.next()));
+        }
+    }
+}

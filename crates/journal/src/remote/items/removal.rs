@@ -64,7 +64,10 @@ pub(super) async fn trim(log: &ItemLog, before: u64) -> Result<(), Failure> {
     }
 }
 
-/// Creates `slot`, which is beyond the end, and makes the log begin after it.
+/// Makes the log begin after `slot`, which is beyond the end, and creates that slot.
+///
+/// The beginning moves first. Otherwise an interruption would leave a gap before the slot, and
+/// nobody could open the log to try again.
 pub(super) async fn skip_past(
     log: &ItemLog,
     slot: u64,
@@ -73,15 +76,10 @@ pub(super) async fn skip_past(
     // The head of the present end would go on calling that the tail.
     log.delete_head(Purpose::Trim, log.tail()).await?;
 
-    let name = log.layout.slot(slot);
-    let kind = super::layout::ItemKind::BODY;
-    let item = super::Item { name, slot, nonce, kind, body: bytes::Bytes::new(), tag: None };
-    log.repeat(|| log.items.create(Purpose::Trim, item.clone())).await?;
-
     loop {
         let TaggedBeginning { beginning, tag } = log.beginning(Purpose::Trim).await?;
         if slot < beginning.first {
-            return Ok(());
+            break;
         }
 
         // The skipped slots count as deleted, or the removal would ask for each of them. Those of
@@ -90,6 +88,11 @@ pub(super) async fn skip_past(
             log.beginning_item(&Beginning { first: slot + 1, removed: slot, ..beginning }, tag);
         log.repeat(|| log.items.replace(Purpose::Trim, item.clone())).await?;
     }
+
+    let name = log.layout.slot(slot);
+    let kind = super::layout::ItemKind::BODY;
+    let item = super::Item { name, slot, nonce, kind, body: bytes::Bytes::new(), tag: None };
+    log.repeat(|| log.items.create(Purpose::Trim, item.clone())).await.map(drop)
 }
 
 /// Replaces the beginning if it still has `tag`. May return false although an earlier attempt
