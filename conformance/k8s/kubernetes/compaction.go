@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -107,16 +108,32 @@ func (r *run) compactionOf(s *apiServer) {
 		err)
 }
 
-// compactor reads the API servers' compact_rev_key and the store's compacted revision.
+// compactor compares the API servers' compact_rev_key with the store's compacted revision. An API server writes the
+// key first and compacts afterwards, so the two differ for a moment.
 func (r *run) compactor() {
 	conn := r.dial()
 	defer conn.Close()
-	key := []byte("compact_rev_key")
-	got := must.Get(pb.NewKVClient(conn).Range(r.ctx, &pb.RangeRequest{Key: key}))
-	if len(got.Kvs) != 1 {
-		must.Do(fmt.Errorf("%d keys are named %s", len(got.Kvs), key))
-	}
-	noted := must.Get(strconv.ParseInt(string(got.Kvs[0].Value), 10, 64))
+	var turns int64
+	r.eventually(30*time.Second, "store is compacted where compact_rev_key says", func(context.Context) error {
+		key := []byte("compact_rev_key")
+		got := must.Get(pb.NewKVClient(conn).Range(r.ctx, &pb.RangeRequest{Key: key}))
+		if len(got.Kvs) != 1 {
+			must.Do(fmt.Errorf("%d keys are named %s", len(got.Kvs), key))
+		}
+		turns = got.Kvs[0].Version
+		noted := must.Get(strconv.ParseInt(string(got.Kvs[0].Value), 10, 64))
+		if compacted := r.compactedRevision(conn, key); noted <= 0 || compacted != noted {
+			return fmt.Errorf("%d, key says %d", compacted, noted)
+		}
+		return nil
+	})
+	most := int64(time.Since(r.began)/r.interval) + 1
+	r.check(turns > 1 && turns <= most, "API servers compact by turns, once an interval",
+		"%d times, at most %d", turns, most)
+}
+
+// compactedRevision asks for it with a watch of a key that has a history.
+func (r *run) compactedRevision(conn *grpc.ClientConn, key []byte) int64 {
 	ctx, cancel := context.WithTimeout(r.ctx, process.Patient(requestLimit))
 	defer cancel()
 	stream := must.Get(cluster.Watch(ctx, conn, &pb.WatchCreateRequest{Key: key, StartRevision: 1}))
@@ -124,10 +141,5 @@ func (r *run) compactor() {
 	if answer.Created && !answer.Canceled {
 		answer = must.Get(stream.Recv())
 	}
-	r.check(noted > 0 && answer.CompactRevision == noted,
-		"store is compacted where compact_rev_key says",
-		"%d, key says %d", answer.CompactRevision, noted)
-	turns, most := got.Kvs[0].Version, int64(time.Since(r.began)/r.interval)+1
-	r.check(turns > 1 && turns <= most, "API servers compact by turns, once an interval",
-		"%d times, at most %d", turns, most)
+	return answer.CompactRevision
 }

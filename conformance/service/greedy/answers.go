@@ -26,8 +26,11 @@ type Answers struct {
 // errWatcherRefused stands for a response that cancels a watcher, which is etcd's form of a refusal whatever its reason says.
 var errWatcherRefused = errors.New("watcher cancelled")
 
-// lostConnection matches what gRPC says of a connection that is closed for its budget, and of a new one that is refused.
-var lostConnection = regexp.MustCompile("too_much_unread_data|error reading server preface")
+// overdrawn matches what gRPC says at the limits on unread data: of a stream that is reset for its connection's limit,
+// of a connection that is closed for the account's budget, and of a new one that is refused. A client that is writing
+// may meet the closed socket before it reads the reason.
+var overdrawn = regexp.MustCompile("RST_STREAM with error code: ENHANCE_YOUR_CALM|too_much_unread_data|" +
+	"error reading server preface|write: broken pipe|write: connection reset by peer")
 
 func (a *Answers) note(ctx context.Context, err error) {
 	a.mu.Lock()
@@ -48,7 +51,7 @@ func (a *Answers) Verdict(plan Plan) error {
 	for _, refusal := range slices.Sorted(maps.Keys(a.refusals)) {
 		isEtcds := strings.Contains(refusal, "etcdserver: ") || strings.HasPrefix(refusal, errWatcherRefused.Error())
 		isOwn := a.way.ownRefusal != "" && strings.Contains(refusal, a.way.ownRefusal)
-		isOverdrawn := plan.overdraws() && lostConnection.MatchString(refusal)
+		isOverdrawn := plan.overdraws() && overdrawn.MatchString(refusal)
 		if !isEtcds && !isOwn && !isOverdrawn && !a.way.anyRefusal {
 			failures = append(failures, fmt.Errorf("%s got an error that is not etcd's: %s", a.way.Name, refusal))
 		}
