@@ -39,9 +39,9 @@ impl Journal {
         }
     }
 
-    /// The entries that follow the oldest checkpoint.
+    /// The entries that follow the oldest checkpoint, or all until there are two checkpoints.
     fn needed_entries(&self) -> u64 {
-        let oldest = self.checkpoints.iter().min();
+        let oldest = self.checkpoints.iter().min().filter(|_| self.checkpoints.len() > 1);
         self.entries.iter().filter(|slot| Some(*slot) > oldest).count() as u64
     }
 }
