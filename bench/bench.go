@@ -61,7 +61,7 @@ type Benchmark[S interface{ Stop() }] struct {
 	Goals   []Goal
 	// GoalsOf are those of targets that are not the last, by their names.
 	GoalsOf map[string][]Goal
-	// Programs are those whose versions stand above the table, beside Meridian and etcd.
+	// Programs are those whose versions stand above the table, beside those of the targets.
 	Programs []string
 }
 
@@ -190,12 +190,19 @@ func kindOf(target string) string {
 	return target
 }
 
+// isEtcd tells whether a target runs etcd, as a cluster or alone.
+func isEtcd(target string) bool { return strings.HasPrefix(target, "etcd") }
+
 // publish prints the table, and writes it into the folder that was asked for.
 func (b Benchmark[S]) publish(table *Table) error {
 	area := strings.TrimPrefix(flag.CommandLine.Name(), "judge ")
 	text := fmt.Sprintf("`conformance/judge %s %s`: %d cores shared by everything, median of %d rounds.\n\n", area,
 		strings.Join(options.Arguments, " "), runtime.NumCPU(), b.Rounds)
-	for _, program := range append([]string{b.Meridian, options.Tool("etcd")}, b.Programs...) {
+	programs := []string{b.Meridian}
+	if slices.ContainsFunc(table.Targets, isEtcd) {
+		programs = append(programs, options.Tool("etcd"))
+	}
+	for _, program := range append(programs, b.Programs...) {
 		version, err := process.Run(context.Background(), program, "--version")
 		if err != nil {
 			return err

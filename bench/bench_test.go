@@ -3,12 +3,14 @@ package bench
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"conformance/harness/must"
+	"conformance/harness/options"
 )
 
 type nothing struct{}
@@ -70,6 +72,20 @@ func TestAFailureEndsTheSuite(t *testing.T) {
 	}
 	if err := (Benchmark[nothing]{}).runSuite(t.Context(), suite, "etcd", &Table{}); err == nil || err.Error() != "no room" {
 		t.Errorf("the guard's reason is lost: %v", err)
+	}
+}
+
+// A release is trained in a checkout that has built no etcd.
+func TestEtcdIsNeededOnlyAsATarget(t *testing.T) {
+	t.Setenv("ETCD", filepath.Join(t.TempDir(), "absent"))
+	for targets, needed := range map[string]bool{"meridian": false, "etcd,meridian": true, "etcd-alone,file": true} {
+		b := Benchmark[nothing]{
+			Options: Options{Common: options.Common{Meridian: "true"}, Rounds: 1, targets: targets},
+			Suites:  []Suite[nothing]{{Start: startNothing, Scenarios: noted(new([]string), "")}},
+		}
+		if _, err := b.Run(t.Context()); (err != nil) != needed {
+			t.Errorf("-targets %s without an etcd: %v", targets, err)
+		}
 	}
 }
 

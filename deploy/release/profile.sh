@@ -17,5 +17,7 @@ trap 'rm -rf "$counts"' EXIT
 server=$(RUSTFLAGS="-C target-feature=+crt-static -C profile-generate" \
   cargo build --locked --release -p meridian --bin meridian --target "$target" --message-format json-render-diagnostics |
   jq -r '.executable // empty')
-LLVM_PROFILE_FILE=$counts/%p.profraw conformance/judge train -meridian "$server" >/dev/null
+# The figures of the training mean nothing, but the same output names the cause of a failure.
+LLVM_PROFILE_FILE=$counts/%p.profraw conformance/judge train -meridian "$server" >"$counts/output" ||
+  { cat "$counts/output" >&2; exit 1; }
 "$tools/bin/llvm-profdata" merge --output "$profile" "$counts"/*.profraw
