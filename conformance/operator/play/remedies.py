@@ -197,7 +197,15 @@ def _described_restore(site: Site, refusal: Refusal) -> bool:
 
 def _restore(site: Site, store: str, command: Callable[[Sequence[str]], Process]) -> None:
     assert site.archive
-    _require(backups.naming_timeline(site, site.archive, store, command))
+    process = backups.naming_timeline(site, site.archive, store, command)
+
+    # Whoever has given up the catalogue's later history is asked about that of each account.
+    may_ask = site.disaster is Preference.PRESENT and store not in (STORE, CATALOGUE)
+    if process.code and may_ask and _abandon(site, Refusal(store, process.output())):
+        _require(command([]))
+        return
+
+    _require(process)
     site.was_restored |= store == backups.root_store(site)
 
     if ledger := site.ledgers.get(store):
