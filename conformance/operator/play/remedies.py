@@ -13,6 +13,7 @@ from .site import CATALOGUE, STORE, Node, Preference, Site
 RESTORE = re.compile(r"`((?:mv [^`]+ && )?meridian restore \S+ [^`]*--[^`]+)`")
 RESTORE_ACCOUNT = re.compile(r"`(meridian account restore [^`]+)`")
 ABANDON = re.compile(r"`(meridian backup abandon \S+ [^`]*--timeline [^`]+)`")
+MISSING_DATABASE = re.compile(r'database "(\w+)" does not exist .*create the database')
 # The states among which an operator who wants the newest writes chooses, the best first.
 PLACES = ["archive", "member", "checkpoint", "journal"]
 # A host's record that it has had an archive, which it may ask the operator to delete.
@@ -43,7 +44,7 @@ def follow(site: Site, refusal: Refusal) -> None:
     ways = newest + present if site.disaster is Preference.NEWEST else present + newest
 
     site.generation += 1
-    if not any(way(site, refusal) for way in [_recover, _start_afresh, *ways]):
+    if not any(way(site, refusal) for way in [_create_database, _recover, _start_afresh, *ways]):
         detail = f"{subject} is refused with no remedy that can be followed: {refusal.message}"
         raise ViolationError(Invariant.REMEDY, detail)
 
@@ -63,6 +64,17 @@ def tend_archive(site: Site, refusal: Refusal) -> bool:
         (refusal.node.directory / LAST_ARCHIVE).unlink(missing_ok=True)
         return True
     return False
+
+
+def _create_database(site: Site, refusal: Refusal) -> bool:
+    """The members ask for a database by the name that they recorded at a move."""
+    missing = MISSING_DATABASE.search(refusal.message)
+    if not missing or any(ledger.held for ledger in site.ledgers.values()):
+        return False
+
+    site.bench.postgres.replace(missing[1], site.bench.new_database())
+    site.database = missing[1]
+    return True
 
 
 def _recover(site: Site, refusal: Refusal) -> bool:
