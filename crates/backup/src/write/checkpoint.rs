@@ -40,16 +40,8 @@ impl Pinned {
             return Err(unreadable(damaged));
         }
 
-        // A state that has stopped in the middle of an entry, or before the base of a timeline, is
-        // not the state at its slot.
-        let pin = |state: &State| {
-            let is_whole = state.undecided().is_none() && state.superseded().is_none();
-            is_whole.then(|| state.checkpoint())
-        };
-        let pinned = context.engine.inspect(pin).await;
-        let pinned = pinned.map_err(|fault| Error::Unavailable(fault.to_string()))?;
-        let checkpoint =
-            pinned.ok_or_else(|| Error::Unavailable("the engine is stopping".into()))?;
+        let pinned = context.engine.inspect(State::checkpoint).await;
+        let checkpoint = pinned.map_err(|fault| Error::Unavailable(fault.to_string()))?;
 
         // The pinned state itself tells who leads at its slot, however old this member's own belief
         // is.

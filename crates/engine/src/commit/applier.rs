@@ -285,10 +285,14 @@ impl Applier {
         }
     }
 
+    /// False if the state stands at a slot whose entry it has not fully obeyed. Such a state must
+    /// be neither saved nor shown, because whoever went on from it would skip the rest.
+    pub(super) fn is_whole(&self) -> bool {
+        self.state.undecided().is_none() && self.state.superseded().is_none()
+    }
+
     pub(super) fn checkpoint_if_due(&mut self, is_leader: bool) {
-        // Such a state stands at a slot whose entry it has not fully obeyed. A start from its
-        // checkpoint would skip the rest.
-        if self.state.undecided().is_some() || self.state.superseded().is_some() {
+        if !self.is_whole() {
             return;
         }
 
@@ -358,14 +362,14 @@ impl Applier {
     pub(super) async fn close(&mut self, is_silent: bool) {
         // This goes first. After a loss, the record is what keeps the next start from serving.
         self.checkpointer.remember(self.last).await;
-        if is_silent && self.shared.diverged.get().is_none() && self.state.superseded().is_none() {
+        if is_silent && self.shared.diverged.get().is_none() && self.is_whole() {
             self.checkpointer.begin_last(&self.state, self.last, &self.mover).await;
         }
         self.checkpointer.abandon().await;
         if self.mover.is_running() {
             self.mover.finished().await;
         }
-        if self.shared.diverged.get().is_some() && self.state.superseded().is_none() {
+        if self.shared.diverged.get().is_some() && self.is_whole() {
             self.checkpointer.preserve(&self.state);
         }
     }

@@ -232,7 +232,6 @@ impl Node {
             // this loop cannot.
             let error = self.stop(StopReason::Overtaken, undecided.to_string());
             self.abort(&error);
-            self.queries.clear();
             return outcomes;
         }
 

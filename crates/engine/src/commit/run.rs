@@ -166,6 +166,10 @@ impl<C: Coordinator> CommitLoop<C> {
     }
 
     fn run_queries(&mut self) {
+        if !self.node.applier.is_whole() {
+            return self.node.queries.clear();
+        }
+
         let count = self.node.queries.len().min(QUERIES_PER_TURN);
         for query in self.node.queries.drain(..count) {
             query(&self.node.applier.state);

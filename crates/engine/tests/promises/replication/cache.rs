@@ -1,10 +1,12 @@
 //! With a shared journal, a member's files are a cache.
 
 use std::fs;
+use std::sync::Arc;
 
 use journal::{Journal, Objects, Slot};
 
 use super::cluster::{Cluster, TestMember, assert_agree};
+use super::journal_link::JournalLink;
 use crate::damage::{compare, first_key};
 use crate::support::{get, memory, until};
 use crate::values::{
@@ -56,14 +58,22 @@ async fn lost_and_damaged_files_are_fetched_again_if_there_is_another_copy() {
 /// A cluster whose values are on disk and whose journal is trimmed, after the first pass of each
 /// background check.
 async fn filled(dir: &tempfile::TempDir) -> (Cluster, [TestMember; 2]) {
-    let journal = memory();
+    filled_behind(dir, JournalLink::new(&memory())).await
+}
+
+/// As [`filled`], with a follower that reaches the journal through `link`.
+async fn filled_behind(
+    dir: &tempfile::TempDir,
+    link: Arc<JournalLink>,
+) -> (Cluster, [TestMember; 2]) {
+    let journal = Arc::new(link.other_client());
     let folder = Some(dir.path().to_owned());
     let options = small_memory();
     let cluster = Cluster { options, initial_members: 2, folder, ..Cluster::new(journal.clone()) };
     let leader = cluster.start(1).await;
     fill(&leader.engine, 0..200).await;
     checkpoint(&leader.engine).await;
-    let members = [leader, cluster.start(2).await];
+    let members = [leader, cluster.try_start_on(link, 2).await.unwrap()];
     for member in &members {
         let status = || member.engine.status();
         until("a checkpoint", || status().checkpoint_bytes < status().values.on_disk).await;
@@ -97,6 +107,27 @@ async fn a_member_that_cannot_decide_an_entry_starts_again_and_agrees_with_the_o
     until("the follower stops", || follower.engine.status().stop_reason.is_some()).await;
     assert!(get(&follower.engine, "result").is_none());
     follower.stop().await;
+    let follower = cluster.start(2).await;
+    assert_agree(&[&leader, &follower]).await;
+    assert_eq!(get(&follower.engine, "result").unwrap().value, "held");
+}
+
+#[tokio::test]
+async fn a_member_that_cannot_decide_an_entry_during_an_outage_saves_no_part_of_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let link = JournalLink::new(&memory());
+    let (cluster, [leader, follower]) = filled_behind(&dir, link.clone()).await;
+
+    // The follower gets the entry from its leader, and finds the journal silent when it stops.
+    damage_first_value(&dir.path().join("2"));
+    link.set_cut(true);
+    leader.engine.commit(compare(first_key())).await.unwrap();
+    until("the follower stops", || follower.engine.status().stop_reason.is_some()).await;
+    let engine = follower.engine.clone();
+    follower.stop().await;
+    assert_eq!(engine.failure().get().map(|failure| failure.to_string()), None);
+    drop(engine);
+
     let follower = cluster.start(2).await;
     assert_agree(&[&leader, &follower]).await;
     assert_eq!(get(&follower.engine, "result").unwrap().value, "held");
