@@ -215,7 +215,10 @@ impl StoppedStore {
 
         let otherwise = if journal.extent().is_some() {
             let abandon = self.site.command_to_abandon(self.name, timeline);
-            format!("To keep what the journal has, run {abandon}")
+            format!(
+                "To keep what the journal has, run {abandon}, and repeat the restore if the \
+                 account still fails"
+            )
         } else {
             "To restore a moment before the copy ran, add --at".to_owned()
         };
