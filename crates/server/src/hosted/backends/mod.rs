@@ -21,7 +21,7 @@ use postgres_journal::Pool;
 use tokio::sync::{OnceCell, watch};
 use tokio::time::timeout;
 
-use self::application::Admission;
+use self::application::{Admission, Application};
 use super::tenant::{self, StoreName};
 use crate::start::journal::{Context, Opened};
 use crate::start::moves::Moves;
@@ -94,7 +94,7 @@ pub struct Backends {
     /// checked.
     confirmed: Mutex<BTreeMap<String, (String, String)>>,
     /// By the name of a backend, how its running hosts have answered this one, once they have.
-    admissions: BTreeMap<String, OnceCell<Admission>>,
+    admissions: BTreeMap<String, (Application, OnceCell<Admission>)>,
     /// The last target of a move of the service that this host has dealt with.
     target: Mutex<Option<Arc<relocation::Target>>>,
     /// The journals by which the named backends are checked.
@@ -133,7 +133,7 @@ impl Backends {
         let backends = Self {
             template: template.clone(),
             service: service.to_owned(),
-            admissions: declared.named.keys().map(|name| (name.clone(), OnceCell::new())).collect(),
+            admissions: declared.named.keys().map(|name| (name.clone(), <_>::default())).collect(),
             declared,
             connections: Arc::new(Connections::new(buckets)),
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),

@@ -56,7 +56,7 @@ impl Backends {
         // A database that is refused must not be bound to this catalogue.
         let objects = self.objects_of(name).await?;
         self.check_database(name, read(&*objects, ID).await?.as_deref())?;
-        self.bind(name, &*objects, false).await?;
+        self.bind(name, &objects, false).await?;
         Ok(address)
     }
 
@@ -149,7 +149,7 @@ impl Backends {
                 )));
             }
         }
-        self.bind(name, &*objects, true).await?;
+        self.bind(name, &objects, true).await?;
         self.note(name, None);
         Ok(())
     }
@@ -170,26 +170,27 @@ impl Backends {
     /// catalogue use. The catalogue's member must have started.
     pub(in crate::hosted) async fn refuse_copy(&self) -> Result<(), StartError> {
         let apply = async |name: &String| {
-            let applied = async { self.apply(name, &*self.objects_of(name).await?).await };
+            let applied = async { self.apply(name, &self.objects_of(name).await?).await };
             match timeout(CHECK_TIMEOUT, applied).await {
                 Ok(Ok(admission)) => check_admission(name, admission),
                 _ => Ok(()),
             }
         };
-        let undecided = self.admissions.iter().filter(|(_, known)| !known.initialized());
+        let undecided = self.admissions.iter().filter(|(_, (_, known))| !known.initialized());
         try_join_all(undecided.map(|(name, _)| apply(name))).await.map(drop)
     }
 
     /// Asks the hosts that use a backend. Their answer stands for as long as this process lives, so
     /// a copy does not get the backend when the original stops, and cannot turn that out.
-    async fn apply(&self, name: &str, objects: &dyn Objects) -> Result<Admission, StartError> {
+    async fn apply(&self, name: &str, objects: &Arc<dyn Objects>) -> Result<Admission, StartError> {
+        let (application, known) = &self.admissions[name];
         let ask = async || {
             if !objects.holds(HOME).await? {
                 return Ok(Admission::Granted);
             }
-            application::apply(objects, self.catalogue_objects().await?.as_deref()).await
+            application.outcome(objects, self.catalogue_objects().await?).await
         };
-        self.admissions[name].get_or_try_init(ask).await.copied()
+        known.get_or_try_init(ask).await.copied()
     }
 
     /// The objects beside the catalogue; `None` if it is on files.
@@ -202,14 +203,14 @@ impl Backends {
     async fn bind(
         &self,
         name: &str,
-        objects: &dyn Objects,
+        backend: &Arc<dyn Objects>,
         replaces: bool,
     ) -> Result<(), StartError> {
-        let home = self.home();
+        let (objects, home) = (&**backend, self.home());
         if let Some(found) = read(objects, HOME).await? {
             self.check_home(name, &found)?;
         }
-        check_admission(name, self.apply(name, objects).await?)?;
+        check_admission(name, self.apply(name, backend).await?)?;
         self.check_home(name, &write(objects, HOME, home.clone()).await?)?;
 
         let id = match read(objects, ID).await? {

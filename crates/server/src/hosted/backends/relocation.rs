@@ -11,15 +11,17 @@ use config::backends::JournalAddress;
 use journal::Objects;
 use tokio::sync::OnceCell;
 
-use super::application::{self, Admission};
+use super::application::{self, Admission, Application};
 use super::{Backends, NEXT_BACKEND, open_without_member};
 use crate::hosted::tenant::{self, StoreName};
 use crate::start::moves::unfinished_move;
 use crate::start::{Clients, StartError};
 
 /// The target of one move, as far as this host has dealt with it.
+#[derive(Default)]
 pub(super) struct Target {
     address: String,
+    application: Application,
     admission: OnceCell<Admission>,
     /// Those beside the journal that is reserved for the catalogue.
     objects: OnceCell<Arc<dyn Objects>>,
@@ -41,7 +43,7 @@ impl Backends {
     pub(super) async fn check_target(&self) -> Result<(), StartError> {
         let Some(address) = self.pending_target()? else { return Ok(()) };
         let target = self.target(&address);
-        let ask = async || self.apply_to_target(self.objects_in(&target, &address).await?).await;
+        let ask = async || self.apply_to_target(&target, &address).await;
         match target.admission.get_or_try_init(ask).await? {
             Admission::Granted => Ok(()),
             Admission::Refused => Err(StartError::Flags(format!(
@@ -54,14 +56,19 @@ impl Backends {
         }
     }
 
-    async fn apply_to_target(&self, objects: &dyn Objects) -> Result<Admission, StartError> {
-        let catalogue = self.catalogue_objects().await?;
-        let admission = application::apply(objects, catalogue.as_deref()).await?;
+    async fn apply_to_target(
+        &self,
+        target: &Target,
+        address: &JournalAddress,
+    ) -> Result<Admission, StartError> {
+        let objects = self.objects_in(target, address).await?;
+        let admission =
+            target.application.outcome(objects, self.catalogue_objects().await?).await?;
 
         // A move seals the old journal before it frees the new one. So this order finds the seal
         // if the catalogue that has arrived is this host's.
         let has_arrived =
-            unfinished_move(objects).await?.is_none() && !objects.names().await?.is_empty();
+            unfinished_move(&**objects).await?.is_none() && !objects.names().await?.is_empty();
         self.catalogue_objects().await?;
         Ok(match self.pending_target()? {
             None => Admission::Granted,
@@ -78,14 +85,14 @@ impl Backends {
             return Ok(());
         }
         let objects = self.objects_in(&target, &address).await?;
-        application::answer(objects, self.catalogue_objects()).await
+        application::answer(&**objects, self.catalogue_objects()).await
     }
 
     fn target(&self, address: &JournalAddress) -> Arc<Target> {
         let address = address.to_string();
         let mut known = self.target.lock();
         known.take_if(|known| known.address != address);
-        let new = || Target { address, admission: OnceCell::new(), objects: OnceCell::new() };
+        let new = || Target { address, ..Target::default() };
         Arc::clone(known.get_or_insert_with(|| Arc::new(new())))
     }
 
@@ -93,7 +100,7 @@ impl Backends {
         &self,
         target: &'a Target,
         address: &JournalAddress,
-    ) -> Result<&'a dyn Objects, StartError> {
+    ) -> Result<&'a Arc<dyn Objects>, StartError> {
         let open = async || {
             let mut config = self.template.clone();
             tenant::name_store(&mut config, StoreName::Catalogue.token(&self.service), address);
@@ -102,6 +109,6 @@ impl Backends {
             let opened = open_without_member(&config, clients).await?;
             Ok::<_, StartError>(opened.objects.expect("a shared journal stores objects"))
         };
-        Ok(&**target.objects.get_or_try_init(open).await?)
+        target.objects.get_or_try_init(open).await
     }
 }
