@@ -53,8 +53,8 @@ pub(super) enum Admission {
 pub(super) struct Application(Mutex<JoinSet<Result<Admission, StartError>>>);
 
 impl Application {
-    /// Asks the hosts that use `backend`, unless that is under way. `catalogue` is `None` for one on
-    /// files, which no other host can share.
+    /// Asks the hosts that use `backend`, unless that is under way. `catalogue` is `None` for one
+    /// on files, which no other host can share.
     pub(super) async fn outcome(
         &self,
         backend: &Arc<dyn Objects>,
