@@ -56,6 +56,10 @@ type Network struct {
 	crossed     map[direction]int64
 	residents   []resident
 	connections map[*connection]bool
+
+	// searching guards origins, which has the region of each socket that the last search has found.
+	searching sync.Mutex
+	origins   map[process.Socket]string
 }
 
 // New makes a network with this round trip between any two regions, and none within a region.
@@ -160,22 +164,38 @@ func (n *Network) listen(target string, identify func(accepted net.Conn) (direct
 // already is not found.
 func (n *Network) regionOf(accepted net.Conn) (region string, isKnown bool) {
 	for pause := time.Millisecond; pause < time.Second && n.ctx.Err() == nil; pause *= 4 {
-		n.mu.Lock()
-		residents := slices.Clone(n.residents)
-		n.mu.Unlock()
-
 		socket := process.CallerOf(accepted)
 		if socket == "" {
 			break
 		}
-		for _, r := range residents {
-			if r.running().Holds(socket) {
-				return r.region, true
-			}
+		if region, isKnown := n.originOf(socket); isKnown {
+			return region, true
 		}
 		process.Pause(n.ctx, pause)
 	}
 	return "", false
+}
+
+// originOf shares one search of the residents' open files among the connections that wait. With a search for each, members that
+// are cut off would connect faster than they are found, and each waiting connection would make the next search longer.
+func (n *Network) originOf(socket process.Socket) (region string, isKnown bool) {
+	n.searching.Lock()
+	defer n.searching.Unlock()
+	if region, isKnown := n.origins[socket]; isKnown {
+		return region, true
+	}
+
+	n.mu.Lock()
+	residents := slices.Clone(n.residents)
+	n.mu.Unlock()
+	n.origins = map[process.Socket]string{}
+	for _, r := range residents {
+		for _, open := range r.running().Sockets() {
+			n.origins[open] = r.region
+		}
+	}
+	region, isKnown = n.origins[socket]
+	return region, isKnown
 }
 
 func (n *Network) oneWay(way direction) time.Duration {
