@@ -128,7 +128,8 @@ func (r *run) upgradeFromFirstChart() {
 	release := r.newRelease("upgrade")
 	client := release.ownCertificates()
 	address := clientAddress(release.namespace)
-	release.values = quickProbes.with("tls.secretName=store-tls")
+	// The nodes have no image of the first chart's version.
+	release.values = quickProbes.with("tls.secretName=store-tls,image.tag=next")
 	must.Get(r.helm(release.values, "install", releaseName, first, "--namespace", release.namespace))
 	release.awaitRollout()
 	r.putAndGet(address, client)
