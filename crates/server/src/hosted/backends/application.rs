@@ -276,8 +276,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_original_gets_a_slow_backend_and_a_copy_does_not() {
         for millis in [10, 100, 300, 1000] {
-            let (original, copy) = (objects(), objects());
-            let (yes, no) = (Some(Admission::Granted), Some(Admission::Refused));
+            let original = objects();
+            let copy = objects();
+            let yes = Some(Admission::Granted);
+            let no = Some(Admission::Refused);
+
             assert_eq!(checked(millis, &original, None).await, yes, "{millis}");
             assert_eq!(checked(millis, &original, Some(&original)).await, yes, "{millis}");
             assert_eq!(checked(millis, &copy, Some(&original)).await, no, "{millis}");

@@ -94,13 +94,20 @@ pub struct Backends {
     /// checked.
     confirmed: Mutex<BTreeMap<String, (String, String)>>,
     /// By the name of a backend, how its running hosts have answered this one, once they have.
-    admissions: BTreeMap<String, (Application, OnceCell<Admission>)>,
+    admissions: BTreeMap<String, Standing>,
     /// The last target of a move of the service that this host has dealt with.
     target: Mutex<Option<Arc<relocation::Target>>>,
     /// The journals by which the named backends are checked.
     own_journals: Mutex<BTreeMap<String, Opened>>,
     /// The backends that fail their check, each with the reason.
     outages: watch::Sender<BTreeMap<String, String>>,
+}
+
+/// How far this host has come with its application for one named backend.
+#[derive(Default)]
+struct Standing {
+    application: Application,
+    admission: OnceCell<Admission>,
 }
 
 /// Where the catalogue is.
@@ -133,7 +140,11 @@ impl Backends {
         let backends = Self {
             template: template.clone(),
             service: service.to_owned(),
-            admissions: declared.named.keys().map(|name| (name.clone(), <_>::default())).collect(),
+            admissions: declared
+                .named
+                .keys()
+                .map(|name| (name.clone(), Standing::default()))
+                .collect(),
             declared,
             connections: Arc::new(Connections::new(buckets)),
             default: Mutex::new(Home { address: address.clone(), former, moves: Weak::new() }),

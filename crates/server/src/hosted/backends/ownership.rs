@@ -176,21 +176,21 @@ impl Backends {
                 _ => Ok(()),
             }
         };
-        let undecided = self.admissions.iter().filter(|(_, (_, known))| !known.initialized());
+        let undecided = self.admissions.iter().filter(|(_, it)| !it.admission.initialized());
         try_join_all(undecided.map(|(name, _)| apply(name))).await.map(drop)
     }
 
     /// Asks the hosts that use a backend. Their answer stands for as long as this process lives, so
     /// a copy does not get the backend when the original stops, and cannot turn that out.
     async fn apply(&self, name: &str, objects: &Arc<dyn Objects>) -> Result<Admission, StartError> {
-        let (application, known) = &self.admissions[name];
+        let standing = &self.admissions[name];
         let ask = async || {
             if !objects.holds(HOME).await? {
                 return Ok(Admission::Granted);
             }
-            application.outcome(objects, self.catalogue_objects().await?).await
+            standing.application.outcome(objects, self.catalogue_objects().await?).await
         };
-        known.get_or_try_init(ask).await.copied()
+        standing.admission.get_or_try_init(ask).await.copied()
     }
 
     /// The objects beside the catalogue; `None` if it is on files.
@@ -206,7 +206,8 @@ impl Backends {
         backend: &Arc<dyn Objects>,
         replaces: bool,
     ) -> Result<(), StartError> {
-        let (objects, home) = (&**backend, self.home());
+        let objects = &**backend;
+        let home = self.home();
         if let Some(found) = read(objects, HOME).await? {
             self.check_home(name, &found)?;
         }
