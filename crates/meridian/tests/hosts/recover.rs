@@ -36,6 +36,30 @@ async fn a_service_that_has_lost_its_disk_comes_back_by_one_command_that_is_run_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_member_alone_is_no_new_service() {
+    let keep_only_member = |setup: &Setup| {
+        let member = setup.data_dir().join("member");
+        let copy = fs::read(&member).unwrap();
+        fs::remove_dir_all(setup.data_dir()).unwrap();
+        fs::create_dir(setup.data_dir()).unwrap();
+        fs::write(&member, copy).unwrap();
+
+        run(setup.command()).said(1, &["none of a host's data", "`meridian recover host`"]);
+        fs::remove_file(member).unwrap();
+    };
+
+    let setup = Setup::new(&[]).start().stop("TERM");
+    keep_only_member(&setup);
+    setup.start();
+
+    let host = with_archive(Setup::new(&[])).start();
+    create_archived(&host, "shop").await;
+    let setup = host.stop("TERM");
+    keep_only_member(&setup);
+    assert_says(&recover(&setup, "host --yes"), 0, &["Recovered the list of accounts"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_account_that_has_lost_nothing_keeps_its_history() {
     let bucket = Bucket::start().await;
     let host = super::history::start_on(&bucket);

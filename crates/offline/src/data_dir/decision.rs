@@ -101,6 +101,8 @@ pub enum Intent {
         service: Service,
         /// It has an `--archive`.
         has_archive: bool,
+        /// The directory has a folder for its catalogue, or a shared journal has the catalogue.
+        has_catalogue: bool,
     },
     /// To begin a timeline in the shared journal of a stopped member, which may be empty.
     Repair {
@@ -199,6 +201,8 @@ pub enum Refusal {
     BesideStore(PathBuf),
     /// It has had a file journal, which is gone.
     JournalLost,
+    /// It has been used, and has nothing of the service that a host on files wants.
+    ServiceLost,
     /// It belongs to a member, and the shared journal is empty.
     JournalEmptied,
     /// There is no store, and none may be created.
@@ -236,7 +240,13 @@ pub fn decide(facts: &Facts, intent: &Intent) -> Result<Start, Refusal> {
             Some(Role::File(_)) | None => Ok(Start::Resume),
         },
         (_, Some(part)) => Err(Refusal::Damaged(part)),
-        (Intent::Host { service, has_archive }, _) => for_host(facts, service, *has_archive),
+        (Intent::Host { service, has_archive, has_catalogue }, _) => {
+            let start = for_host(facts, service, *has_archive)?;
+            if start == Start::Create && facts.files == Files::Remains && !has_catalogue {
+                return Err(Refusal::ServiceLost);
+            }
+            Ok(start)
+        }
         (Intent::Repair { cluster_id }, _) => check_shared(facts, role, *cluster_id),
         (Intent::Serve(member), _) if member.is_shared => on_shared(facts, role, member),
         (Intent::Serve(member), _) => on_file(facts, role, member),

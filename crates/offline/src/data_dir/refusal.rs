@@ -1,6 +1,8 @@
 //! What the operator is told of a [`Refusal`]. A server and a host add the remedies that need their
 //! settings.
 
+use std::path::Path;
+
 use journal::stored;
 
 use super::DataDir;
@@ -79,14 +81,15 @@ impl DataDir {
                  journal that the directory was used with, or, if the store was replaced on \
                  purpose, as by `meridian restore`, start with an empty --data-dir"
             ),
-            Refusal::BesideStore(store) => format!(
-                "{dir} holds no store of Meridian, but {} holds a store: give that as \
-                 --data-dir, or move its contents into {dir}. In a container, look up which folder \
-                 is mounted there. For a new store, choose a directory elsewhere",
-                store.display()
-            ),
+            Refusal::BesideStore(store) => self.explain_neighbour(store),
             Refusal::JournalLost => format!(
                 "{dir} has held a store, and its journal (*.journal) is gone: put those files back"
+            ),
+            Refusal::ServiceLost => format!(
+                "{dir} has been used, but has no catalogue. A copy of `member` alone holds none of \
+                 a host's data, so put the whole data directory back. If that is lost, empty \
+                 {dir}, and then run `meridian recover host` with the host's flags, or start again \
+                 for a new service"
             ),
             Refusal::JournalEmptied => format!(
                 "{dir} belongs to a member of a store, and the journal is empty. Check --journal \
@@ -107,6 +110,22 @@ impl DataDir {
                     .to_owned()
             }
         })
+    }
+
+    fn explain_neighbour(&self, store: &Path) -> String {
+        let dir = self.path.display();
+        // The contents include a `member`, which cannot replace the folder that it is in.
+        let way_up = if store.starts_with(self.path.join(stored::ETCD_MEMBER)) {
+            format!("move that folder out of {dir}, and then its contents into {dir}")
+        } else {
+            format!("move its contents into {dir}")
+        };
+        format!(
+            "{dir} holds no store of Meridian, but {} holds a store: give that as --data-dir, or \
+             {way_up}. In a container, look up which folder is mounted there. For a new store, \
+             choose a directory elsewhere",
+            store.display()
+        )
     }
 
     fn explain_damage(&self, part: Part) -> String {

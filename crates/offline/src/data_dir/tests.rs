@@ -72,7 +72,11 @@ fn intent(words: &str) -> Intent {
             cluster_id: CLUSTER,
             founding: if has("existing") { Founding::Refused } else { Founding::Allowed },
         }),
-        "host" => Intent::Host { service: service("ours", "file"), has_archive: has("archive") },
+        "host" => Intent::Host {
+            service: service("ours", "file"),
+            has_archive: has("archive"),
+            has_catalogue: has("catalogue"),
+        },
         "repair" => Intent::Repair { cluster_id: CLUSTER },
         "read" => Intent::ReadFiles,
         unknown => panic!("{unknown} is no intent"),
@@ -169,18 +173,20 @@ fn a_member_of_a_shared_journal() {
 fn a_host() {
     check(
         "
-        -                | host         | Create
-        host             | host         | Resume
-        host had-archive | host archive | Resume
-        host had-archive | host         | refuse ArchiveForgotten
-        other-host       | host         | refuse OtherService
-        database-host    | host         | refuse OtherService
-        file segments    | host         | refuse OfServer
-        segments         | host         | refuse OfServer
-        member           | host         | refuse OfServer
-        etcd             | host         | refuse Etcd
-        restoring        | host         | refuse Restoring
-        damaged          | host         | refuse Damaged
+        -                | host           | Create
+        remains          | host           | refuse ServiceLost
+        remains          | host catalogue | Create
+        host             | host           | Resume
+        host had-archive | host archive   | Resume
+        host had-archive | host           | refuse ArchiveForgotten
+        other-host       | host           | refuse OtherService
+        database-host    | host           | refuse OtherService
+        file segments    | host           | refuse OfServer
+        segments         | host           | refuse OfServer
+        member           | host           | refuse OfServer
+        etcd             | host           | refuse Etcd
+        restoring        | host           | refuse Restoring
+        damaged          | host           | refuse Damaged
         ",
     );
 }

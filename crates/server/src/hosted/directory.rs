@@ -40,7 +40,8 @@ impl HostDirectory {
         {
             service.journal.clone_from(&found.journal);
         }
-        let intent = Intent::Host { service, has_archive };
+        let has_catalogue = config.journal.is_shared() || catalogue.has_role();
+        let intent = Intent::Host { service, has_archive, has_catalogue };
         Ok(decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?)
     }
 
