@@ -493,7 +493,8 @@ async fn replay_timeline(
     if tail < next {
         return Err(OpenError::Entry(format!(
             "the checkpoint stands at slot {}, but the journal ends before slot {tail}: the \
-             journal's files are not those that belong to this checkpoint",
+             journal's files are not those that belong to this checkpoint, as after a backup was \
+             unpacked over newer files. Restore a backup into an empty directory",
             state.slot()
         )));
     }

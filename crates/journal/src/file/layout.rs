@@ -203,7 +203,8 @@ impl From<Damage> for JournalError {
     fn from(damage: Damage) -> Self {
         Self::Damaged(format!(
             "{damage}. Nothing was changed. Keep the directory as it is, inspect it with \
-             `meridian check`, check the disk, and restore the files from a backup"
+             `meridian check`, check the disk, and restore a backup into an empty directory, so \
+             that its files do not mix with these"
         ))
     }
 }

@@ -14,6 +14,7 @@ use super::values::unpack;
 use crate::support::soon;
 
 const HELD: &str = "--hold-level=7";
+const UNMIXED: &str = "a backup into an empty directory";
 const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/restore/killed/member");
 
 fn start(dir: &Path, flags: &[&str]) -> Process {
@@ -133,6 +134,46 @@ async fn a_member_keeps_the_way_back_while_another_holds_the_level() {
 }
 
 #[tokio::test]
+async fn a_file_of_somebody_else_in_member_stays_there_and_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    store_with_a_key(dir, &[]).await;
+    fs::write(dir.join("member/snap/db.bak"), "somebody else's").unwrap();
+
+    let address = free_address();
+    let mut command = meridian(dir, address);
+    command.arg(HELD);
+    let server = Process::spawn(command, address);
+    server.says(&["member/snap/db.bak", "move it out of `member`"]);
+    server.says(&["ready to serve"]);
+    assert_eq!(keys(&server).await, 1);
+    stop(server);
+    assert!(dir.join("member/meridian/identity").exists());
+
+    fs::rename(dir.join("member/snap/db.bak"), dir.join("db.bak")).unwrap();
+    assert_eq!(keys(&start(dir, &[HELD])).await, 1);
+    assert!(is_flat(dir));
+}
+
+/// An earlier release takes a folder `member` without guards for nothing, and would keep a second
+/// store beside it that no guard protects.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_failed_first_start_leaves_a_guarded_directory_that_is_still_new() {
+    let site = Site::new().await;
+    for name in ["a", "b"] {
+        site.member(name)
+            .with(&["--initial-cluster-state=existing"])
+            .end()
+            .said(1, &["no cluster"]);
+        assert!(looks_used(&site.dir(name)));
+    }
+
+    stop(site.found(&[HELD]).await);
+    assert!(is_flat(&site.dir("a")));
+    assert_eq!(keys(&start(&site.dir("b"), &[])).await, 0);
+}
+
+#[tokio::test]
 async fn a_directory_that_etcd_has_used_too_gives_up_either_store() {
     for (flags, etcds) in [(&[HELD][..], &["member"][..]), (&[], &["member/snap", "member/wal"])] {
         let folder = tempfile::tempdir().unwrap();
@@ -249,8 +290,13 @@ async fn no_store_is_founded_above_a_backup_that_lies_one_level_too_deep() {
     copy(ETCD, &path("etcds/member"));
 
     for dir in ["own", "etcds"] {
-        run(meridian(&path(dir), free_address())).said(1, &["member holds a store"]);
+        let advice = ["member holds a store", "move that folder out of"];
+        run(meridian(&path(dir), free_address())).said(1, &advice);
     }
+
+    fs::rename(path("own/member"), path("aside")).unwrap();
+    fs::rename(path("aside/member"), path("own/member")).unwrap();
+    assert_eq!(keys(&start(&path("own"), &[])).await, 1);
 }
 
 #[test]
@@ -286,12 +332,42 @@ async fn recover_mends_a_store_over_which_an_older_backup_was_unpacked() {
     .await;
     stop(server);
     copy(path("backup/member"), &path("data"));
-    run(meridian(&path("data"), free_address())).said(1, &["meridian recover"]);
+    run(meridian(&path("data"), free_address())).said(1, &[UNMIXED, "meridian recover"]);
 
     let mut recover = Command::new(env!("CARGO_BIN_EXE_meridian"));
     recover.args(["recover", "--yes", "--data-dir"]).arg(path("data"));
     assert!(recover.output().unwrap().status.success());
     assert_eq!(keys(&start(&path("data"), &[])).await, 2);
+}
+
+#[tokio::test]
+async fn a_backup_that_is_unpacked_over_a_later_checkpoint_starts_in_an_empty_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name);
+    store_with_a_key(&path("data"), &[]).await;
+    copy(path("data/member"), &path("backup"));
+
+    let server = start(&path("data"), &["--checkpoint-bytes=4096"]);
+    let mut client = server.client().await;
+    client.put("later", "value").await;
+    let checkpoints = path("data/member/meridian/checkpoints");
+    let has_checkpoint = || {
+        let mut files = fs::read_dir(&checkpoints).into_iter().flatten().flatten();
+        files.any(|it| it.path().extension().is_some_and(|it| it == "checkpoint"))
+    };
+    soon(async {
+        while !has_checkpoint() {
+            client.put("later", &"large".repeat(400)).await;
+        }
+    })
+    .await;
+    stop(server);
+    copy(path("backup/member"), &path("data"));
+    run(meridian(&path("data"), free_address())).said(1, &["ends before slot", UNMIXED]);
+
+    fs::rename(path("data/member"), path("mixed")).unwrap();
+    copy(path("backup/member"), &path("data"));
+    assert_eq!(keys(&start(&path("data"), &[])).await, 1);
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use journal::file::{Disk, RealDisk};
 use journal::stored::{ETCD_MEMBER, NEXT_MEMBER, STORE_FOLDER};
@@ -55,6 +55,29 @@ pub(super) fn has_etcd_files(member: &Path) -> bool {
     has_etcd_database(member) || RealDisk.list(&log).unwrap_or_default().iter().any(is_etcds)
 }
 
+/// Fails if the folder `member` has anything but guards and the store, because a file in its place
+/// would leave no room for that.
+pub(super) fn refuse_foreign_files(member: &Path) -> io::Result<()> {
+    let list = |folder: &Path| -> Vec<PathBuf> {
+        let names = RealDisk.list(folder).unwrap_or_default();
+        names.iter().map(|name| folder.join(name)).collect()
+    };
+
+    let mut found = list(member);
+    let mut own = vec![member.join(STORE_FOLDER)];
+    for guard in [DATABASE, LOG].map(|name| member.join(name)) {
+        let folder = guard.parent().unwrap_or(member).to_owned();
+        found.extend(list(&folder));
+        own.extend([folder, guard.with_extension("unfinished"), guard]);
+    }
+
+    let Some(foreign) = found.iter().find(|it| !own.contains(it)) else { return Ok(()) };
+    Err(io::Error::other(format!(
+        "{} is no file of the store: move it out of `member`, and try again",
+        foreign.display()
+    )))
+}
+
 /// Writes the guards that `dir` lacks, in the form that it has.
 pub(super) fn complete(dir: &Path) -> io::Result<()> {
     let member = dir.join(ETCD_MEMBER);
@@ -83,6 +106,7 @@ pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
 
 /// Makes the folder `member` in `dir`, which has no store, a file.
 pub(super) fn make_file(dir: &Path) -> io::Result<()> {
+    refuse_foreign_files(&dir.join(ETCD_MEMBER))?;
     remove_next(dir)?;
     // On a full disk an empty file has to do.
     drop(writeln!(File::create(dir.join(NEXT_MEMBER))?, "{BEGINNING} {PURPOSE}"));

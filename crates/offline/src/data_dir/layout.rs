@@ -199,7 +199,7 @@ impl DataDir {
 
     pub(super) fn steps_to(&self, layout: Layout) -> Vec<Step> {
         let member = self.path.join(ETCD_MEMBER);
-        // A guard says that a store has been here, so a new directory gets it with its role.
+        // A guard says that a store has been here, so a new directory gets it later.
         let needs_guard = self.has_role() || self.has_segments() || guard::is_present(&member);
 
         let mut steps = Vec::new();
@@ -260,6 +260,8 @@ impl DataDir {
                 sync([&member, dir])
             }
             Step::LeaveMember => {
+                // If the last step is going to fail, the files are better off where they are.
+                guard::refuse_foreign_files(&member)?;
                 fs::rename(member.join(STORE_FOLDER), &staging)?;
                 sync([dir, &member])
             }
@@ -285,7 +287,7 @@ fn move_file(name: &str, from: &Path, to: &Path) -> io::Result<()> {
         return fail("is a relative symbolic link, which a move would break", &source);
     }
     if target.exists() {
-        return fail("is in the way", &target);
+        return fail(&format!("is in the way of {}: move one away", source.display()), &target);
     }
     fs::rename(&source, &target)
         .or_else(|error| fail(&format!("cannot be moved: {error}"), &source))

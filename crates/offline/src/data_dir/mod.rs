@@ -268,8 +268,9 @@ impl DataDir {
         replace().map_err(|error| unusable(&file, &error))
     }
 
-    /// A failure is only logged, because a restart must not need a free block.
-    fn keep_etcd_out(&self) {
+    /// Writes the guards that are missing. A failure is only logged, because a restart must not
+    /// need a free block.
+    pub fn keep_etcd_out(&self) {
         if let Err(error) = guard::complete(&self.path) {
             let file = self.path.join(stored::ETCD_MEMBER).display().to_string();
             tracing::warn!(%error, %file, "cannot write the file that keeps etcd out");

@@ -134,6 +134,11 @@ impl<'a> Directory<'a> {
         }
         if self.config.journal.is_shared() {
             self.lock = Some(self.data_dir.lock()?);
+            // The role comes late, if at all. Without guards, an earlier release would accept what
+            // a failed start leaves in `member`, and could not keep etcd out of its own store.
+            if !self.data_dir.is_flat() {
+                self.data_dir.keep_etcd_out();
+            }
         }
         if !(self.config.journal.is_shared() && self.is_account()) {
             announce::log_ids(self.ids().cluster_id, self.member_id());
