@@ -134,7 +134,7 @@ async fn in_time<T>(
 ) -> Result<T, StartError> {
     let late = format!(
         "no answer within {STEP_TIMEOUT:?} while this host asked whether another one uses the \
-         backend"
+         backend: check that the backend is up, and that the host is near it"
     );
     timeout(STEP_TIMEOUT, step).await.map_err(|_| StartError::part(late))?.map_err(Into::into)
 }
