@@ -1,9 +1,11 @@
 //! A host's start, its restart, and the unloading of accounts that nobody uses.
 
+use std::fs;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use super::support::{Host, Setup, get};
+use crate::flags::bucket::Bucket;
 use crate::process::running::{Process, meridian, run};
 
 #[tokio::test]
@@ -42,6 +44,34 @@ fn a_directory_serves_one_host_and_no_single_server() {
 
     let setup = host.stop("TERM");
     run(meridian(&setup.data_dir(), setup.client)).said(1, &["host"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_keeps_nothing_below_the_member_that_a_failed_server_has_left() {
+    let bucket = Bucket::start().await;
+    let setup = Setup::new(&[]);
+    let dir = setup.data_dir();
+    let mut server = meridian(&dir, setup.client);
+    server.args(bucket.member_flags("a", &format!("http://{}", setup.peer)));
+    server.arg("--initial-cluster-state=existing");
+    run(server).said(1, &["no cluster"]);
+    assert!(dir.join("member").is_dir());
+
+    let _host = setup.start();
+    assert!(dir.join("member").is_file() && dir.join("identity").is_file());
+}
+
+#[tokio::test]
+async fn a_host_whose_identity_is_garbled_starts_once_that_is_deleted() {
+    let host = Host::start(&[]);
+    host.create("shop").await;
+    let setup = host.stop("TERM");
+    let identity = setup.data_dir().join("identity");
+    fs::write(&identity, "garbled").unwrap();
+
+    run(setup.command()).said(1, &["identity is damaged", "delete the file"]);
+    fs::remove_file(identity).unwrap();
+    setup.start().until("shop", |_| true).await;
 }
 
 #[test]

@@ -299,6 +299,20 @@ async fn no_store_is_founded_above_a_backup_that_lies_one_level_too_deep() {
     assert_eq!(keys(&start(&path("own"), &[])).await, 1);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_backup_in_the_member_of_a_failed_first_start_has_to_take_its_place() {
+    let site = Site::new().await;
+    let dir = site.dir("a");
+    store_with_a_key(&site.dir("source"), &[]).await;
+    site.member("a").with(&["--initial-cluster-state=existing"]).end().said(1, &["no cluster"]);
+    copy(site.dir("source").join("member"), &dir.join("member"));
+
+    run(meridian(&dir, free_address())).said(1, &["member/member is a copy", "in the place of"]);
+    fs::rename(dir.join("member"), site.dir("aside")).unwrap();
+    fs::rename(site.dir("aside").join("member"), dir.join("member")).unwrap();
+    assert_eq!(keys(&start(&dir, &[])).await, 1);
+}
+
 #[test]
 fn no_store_is_founded_beside_the_original_of_a_conversion() {
     let folder = tempfile::tempdir().unwrap();

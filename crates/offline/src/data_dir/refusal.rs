@@ -5,9 +5,9 @@ use std::path::Path;
 
 use journal::stored;
 
-use super::DataDir;
 use super::decision::{Etcd, Refusal};
 use super::record::Part;
+use super::{DataDir, guard};
 use crate::error::StoreError;
 
 impl DataDir {
@@ -114,6 +114,15 @@ impl DataDir {
 
     fn explain_neighbour(&self, store: &Path) -> String {
         let dir = self.path.display();
+        if guard::is_folder(store) {
+            return format!(
+                "{dir} holds no store of Meridian, but {} is a copy of a folder `member` that \
+                 holds a store: move it out of {dir}, and then put it in the place of \
+                 {dir}/member. For a new store, choose a directory elsewhere",
+                store.display()
+            );
+        }
+
         // The contents include a `member`, which cannot replace the folder that it is in.
         let way_up = if store.starts_with(self.path.join(stored::ETCD_MEMBER)) {
             format!("move that folder out of {dir}, and then its contents into {dir}")

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use config::{Config, JournalPlace};
 use journal::file::lacks_descriptors;
 use journal::stored;
-use offline::data_dir::{DataDir, Intent, Role, Service, Start, decide, unusable};
+use offline::data_dir::{DataDir, Intent, Layout, Part, Role, Service, Start, decide, unusable};
 
 use super::tenant::StoreName;
 use crate::start::StartError;
@@ -25,12 +25,17 @@ impl HostDirectory {
     pub(super) fn examine(config: &Config, name: &str) -> Result<Start, StartError> {
         let data_dir = DataDir::at(&config.data_dir);
         let has_archive = config.archive.is_some();
-        let facts = data_dir.survey()?;
+        let mut facts = data_dir.survey()?;
+
+        // A garbled record does not say whose it is, but only a host has a catalogue.
+        let catalogue = DataDir::at(&catalogue_folder(&config.data_dir));
+        if facts.record.damaged == Some(Part::Ids) && catalogue.has_role() {
+            facts.record.damaged = Some(Part::Host);
+        }
 
         // After a move, the catalogue's folder tells which journal is the right one. If that was
         // lost before a restart, only a file journal that is still here speaks against a shared
         // one.
-        let catalogue = DataDir::at(&catalogue_folder(&config.data_dir));
         let has_files =
             entries(&config.data_dir.join(ACCOUNTS)).any(|it| DataDir::at(&it).has_segments());
         let may_have_moved = config.journal.is_shared() && !catalogue.has_role() && !has_files;
@@ -51,6 +56,9 @@ impl HostDirectory {
         if Self::examine(config, name)? == Start::Create {
             data_dir.create()?;
         }
+        // A server whose first start has failed leaves the other layout.
+        let _arranged =
+            (!data_dir.is_flat()).then(|| data_dir.arrange(Layout::Flat)).transpose()?;
         let lock = data_dir.lock()?;
 
         // Another process may have taken the directory before this one had the lock.

@@ -23,8 +23,8 @@ const HEADINGS: [&str; 10] = [
 ///
 /// DISTANCE is a host's round trip to the journal. PLACED is the number of accounts that it is
 /// meant to run, LOADED the number that it has in memory, and CLIENTS the number of their
-/// connections. LEVEL is the highest level that the host's release can apply; a host on files has
-/// none.
+/// connections. LEVEL is the level of the host's release, or its --hold-level; a host on files
+/// has none.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {}
