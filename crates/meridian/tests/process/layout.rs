@@ -290,7 +290,7 @@ async fn no_store_is_founded_above_a_backup_that_lies_one_level_too_deep() {
     copy(ETCD, &path("etcds/member"));
 
     for dir in ["own", "etcds"] {
-        let advice = ["member holds a store", "move that folder out of"];
+        let advice = ["member holds a store", "/member away, and then"];
         run(meridian(&path(dir), free_address())).said(1, &advice);
     }
 

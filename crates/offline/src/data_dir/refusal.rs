@@ -123,9 +123,9 @@ impl DataDir {
             );
         }
 
-        // The contents include a `member`, which cannot replace the folder that it is in.
+        // The contents include a `member`, which needs that name to be free.
         let way_up = if store.starts_with(self.path.join(stored::ETCD_MEMBER)) {
-            format!("move that folder out of {dir}, and then its contents into {dir}")
+            format!("move {dir}/member away, and then the contents of that store into {dir}")
         } else {
             format!("move its contents into {dir}")
         };
