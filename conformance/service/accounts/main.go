@@ -159,27 +159,38 @@ func (r *run) restart() {
 	host := r.busiest()
 	must.Do(host.Stop())
 	r.settle()
-	r.comeBack(host)
+	r.comeBack(host, some)
 }
 
 func (r *run) upgrade(host *hosts.Host, binary string) {
+	had := r.placedOn(host)
 	must.Do(host.Stop())
 	r.settle()
 	host.Become(binary)
-	r.comeBack(host)
+	r.comeBack(host, had)
 }
 
 func (r *run) kill(host *hosts.Host) {
+	had := r.placedOn(host)
 	r.each(func(t *tenant) { t.mayFail.Store(true) })
 	host.Process.Kill()
 	r.settle()
 	r.each(func(t *tenant) { t.mayFail.Store(false) })
-	r.comeBack(host)
+	r.comeBack(host, had)
 }
 
-func (r *run) comeBack(host *hosts.Host) {
+// placedOn tells whether a host is meant to run an account. The ids are random, so one of the first two hosts may win none.
+func (r *run) placedOn(host *hosts.Host) amount {
+	all := must.Get(r.service.Admin().List(r.ctx))
+	if slices.ContainsFunc(all, func(status hosts.Status) bool { return slices.Contains(status.Placement, host.Name) }) {
+		return some
+	}
+	return none
+}
+
+func (r *run) comeBack(host *hosts.Host, had amount) {
 	must.Do(host.Start(r.ctx))
-	r.awaitAccountsOn(host, some)
+	r.awaitAccountsOn(host, had)
 	r.settle()
 }
 
