@@ -57,7 +57,7 @@ pub use self::preflight::{journal_exists, preflight};
 pub use self::remedy::way_back;
 pub(crate) use self::rotation::AccountKey;
 pub use self::rotation::Encrypted;
-pub(crate) use self::stopped::{Around, archive_owner};
+pub(crate) use self::stopped::{Around, archive_owner, temporary_beside};
 pub use self::stopped::{StoppedMember, erase_journal, repair, shared_store};
 pub use self::storage::{CHECKPOINT_ENTRIES, Storage};
 pub use self::supplier::{Buckets, Supplied, Supplier};

@@ -137,6 +137,21 @@ async fn a_directory_is_refused_by_an_empty_journal_and_by_another_store() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_dry_run_leaves_a_lost_directory_missing_or_empty() {
+    let site = Site::new().await;
+    stop(site.found(&[]).await);
+    let dir = site.dir("a");
+    fs::remove_dir_all(&dir).unwrap();
+
+    for files in [None, Some(0)] {
+        site.member("a").with(&["--dry-run"]).repair("--keep=database").said(0, &[]);
+        assert_eq!(site.member("a").recover("--dry-run").0, 0);
+        assert_eq!(fs::read_dir(&dir).ok().map(Iterator::count), files);
+        fs::create_dir_all(&dir).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_repair_founds_no_store_in_an_empty_journal() {
     let site = Site::new().await;
     stop(site.found(&[]).await);

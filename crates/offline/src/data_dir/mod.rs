@@ -118,6 +118,15 @@ impl DataDir {
         !matches!(self.file(stored::IDENTITY).try_exists(), Ok(false))
     }
 
+    /// True if it is missing or empty.
+    #[must_use]
+    pub fn is_vacant(&self) -> bool {
+        match fs::read_dir(&self.path) {
+            Ok(mut files) => files.next().is_none(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
+    }
+
     /// A text that stays when the directory is renamed or mounted elsewhere, and that a copy of its
     /// files lacks: the time of its creation, or its inode if the file system does not tell that.
     /// A copy of the whole volume has the same.

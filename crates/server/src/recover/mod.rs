@@ -185,14 +185,15 @@ enum Lock {
     Taken(File),
     /// Another process has it.
     Held,
+    /// It is missing or empty, and stays so.
     NoDirectory,
 }
 
 fn lock(dir: &Path) -> Result<Lock, StartError> {
-    if !dir.exists() {
+    let data_dir = DataDir::at(dir);
+    if data_dir.is_vacant() {
         return Ok(Lock::NoDirectory);
     }
-    let data_dir = DataDir::at(dir);
     match data_dir.lock() {
         Ok(lock) => Ok(Lock::Taken(lock)),
         Err(_) if data_dir.may_be_in_use() => Ok(Lock::Held),

@@ -243,12 +243,8 @@ impl Found {
         }
     }
 
-    /// A checkpoint may be too large for the usual place of temporary files, so the volume that
-    /// would have the directory is tried first.
     fn without_directory(recover: &Recover) -> Result<Self, StartError> {
-        let volume = recover.config.data_dir.parent().unwrap_or(".".as_ref());
-        let temporary = tempfile::tempdir_in(volume).or_else(|_| tempfile::tempdir());
-        let temporary = temporary.map_err(StartError::part)?;
+        let temporary = start::temporary_beside(&recover.config.data_dir)?;
         Ok(Self {
             record: Record::default(),
             store: None,

@@ -1,6 +1,7 @@
 //! Opens a shared journal for a subcommand that begins a timeline in it.
 
 use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
 
 use backup::owner::Owner;
@@ -17,6 +18,7 @@ use offline::data_dir::{DataDir, Intent, Record, decide};
 use offline::timeline::{Begun, SharedStore};
 use recovery::repair::{Comparison, Keep, PlannedRepair, Repair};
 use recovery::{Installed, Plan};
+use tempfile::TempDir;
 
 use super::journal::Context;
 use super::{Connections, StartError, backend, moves};
@@ -30,8 +32,34 @@ pub struct StoppedMember<R = Repair> {
     unfinished_move: Option<String>,
     /// Why the journal cannot be opened. The comparison is then that with an empty one.
     damage: Option<StartError>,
+    _claim: Claim,
+}
+
+/// The directory that a repair works in.
+struct Claim {
+    data_dir: DataDir,
     /// Keeps the member from starting.
     _lock: File,
+    /// Holds `data_dir` in a dry run for a member that has none.
+    _temporary: Option<TempDir>,
+}
+
+impl Claim {
+    fn take(dir: &Path, is_dry_run: bool) -> Result<Self, StartError> {
+        let stays_vacant = is_dry_run && DataDir::at(dir).is_vacant();
+        let temporary = stays_vacant.then(|| temporary_beside(dir)).transpose()?;
+
+        let data_dir = DataDir::at(temporary.as_ref().map_or(dir, TempDir::path));
+        data_dir.create()?;
+        Ok(Self { _lock: data_dir.lock()?, data_dir, _temporary: temporary })
+    }
+}
+
+/// A folder for the temporary files of a member that has no directory. A checkpoint may be too
+/// large for their usual place, so the volume that would have `dir` is tried first.
+pub(crate) fn temporary_beside(dir: &Path) -> Result<TempDir, StartError> {
+    let volume = dir.parent().unwrap_or(".".as_ref());
+    tempfile::tempdir_in(volume).or_else(|_| tempfile::tempdir()).map_err(StartError::part)
 }
 
 /// What a repair has to put right besides the state.
@@ -131,7 +159,7 @@ impl StoppedMember {
     /// # Errors
     /// As [`Repair::plan`].
     pub fn plan(self, keep: Keep) -> Result<StoppedMember<PlannedRepair>, StartError> {
-        let Self { repair, around, unfinished_move, damage, _lock } = self;
+        let Self { repair, around, unfinished_move, damage, _claim } = self;
         match damage {
             Some(damage) if keep == Keep::Database => Err(damage),
             _ => Ok(StoppedMember {
@@ -139,7 +167,7 @@ impl StoppedMember {
                 around,
                 unfinished_move,
                 damage,
-                _lock,
+                _claim,
             }),
         }
     }
@@ -186,8 +214,7 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     let mut facts = data_dir.survey()?;
     let intent = Intent::Repair { cluster_id: config.identity.cluster_id };
     decide(&facts, &intent).map_err(|refusal| data_dir.explain(&refusal))?;
-    data_dir.create()?;
-    let lock = data_dir.lock()?;
+    let claim = Claim::take(&config.data_dir, is_dry_run)?;
     let keys = keys::load(config.flags.encryption_config.as_deref()).map_err(StartError::part)?;
 
     let empty = || {
@@ -211,9 +238,9 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
 
     let around = Around::of(&data_dir, &facts.record, Arc::clone(&store.objects)).await;
     let unfinished_move = moves::unfinished_move(&*store.objects).await?;
-    let repair = Repair::open(store, &data_dir.checkpoints()).await;
+    let repair = Repair::open(store, &claim.data_dir.checkpoints()).await;
     let repair = repair.map_err(StartError::part)?;
-    Ok(StoppedMember { repair, around, unfinished_move, damage, _lock: lock })
+    Ok(StoppedMember { repair, around, unfinished_move, damage, _claim: claim })
 }
 
 /// Deletes the shared journal of a store, with the objects beside it. Can be repeated.
