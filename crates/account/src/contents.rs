@@ -7,6 +7,7 @@ use std::sync::Arc;
 use rpds::RedBlackTreeMapSync as SharedMap;
 
 use crate::document::Clients;
+use crate::edits::Edits;
 use crate::host::Host;
 use crate::id::AccountId;
 use crate::name::Name;
@@ -50,6 +51,7 @@ pub struct Contents {
     pub exclusions: Exclusions,
     accounts: SharedMap<Name, Arc<Account>>,
     by_id: SharedMap<AccountId, Arc<Account>>,
+    edits: Edits,
     erased: Arc<BTreeSet<AccountId>>,
     protected: Arc<BTreeSet<AccountId>>,
 }
@@ -138,6 +140,10 @@ impl Contents {
     #[must_use]
     pub fn has_same_accounts(&self, earlier: &Self) -> bool {
         self.by_id.ptr_eq(&earlier.by_id)
+    }
+
+    pub(crate) const fn edits(&self) -> &Edits {
+        &self.edits
     }
 
     /// True if an account that has not changed is [placed](crate::placement) as it was `earlier`.
@@ -244,6 +250,7 @@ impl Contents {
     fn insert_account(&mut self, mut account: Account) {
         account.document.is_protected = self.protected.contains(&account.id);
         let account = Arc::new(account);
+        self.edits.push(account.id);
         self.by_id.insert_mut(account.id, Arc::clone(&account));
         self.accounts.insert_mut(account.name().clone(), account);
     }
@@ -263,6 +270,7 @@ impl Contents {
         } else if let Some(name) = key.strip_prefix(ACCOUNTS)
             && let Some(account) = self.accounts.get(name)
         {
+            self.edits.push(account.id);
             self.by_id.remove_mut(&account.id);
             self.accounts.remove_mut(name);
         }

@@ -10,6 +10,7 @@ pub mod authority;
 pub mod capacity;
 mod contents;
 mod document;
+mod edits;
 mod host;
 mod id;
 mod issued;

@@ -8,7 +8,7 @@
 //! Another account can make its clients *guests*, with `clients.of`. A guest must ask for that
 //! account by name, and cannot be passed on to a third.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
@@ -20,6 +20,7 @@ use super::claims::{self, Choice, Claim, Knowing};
 use super::rules::{Trust, read};
 use crate::authority;
 use crate::contents::Contents;
+use crate::edits::Edits;
 use crate::id::AccountId;
 use crate::name::Name;
 use crate::record::Account;
@@ -47,6 +48,8 @@ pub struct Index {
     /// The key is the hash of a [`Clue`]. A collision only adds a candidate.
     by_clue: HashMap<u64, BTreeSet<AccountId>>,
     hasher: RandomState,
+    /// Those of the contents that it shows.
+    edits: Edits,
 }
 
 #[derive(Debug)]
@@ -68,6 +71,8 @@ enum Clue<'a> {
     Whole(&'a [u8]),
     /// The account has admitted a client with this hash in its [`lineage`].
     Known(&'a str),
+    /// It is that of a client of the account with this name.
+    GuestOf(&'a Name),
     /// Its chain names this issuer.
     Issuer {
         subject: &'a [u8],
@@ -155,11 +160,18 @@ pub enum Lapse {
 }
 
 impl Index {
-    /// Follows a change of the catalogue. Only the accounts whose trust has changed are parsed.
-    /// Returns those that may no longer admit a client that they admitted before.
+    /// Follows a change of the catalogue. It usually looks only at the accounts whose records have
+    /// changed, and parses those whose trust has. Returns the accounts that may no longer admit a
+    /// client that they admitted before.
     pub fn update(&mut self, contents: &Contents) -> Vec<AccountId> {
+        let edited = contents.edits().since(&self.edits).unwrap_or_else(|| {
+            self.entries.keys().copied().chain(contents.accounts().map(|it| it.id)).collect()
+        });
+        self.edits = contents.edits().clone();
+
         let mut outdated = Vec::new();
-        for (id, entry) in &mut self.entries {
+        for id in &edited {
+            let Some(entry) = self.entries.get_mut(id) else { continue };
             match contents.account_by_id(*id) {
                 Some(now) if Arc::ptr_eq(now, &entry.account) => {}
                 Some(now) if trusts_the_same(now, &entry.account) => {
@@ -168,22 +180,25 @@ impl Index {
                 _ => outdated.push(*id),
             }
         }
-        let names: HashSet<&Name> =
-            outdated.iter().map(|id| self.entries[id].account.name()).collect();
-        let loses_guests = |entry: &Entry| entry.guests_of().is_some_and(|it| names.contains(it));
-        let hosts = self.entries.iter().filter(|(_, entry)| loses_guests(entry));
-        let hosts: Vec<AccountId> = hosts.map(|(id, _)| *id).collect();
+        let hosts = self.with_guests_of(&outdated);
         for id in &outdated {
             self.remove(*id);
         }
 
-        for account in contents.accounts() {
+        for account in edited.iter().filter_map(|id| contents.account_by_id(*id)) {
             if !self.entries.contains_key(&account.id) {
                 self.insert(account);
             }
         }
         outdated.extend(hosts);
         outdated
+    }
+
+    /// The accounts that take the clients of one of `homes` as guests.
+    fn with_guests_of(&self, homes: &[AccountId]) -> Vec<AccountId> {
+        let clue = |id| self.hasher.hash_one(Clue::GuestOf(self.entries[id].account.name()));
+        let filed = homes.iter().filter_map(|id| self.by_clue.get(&clue(id)));
+        filed.flatten().copied().collect()
     }
 
     /// Checks a client that has asked for the account `name`.
@@ -495,6 +510,7 @@ impl Index {
         for client in &account.known_clients {
             clues.extend(client.above.iter().chain([&client.id]).map(|hash| Clue::Known(hash)));
         }
+        clues.extend(account.document.clients.of.iter().map(Clue::GuestOf));
         for signer in &trust.signers {
             let Ok(ca) = Certificate::parse(&signer.certificate) else { continue };
             let subject = ca.subject().encoded();

@@ -206,6 +206,56 @@ fn an_update_reports_the_accounts_whose_trust_has_changed() {
 }
 
 #[test]
+fn an_update_reports_the_accounts_that_have_guests_of_a_changed_one() {
+    let mut shop = account("shop", Clients::default());
+    let bank = account("bank", Clients::default());
+    let branch = account("branch", Clients { of: Some(shop.name().clone()), ..Clients::default() });
+    let mut contents = catalogue([&shop, &bank, &branch]);
+    let mut index = Index::default();
+    index.update(&contents);
+
+    shop.authorities = vec![authority::of_account(shop.id).unwrap()];
+    contents.apply(&Change::account(shop.clone()));
+    assert_eq!(index.update(&contents), [shop.id, branch.id]);
+}
+
+#[test]
+fn an_index_that_follows_the_edits_agrees_with_a_new_one() {
+    let mut rng = StdRng::seed_from_u64(1);
+    let pool = ["a", "a", "b", "c"].map(|name| account(name, Clients::default()));
+    let chains = pool.each_ref().map(|it| chain(&issued_by(it)));
+    let opened = |index: &Index| chains.each_ref().map(|it| index.find(it, now(), Narrow).ok());
+
+    let mut contents = Contents::default();
+    let mut earlier = contents.clone();
+    let mut follower = Index::default();
+    for step in 0..2500 {
+        let mut drawn = pool.choose(&mut rng).unwrap().clone();
+        match rng.random_range(0..1000) {
+            0..2 => earlier = contents.clone(),
+            2 => contents = earlier.clone(),
+            3..200 => contents.apply(&Change::RemoveAccount(drawn.name().clone())),
+            200..400 => {
+                drawn.phase = Phase::Deleted { at: 1, erase_at: 2, waited: 0 };
+                contents.apply(&Change::account(drawn));
+            }
+            _ => contents.apply(&Change::account(drawn)),
+        }
+
+        if rng.random_ratio(1, 3) {
+            let before = opened(&follower);
+            let reported = follower.update(&contents);
+            let expected = opened(&index(contents.accounts().map(|it| &**it)));
+            assert_eq!(opened(&follower), expected, "step {step}");
+
+            let closed = before.iter().zip(expected).filter(|(_, now)| now.is_none());
+            let mut closed = closed.filter_map(|(before, _)| *before);
+            assert!(closed.all(|id| reported.contains(&id)), "step {step}");
+        }
+    }
+}
+
+#[test]
 fn documents_overlap_if_one_credential_would_open_both() {
     let root = ca("root", None);
     let below = ca("below", Some(&root));
