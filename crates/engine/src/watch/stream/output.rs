@@ -7,7 +7,7 @@ use crate::watch::batch::Batch;
 use crate::watch::queue::{Item, Queue};
 use crate::watch::shared::Shared;
 use crate::watch::watcher::WatchSpec;
-use crate::watch::{Events, Response};
+use crate::watch::{Events, NO_WATCH, Response};
 
 /// Counts the responses that a stream has queued itself, so that the stream can bound them.
 pub(super) struct Output {
@@ -41,13 +41,20 @@ impl Output {
         self.queue.push(Item::History(spec, batch));
     }
 
-    /// Discards the events of a watcher up to its cancel response.
+    /// Discards the events of a watcher up to its cancel response, and the progress notifications
+    /// that would tell its client that it has seen them.
     pub(super) fn mute(&mut self, watch_id: i64) {
         self.muted.push(watch_id);
     }
 
+    /// True if `response` reports progress to a muted watcher. One without an id goes to all.
+    fn is_muted_progress(&self, response: &Response) -> bool {
+        let is_progress = !response.created && !response.canceled;
+        is_progress && self.muted.iter().any(|id| [*id, NO_WATCH].contains(&response.watch_id))
+    }
+
     /// Turns an item taken from the queue into a response, and calls
-    /// `on_events` if it has events. Returns `None` for the events of a muted watcher.
+    /// `on_events` if it has events. Returns `None` for what a muted watcher must not get.
     pub(super) fn render(
         &mut self,
         item: Item,
@@ -61,7 +68,7 @@ impl Output {
                     // From here on, the id belongs to a new watcher.
                     self.muted.retain(|muted| *muted != response.watch_id);
                 }
-                return Some(*response);
+                return (!self.is_muted_progress(&response)).then_some(*response);
             }
             Item::History(spec, batch) => {
                 self.queued_history -= 1;

@@ -323,6 +323,32 @@ async fn requested_progress_follows_the_events_it_covers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_progress_covers_the_events_that_a_watcher_has_lost() {
+    for is_revoked in [false, true] {
+        let mut store = Store::start(Options::default());
+        let mut stream = store.hub.stream();
+        created(&mut stream, on("a", "")).await;
+        created(&mut stream, on("b", "")).await;
+        let revision = store.put("a", "1");
+        store.wait_for_dispatch().await;
+        stream.progress();
+
+        if is_revoked {
+            stream.revoke(0, "why");
+        } else {
+            assert_eq!(events_of(&recv(&mut stream).await), [put("a", "1")]);
+            stream.abandon(0, "why");
+        }
+        let next = recv(&mut stream).await;
+        assert!(next.canceled && next.watch_id == 0, "{next:?}");
+
+        stream.progress();
+        let progress = Response { watch_id: -1, revision, ..Response::default() };
+        assert_eq!(recv(&mut stream).await, progress);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_progress_while_a_watcher_is_unsynced() {
     let mut store = Store::start(Options::default());
     store.put("a", "1");
