@@ -112,7 +112,9 @@ pub(crate) fn refusal(status: &Status) -> Option<Refusal> {
             | Code::AlreadyExists
             | Code::ResourceExhausted
     );
-    certain.then(|| match text {
+    // Such a status has its code only so that no client repeats the call.
+    let has_taken_effect = text.contains("the request has taken effect");
+    (certain && !has_taken_effect).then(|| match text {
         text if text.ends_with("required revision has been compacted") => Refusal::Compacted,
         text if text.ends_with("required revision is a future revision") => Refusal::Future,
         text if text.ends_with("requested lease not found") => Refusal::LeaseNotFound,
