@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use account::AccountId;
 use basics::settings::PROGRAM_MEMORY;
+use budget::MemoryBudget;
 use parking_lot::Mutex;
 
 use crate::runtime::capture;
@@ -66,10 +67,23 @@ impl Memory {
         self.0.lock().sizes.entry(id).and_modify(|size| *size = *rng.pick(&SIZES));
     }
 
-    /// Fails the run if the members of one host take more than it has. A store that is past its own
-    /// limit may be loaded into the host's reserve, so that it can be compacted.
-    pub(super) fn check(members: u64, may_use_reserve: bool) {
-        let most = if may_use_reserve { ROOM + RESERVE } else { ROOM };
+    /// The most that a host may have loaded once it has added an account of `size` with `budget`.
+    ///
+    /// A store must load where it can be compacted. So one that is past its own limit may use the
+    /// host's reserve, and one that the host had before its restart may use the part of the reserve
+    /// that deletions can take.
+    pub(super) fn allowance(size: u64, budget: &MemoryBudget) -> u64 {
+        if size > budget.limit() {
+            ROOM + RESERVE
+        } else if budget.is_kept() {
+            ROOM + RESERVE / 4 * 3
+        } else {
+            ROOM
+        }
+    }
+
+    /// Fails the run if the members of one host take more than the `most` that they are allowed.
+    pub(super) fn check(members: u64, most: u64) {
         if members > most {
             capture::fail(format!("a host with {most} bytes has loaded accounts of {members}"));
         }

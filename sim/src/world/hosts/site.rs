@@ -119,9 +119,9 @@ pub(super) struct Site {
     pub(super) spawner: SimSpawner,
     /// Until when the disk fails its checks.
     pub(super) bad_disk_until: Arc<AtomicU64>,
-    /// The budgets of the accounts that this process has loaded, and whether each was past its
-    /// own limit then.
-    pub(super) budgets: Mutex<BTreeMap<StoreName, (MemoryBudget, bool)>>,
+    /// The budgets of the accounts that this process has loaded, each with its
+    /// [allowance](Memory::allowance) at that time.
+    pub(super) budgets: Mutex<BTreeMap<StoreName, (MemoryBudget, u64)>>,
 }
 
 impl Site {
@@ -139,15 +139,16 @@ impl Site {
         }
 
         let Some(size) = self.stores.memory.size_of(id) else { return Ok(()) };
+        let allowance = Memory::allowance(size, budget);
         if !budget.admit_more(size) {
             self.spec.net.0.lock().counts.loads_without_room += 1;
             return Err(MemberError::NoRoom);
         }
         let mut budgets = self.budgets.lock();
-        budgets.insert(tenant.store, (budget.clone(), size > budget.limit()));
+        budgets.insert(tenant.store, (budget.clone(), allowance));
         let loaded = || budgets.values().filter(|(budget, _)| budget.data_bytes() > 0);
         let bytes = loaded().map(|(budget, _)| budget.data_bytes()).sum();
-        Memory::check(bytes, loaded().any(|(_, is_past_limit)| *is_past_limit));
+        Memory::check(bytes, loaded().map(|(_, allowance)| *allowance).fold(allowance, u64::max));
         Ok(())
     }
 
