@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::id::AccountId;
 
-/// The most edits that are remembered. After so many, a follower has to look at all accounts once.
+/// The most edits that are remembered. After so many, a reader has to look at all accounts once.
 const MAX_EDITS: usize = 1000;
 
 /// The accounts whose records were last written or removed. A clone shares the list, so an earlier

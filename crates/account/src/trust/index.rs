@@ -48,7 +48,7 @@ pub struct Index {
     /// The key is the hash of a [`Clue`]. A collision only adds a candidate.
     by_clue: HashMap<u64, BTreeSet<AccountId>>,
     hasher: RandomState,
-    /// Those of the contents that it shows.
+    /// The edits of the catalogue up to the last update, so that the next one can skip them.
     edits: Edits,
 }
 
@@ -71,7 +71,7 @@ enum Clue<'a> {
     Whole(&'a [u8]),
     /// The account has admitted a client with this hash in its [`lineage`].
     Known(&'a str),
-    /// It is that of a client of the account with this name.
+    /// The certificate opens the account with this name, whose clients are taken as guests.
     GuestOf(&'a Name),
     /// Its chain names this issuer.
     Issuer {

@@ -323,29 +323,37 @@ fn no_store_is_founded_beside_the_original_of_a_conversion() {
     run(meridian(folder.path(), free_address())).said(1, &["has held a store"]);
 }
 
+/// Copies a store with one key to `backup`, writes `value` to a second key until `is_far_enough`,
+/// and then copies the backup over `data`.
+async fn unpack_an_older_backup(folder: &Path, value: &str, is_far_enough: impl Fn() -> bool) {
+    let data = folder.join("data");
+    store_with_a_key(&data, &[]).await;
+    copy(data.join("member"), &folder.join("backup"));
+
+    let server = start(&data, &["--checkpoint-bytes=4096"]);
+    let mut client = server.client().await;
+    soon(async {
+        while !is_far_enough() {
+            client.put("later", value).await;
+        }
+    })
+    .await;
+    stop(server);
+    copy(folder.join("backup/member"), &data);
+}
+
 #[tokio::test]
 async fn recover_mends_a_store_over_which_an_older_backup_was_unpacked() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name| folder.path().join(name);
-    store_with_a_key(&path("data"), &[]).await;
-    copy(path("data/member"), &path("backup"));
 
     // The segments between the backup's and the oldest that is left have to be trimmed.
-    let server = start(&path("data"), &["--checkpoint-bytes=4096"]);
-    let mut client = server.client().await;
     let oldest = || {
         let names = fs::read_dir(path("data/member/meridian")).unwrap();
         let names = names.map(|it| it.unwrap().file_name().into_string().unwrap());
         names.filter_map(|it| it.strip_suffix(".journal")?.parse::<u64>().ok()).min().unwrap()
     };
-    soon(async {
-        while oldest() < 4 {
-            client.put("later", &"large".repeat(4000)).await;
-        }
-    })
-    .await;
-    stop(server);
-    copy(path("backup/member"), &path("data"));
+    unpack_an_older_backup(folder.path(), &"large".repeat(4000), || oldest() >= 4).await;
     run(meridian(&path("data"), free_address())).said(1, &[UNMIXED, "meridian recover"]);
 
     let mut recover = Command::new(env!("CARGO_BIN_EXE_meridian"));
@@ -358,25 +366,12 @@ async fn recover_mends_a_store_over_which_an_older_backup_was_unpacked() {
 async fn a_backup_that_is_unpacked_over_a_later_checkpoint_starts_in_an_empty_directory() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name| folder.path().join(name);
-    store_with_a_key(&path("data"), &[]).await;
-    copy(path("data/member"), &path("backup"));
-
-    let server = start(&path("data"), &["--checkpoint-bytes=4096"]);
-    let mut client = server.client().await;
-    client.put("later", "value").await;
     let checkpoints = path("data/member/meridian/checkpoints");
     let has_checkpoint = || {
         let mut files = fs::read_dir(&checkpoints).into_iter().flatten().flatten();
         files.any(|it| it.path().extension().is_some_and(|it| it == "checkpoint"))
     };
-    soon(async {
-        while !has_checkpoint() {
-            client.put("later", &"large".repeat(400)).await;
-        }
-    })
-    .await;
-    stop(server);
-    copy(path("backup/member"), &path("data"));
+    unpack_an_older_backup(folder.path(), &"large".repeat(400), has_checkpoint).await;
     run(meridian(&path("data"), free_address())).said(1, &["ends before slot", UNMIXED]);
 
     fs::rename(path("data/member"), path("mixed")).unwrap();

@@ -201,7 +201,7 @@ pub enum Refusal {
     BesideStore(PathBuf),
     /// It has had a file journal, which is gone.
     JournalLost,
-    /// It has been used, and has nothing of the service that a host on files wants.
+    /// The directory of a host on files has been used, but has no catalogue.
     ServiceLost,
     /// It belongs to a member, and the shared journal is empty.
     JournalEmptied,

@@ -55,8 +55,8 @@ pub(super) fn has_etcd_files(member: &Path) -> bool {
     has_etcd_database(member) || RealDisk.list(&log).unwrap_or_default().iter().any(is_etcds)
 }
 
-/// Fails if the folder `member` has anything but guards and the store, because a file in its place
-/// would leave no room for that.
+/// Fails if the folder `member` has anything but guards and the store. Such a file would have
+/// nowhere to go when the flat layout turns `member` into a plain file.
 pub(super) fn refuse_foreign_files(member: &Path) -> io::Result<()> {
     let list = |folder: &Path| -> Vec<PathBuf> {
         let names = RealDisk.list(folder).unwrap_or_default();

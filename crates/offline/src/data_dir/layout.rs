@@ -199,7 +199,8 @@ impl DataDir {
 
     pub(super) fn steps_to(&self, layout: Layout) -> Vec<Step> {
         let member = self.path.join(ETCD_MEMBER);
-        // A guard says that a store has been here, so a new directory gets it later.
+        // A guard says that a store has been here, so a new directory gets it only with its role,
+        // or with the lock of a shared journal's member.
         let needs_guard = self.has_role() || self.has_segments() || guard::is_present(&member);
 
         let mut steps = Vec::new();
@@ -260,7 +261,8 @@ impl DataDir {
                 sync([&member, dir])
             }
             Step::LeaveMember => {
-                // If the last step is going to fail, the files are better off where they are.
+                // A foreign file would fail the last step, and no copy of `member` would have the
+                // store from then on.
                 guard::refuse_foreign_files(&member)?;
                 fs::rename(member.join(STORE_FOLDER), &staging)?;
                 sync([dir, &member])

@@ -118,7 +118,7 @@ impl DataDir {
         !matches!(self.file(stored::IDENTITY).try_exists(), Ok(false))
     }
 
-    /// True if it is missing or empty.
+    /// True if the directory is missing or empty.
     #[must_use]
     pub fn is_vacant(&self) -> bool {
         match fs::read_dir(&self.path) {

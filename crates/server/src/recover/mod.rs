@@ -185,7 +185,7 @@ enum Lock {
     Taken(File),
     /// Another process has it.
     Held,
-    /// It is missing or empty, and stays so.
+    /// The directory is missing or empty, and has got no lock file.
     NoDirectory,
 }
 
