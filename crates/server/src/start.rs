@@ -166,10 +166,23 @@ async fn start_behind_lobby(
     // has left. The directory's record and its last entry tell whether the store is there.
     let MemberError::Refused(why) = error else { return Err(error) };
     if let Some(of_flag) = moves::back_at_flag(&settings) {
-        let on_recovery = || on_recovery.take().map_or((), |notify| notify());
-        if let Ok(member) = start_once(disk, &of_flag, kept, on_recovery).await {
-            moves::note_return(&of_flag)?;
-            return Ok(member);
+        let mut has_begun_recovery = false;
+        let on_recovery = || {
+            has_begun_recovery = true;
+            if let Some(notify) = on_recovery.take() {
+                notify();
+            }
+        };
+        let started = start_once(disk, &of_flag, kept, on_recovery).await;
+        match started {
+            Err(error) if !(has_begun_recovery && matches!(error, MemberError::Outdated(_))) => {
+                tracing::info!(%error, "the store does not start at --journal either");
+            }
+            // A store that is behind its archive is there too, and the remedy must find it.
+            started => {
+                moves::note_return(&of_flag)?;
+                return started;
+            }
         }
     }
     Err(MemberError::Refused(moves::explain(&settings, why)))
