@@ -23,6 +23,8 @@ pub(crate) struct Health {
     pub(crate) freezes: Freezes,
     inner: Mutex<Inner>,
     verdicts: watch::Sender<Verdicts>,
+    /// The processes of the hosts that were listed at the last judgement.
+    processes: watch::Sender<Vec<u64>>,
     /// By the name of a host that does not answer directly, the one through which it does.
     bypasses: watch::Sender<BTreeMap<String, Arc<Host>>>,
     /// Notified when a sample may have changed a verdict.
@@ -84,6 +86,7 @@ impl Health {
             freezes: Freezes::new(),
             inner: Mutex::new(inner),
             verdicts: watch::Sender::default(),
+            processes: watch::Sender::default(),
             bypasses: watch::Sender::default(),
             news: Notify::new(),
             complaint: Notify::new(),
@@ -119,6 +122,9 @@ impl Health {
     pub(crate) fn judge(&self, contents: &Contents) -> Option<Verdicts> {
         // Without this call, a host whose clients are idle would take itself for frozen.
         self.freezes.last_thaw();
+
+        let listed = Vec::from_iter(contents.hosts.values().map(|host| host.process));
+        self.processes.send_if_modified(|known| std::mem::replace(known, listed) != *known);
 
         let Inner { detector, clock, .. } = &mut *self.inner.lock();
         let mut other = detector.judge(clock.read(), contents);
@@ -276,9 +282,26 @@ impl Health {
         self.observe(Observation::Linked(host.process));
     }
 
-    /// Completes when a link with `host` that is open now may be so only at this end. A host that
-    /// soon answers again on the probes' old link was only busy, and keeps its other links too.
+    /// Completes when a link with `host` that is open now may be so only at this end.
     pub(crate) async fn link_in_doubt(&self, host: &Host) {
+        tokio::select! {
+            biased;
+            () = self.process_unlisted(host) => {}
+            () = self.lasting_loss(host) => {}
+        }
+    }
+
+    /// Verdicts go by name, so a successor's registration would pass for the return of `host`.
+    async fn process_unlisted(&self, host: &Host) {
+        let mut processes = self.processes.subscribe();
+        // The caller may have read the catalogue after the last judgement.
+        drop(processes.wait_for(|listed| listed.contains(&host.process)).await);
+        drop(processes.wait_for(|listed| !listed.contains(&host.process)).await);
+    }
+
+    /// A host that soon answers again on the probes' old link was only busy, and keeps its other
+    /// links too.
+    async fn lasting_loss(&self, host: &Host) {
         let opened = Instant::now();
         loop {
             self.loss(host).await;
@@ -295,6 +318,30 @@ impl Health {
             biased;
             () = self.link_in_doubt(host) => {}
             () = self.way_changed(host) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use account::Change;
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_link_is_in_doubt_once_another_process_has_the_name_of_its_host() {
+        let own = Host { process: 1, ..Host::named("h1") };
+        let other = Host { process: 2, ..Host::named("h2") };
+        let health = Health::new(&own);
+        let mut contents = Contents::default();
+        let mut in_doubt = std::pin::pin!(health.link_in_doubt(&other));
+
+        let successor = Host { process: 3, ..other.clone() };
+        for (host, is_in_doubt) in [(&own, false), (&other, false), (&successor, true)] {
+            contents.apply(&Change::Host(host.clone()));
+            health.judge(&contents);
+            assert_eq!(in_doubt.as_mut().now_or_never().is_some(), is_in_doubt, "{}", host.process);
         }
     }
 }
