@@ -101,7 +101,8 @@ checks! {
         "Acknowledged writes are not safely stored."
         "Remove `--unsafe-no-fsync`, or correct the database's setting."
     SharedCheckpoint "shared-checkpoint"
-        "A member with an empty disk could not start from the journal's backend alone."
+        "A member with an empty disk could not start from the journal's backend alone, or a host \
+         has not finished checking that since its start."
         "Keep the data directories and the archive's folder. The leader stores a checkpoint by \
          itself, as [after an upgrade](releases.md#checkpoints-in-the-archives-folder)."
     JournalFlagOutdated "journal-flag-outdated"

@@ -54,6 +54,9 @@ pub(crate) struct Observation {
     /// The names of its accounts that the backend alone could not load.
     #[serde(default)]
     pub(crate) stranded: Vec<String>,
+    /// It has not yet looked at all its accounts, so `stranded` may lack some.
+    #[serde(default)]
+    pub(crate) may_have_more_stranded: bool,
     /// The names of its accounts whose backup is missing or outdated.
     #[serde(default)]
     pub(crate) without_backup: Vec<String>,
@@ -162,7 +165,8 @@ impl Observation {
 }
 
 /// Looks at this host. Only the catalogue's member, the search for missing stores and the look at
-/// unavailable backends make requests for it, and `asker` limits the wait for those.
+/// unavailable backends make requests for it. `asker` limits the wait for those, and for the
+/// surveys of checkpoints that follow the host's start.
 pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation, ApiError> {
     let backends = api.site.backends();
     let outages = backends.outages();
@@ -170,11 +174,12 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         let door = api.host.catalogue_door()?;
         Some(catalogue_member(api, door.services().diagnose(asker).await))
     };
-    let (catalogue, mut missing, own_certificates, emptied_backends) = tokio::join!(
+    let (catalogue, mut missing, own_certificates, emptied_backends, knows_stranded) = tokio::join!(
         examine,
         missing::find(&api.life, asker, asker.patience()),
         api.certificates.examine(&api.site, asker),
         emptied_backends(api, &outages, asker),
+        api.life.has_checked_checkpoints(asker.patience()),
     );
     let is_current = catalogue.as_ref().is_some_and(|member| member.is_current);
     let is_ready = is_current && api.host.is_serving() && !api.host.lacks_registration();
@@ -218,6 +223,7 @@ pub(crate) async fn observe(api: &Arc<Api>, asker: Asker) -> Result<Observation,
         bypassed: api.host.bypassed(),
         unreserved: api.host.unreserved().into_iter().collect(),
         stranded: due(Task::Checkpoint),
+        may_have_more_stranded: !knows_stranded,
         without_backup: due(Task::Backup),
         unencrypted: due(Task::Encryption),
         untested: untested.filter_map(name).collect(),

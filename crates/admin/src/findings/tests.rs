@@ -141,6 +141,12 @@ fn what_an_account_waits_for_is_the_operators_to_know() {
 }
 
 #[test]
+fn a_service_is_not_healthy_before_its_hosts_have_checked_the_checkpoints() {
+    let found = found(|it| observation(it, "h2").may_have_more_stranded = true);
+    assert_eq!(found, ["Warning shared-checkpoint host h2"]);
+}
+
+#[test]
 fn a_job_that_is_overdue_has_one_finding() {
     let with_job = |task: &str, is_overdue| {
         found(|facts| {

@@ -20,6 +20,16 @@ pub(super) fn check(
     out: &mut Findings,
 ) {
     check_due(contents, observation, out);
+    // A host without a member of the catalogue is reported as starting.
+    if observation.may_have_more_stranded && observation.catalogue.is_some() {
+        out.of(Owner::Host(host)).add(
+            Warning,
+            Check::SharedCheckpoint,
+            "It has not yet checked that the backend alone could load each of its accounts.",
+            "A host checks that after its start. Keep the archive's folder and the hosts' data \
+             directories meanwhile. If this lasts, check that the host reaches its backends.",
+        );
+    }
     observation.jobs.iter().for_each(|job| check_overdue(job, out));
 
     for (id, why) in &observation.upkeep_failures {

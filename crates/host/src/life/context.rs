@@ -47,6 +47,8 @@ pub struct Life {
     pub(super) schedule: Mutex<Schedule>,
     /// Wakes the runner when the schedule was changed beside it.
     pub(super) has_news: Notify,
+    /// Wakes all who wait for evidence, at the same times.
+    has_evidence: Notify,
     /// The records of the accounts whose stores the last search has not found.
     pub(super) missing: Cached<Vec<Arc<Account>>>,
     /// A permit for each listing of an archive that a request has asked for.
@@ -84,6 +86,7 @@ impl Life {
             config: settings.member.clone(),
             schedule: Mutex::new(Schedule::new(times, Instant::now())),
             has_news: Notify::new(),
+            has_evidence: Notify::new(),
             missing: Cached::default(),
             listings: Arc::new(Semaphore::new(MAX_LISTINGS)),
             peer_port,
@@ -106,6 +109,24 @@ impl Life {
         self.schedule.lock().statuses(Instant::now())
     }
 
+    /// True if [`Self::jobs`] lists every account of this host that the backend alone could not
+    /// load. A host finds those after its start, and this waits up to `patience` for that.
+    pub async fn has_checked_checkpoints(&self, patience: Duration) -> bool {
+        let is_checked =
+            || !self.host.is_shared() || self.schedule.lock().has_checked_checkpoints();
+        let checked = async {
+            loop {
+                let evidence = self.has_evidence.notified();
+                if is_checked() || !self.host.is_serving() {
+                    return;
+                }
+                evidence.await;
+            }
+        };
+        drop(timeout(patience, checked).await);
+        is_checked()
+    }
+
     /// The rollback, branch or restore of this host that writes to an account.
     #[must_use]
     pub fn job_of(&self, account: &Name) -> Option<Job> {
@@ -122,6 +143,7 @@ impl Life {
     pub(super) fn reschedule<T>(&self, change: impl FnOnce(&mut Schedule, Instant) -> T) -> T {
         let result = change(&mut self.schedule.lock(), Instant::now());
         self.has_news.notify_one();
+        self.has_evidence.notify_waiters();
         result
     }
 

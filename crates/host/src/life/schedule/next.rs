@@ -116,6 +116,10 @@ fn of_place(situation: Situation<'_>, observed: &Observed, now: Instant, tasks: 
 }
 
 /// A deleted account can still be brought back, so its store is surveyed too.
+pub(super) fn is_surveyed(account: &Account) -> bool {
+    account.is_founded && account.phase != Phase::Filling && !is_to_be_erased(account)
+}
+
 fn of_store(situation: Situation<'_>, observed: &Observed, now: Instant, tasks: &mut Tasks) {
     let account = &observed.record;
     let is_ours = observed.role == Role::ThisHost;
@@ -124,7 +128,7 @@ fn of_store(situation: Situation<'_>, observed: &Observed, now: Instant, tasks: 
         let at = last.map_or(now, |last| ever_later(observed.phase_since, last.at));
         tasks.push((Task::Survey(Subject::Filling), at));
     }
-    if !account.is_founded || account.phase == Phase::Filling || is_to_be_erased(account) {
+    if !is_surveyed(account) {
         return;
     }
 

@@ -7,8 +7,8 @@ use account::{AccountId, Contents, Name};
 use server::hosted::StoreName;
 use tokio::time::Instant;
 
-use super::next::{Settings, Situation, next};
-use super::observed::{Backup, Interruption, Observed, Role, Service};
+use super::next::{Settings, Situation, is_surveyed, next};
+use super::observed::{Backup, Checkpoint, Interruption, Observed, Role, Service};
 use super::queue::{Attempt, Ending, Queue};
 use super::status::{JobProgress, JobStatus};
 use super::task::{Lane, Task};
@@ -91,6 +91,13 @@ impl Schedule {
     /// The accounts that have this host as their first.
     pub(crate) fn own_accounts(&self) -> impl Iterator<Item = AccountId> {
         self.accounts.iter().filter(|(_, it)| it.role == Role::ThisHost).map(|(id, _)| *id)
+    }
+
+    /// True once the surveys have found every account that the backend alone could not load.
+    pub(crate) fn has_checked_checkpoints(&self) -> bool {
+        let is_doubted =
+            |it: &Observed| it.checkpoint == Checkpoint::Doubted && is_surveyed(&it.record);
+        self.service.knows_stranded && !self.accounts.values().any(is_doubted)
     }
 
     /// Changes the evidence about an account, unless that is gone.

@@ -95,6 +95,26 @@ impl Rig {
 }
 
 #[test]
+fn checkpoints_count_as_checked_only_when_no_doubt_is_left() {
+    let mut rig = Rig::new();
+    let now = rig.now;
+    rig.put(SHOP, Phase::Active);
+    rig.put(BANK, Phase::Erasing);
+    assert!(!rig.schedule.has_checked_checkpoints(), "the doubts are not known");
+
+    for id in [SHOP, BANK] {
+        rig.schedule.observe(id, now, |it| it.checkpoint = Checkpoint::Doubted);
+    }
+    rig.schedule.observe_service(now, |service| service.knows_stranded = true);
+    assert!(!rig.schedule.has_checked_checkpoints());
+
+    // No survey will look at the other account.
+    rig.schedule.observe(SHOP, now, |it| it.checkpoint = Checkpoint::LackingAt(now));
+    assert!(rig.schedule.has_checked_checkpoints());
+    assert!(rig.due(Some(SHOP)).contains(&Task::Checkpoint));
+}
+
+#[test]
 fn the_urgent_task_goes_first_but_an_account_that_fails_starves_no_other() {
     let mut rig = Rig::new();
     let now = rig.now;

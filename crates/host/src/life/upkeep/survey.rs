@@ -54,13 +54,24 @@ impl Activity {
     }
 }
 
-/// Lists the catalogue's archive, and finds out once which accounts may lack a checkpoint.
+/// Finds out once which accounts may lack a checkpoint, and lists the catalogue's archive.
 pub(in crate::life) async fn service(life: &Life) -> Result<(), LifeError> {
     let contents = life.host.catalogue().contents();
     life.site.retain_stores(|store| match store {
         StoreName::Account(id) => contents.account_by_id(AccountId(id)).is_some(),
         StoreName::Catalogue => true,
     });
+
+    // This comes first, because doctor waits for it and the archive may be slow.
+    let knows_stranded = life.schedule.lock().service().knows_stranded;
+    if !knows_stranded && let Some(doubted) = maybe_stranded(life).await {
+        life.reschedule(|schedule, now| {
+            for id in doubted {
+                schedule.observe(id, now, |observed| observed.checkpoint = Checkpoint::Doubted);
+            }
+            schedule.observe_service(now, |service| service.knows_stranded = true);
+        });
+    }
 
     // Until the catalogue has a timeline that counts, this host may not write to the archive.
     let listed = store::backups::of_catalogue(&life.site).await.and_then(|archive| {
@@ -75,16 +86,6 @@ pub(in crate::life) async fn service(life: &Life) -> Result<(), LifeError> {
             service.timeline = timeline.or(service.timeline);
         });
     });
-
-    let knows_stranded = life.schedule.lock().service().knows_stranded;
-    if !knows_stranded && let Some(doubted) = maybe_stranded(life).await {
-        life.reschedule(|schedule, now| {
-            for id in doubted {
-                schedule.observe(id, now, |observed| observed.checkpoint = Checkpoint::Doubted);
-            }
-            schedule.observe_service(now, |service| service.knows_stranded = true);
-        });
-    }
     Ok(())
 }
 
