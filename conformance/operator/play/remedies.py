@@ -13,6 +13,8 @@ from .site import CATALOGUE, STORE, Node, Preference, Site
 RESTORE = re.compile(r"`((?:mv [^`]+ && )?meridian restore \S+ [^`]*--[^`]+)`")
 RESTORE_ACCOUNT = re.compile(r"`(meridian account restore [^`]+)`")
 ABANDON = re.compile(r"`(meridian backup abandon \S+ [^`]*--timeline [^`]+)`")
+# The address, without its query, that a command in backticks gives as its journal.
+JOURNAL_OF_COMMAND = re.compile(r"meridian (?:recover|restore) [^`]*--journal '?([^`'? ]+)")
 MISSING_DATABASE = re.compile(r'database "(\w+)" does not exist .*create the database')
 # The states among which an operator who wants the newest writes chooses, the best first.
 PLACES = ["archive", "member", "checkpoint", "journal"]
@@ -38,6 +40,10 @@ def follow(site: Site, refusal: Refusal) -> None:
     if not site.disaster:
         detail = f"{subject} of the {site.label} is refused without a cause: {refusal.message}"
         raise ViolationError(Invariant.WORKS, detail)
+
+    if len(set(JOURNAL_OF_COMMAND.findall(refusal.message))) > 1:
+        detail = f"the remedies for {subject} name different journals: {refusal.message}"
+        raise ViolationError(Invariant.REMEDY, detail)
 
     newest = [_printed_restore, _keep_member, _described_restore]
     present = [_abandon, _keep_database]

@@ -18,29 +18,37 @@ const IS_CATALOGUE: &str = "this store is the catalogue of a service, and a plai
 
 /// Runs a member, and returns the exit code of the process.
 #[must_use]
-pub fn serve(config: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
-    // The start reports an error in this, once there is a log.
-    let config = after_moves(&config).map_or(config, Box::new);
+pub fn serve(flags: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
+    let config = Box::new(as_moved(&flags));
     if config.journal.is_shared() {
         notices.retain(|notice| notice.text != config::NO_EFFECT_ON_A_FILE);
     }
-    process::supervise(SingleServer(config), notices)
+    process::supervise(SingleServer { flags, config }, notices)
 }
 
-struct SingleServer(Box<Config>);
+/// The start reports an error in the record of moves, once there is a log.
+fn as_moved(flags: &Config) -> Config {
+    after_moves(flags).unwrap_or_else(|_| flags.clone())
+}
+
+struct SingleServer {
+    flags: Box<Config>,
+    /// With the journal that the store had when the process began.
+    config: Box<Config>,
+}
 
 impl Program for SingleServer {
     fn config(&self) -> &Config {
-        &self.0
+        &self.config
     }
 
     fn way_back(&self) -> String {
-        server::start::way_back(&self.0, None)
+        server::start::way_back(&as_moved(&self.flags), None)
     }
 
     fn announce(&self, terminals: &Terminals) {
-        server::announce::log_settings(&self.0);
-        terminals.show(&summary::of_settings(&self.0));
+        server::announce::log_settings(&self.config);
+        terminals.show(&summary::of_settings(&self.config));
     }
 
     async fn run(
@@ -48,7 +56,7 @@ impl Program for SingleServer {
         terminals: &Terminals,
         shutdown: Shutdown,
     ) -> Result<&'static str, MemberError> {
-        run_until_stopped(&self.0, terminals, shutdown).await
+        run_until_stopped(&self.config, terminals, shutdown).await
     }
 }
 
