@@ -26,8 +26,9 @@ pub(super) fn check(
             Warning,
             Check::SharedCheckpoint,
             "It has not yet checked that the backend alone could load each of its accounts.",
-            "A host checks that after its start. Keep the archive's folder and the hosts' data \
-             directories meanwhile. If this lasts, check that the host reaches its backends.",
+            "A host checks that after its start. Keep the hosts' data directories meanwhile, and \
+             the archive's folder if there is one. If this lasts, check that the host reaches its \
+             backends.",
         );
     }
     observation.jobs.iter().for_each(|job| check_overdue(job, out));
