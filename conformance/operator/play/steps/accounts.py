@@ -45,7 +45,10 @@ def export(stage: Stage, words: list[str]) -> None:
     _run(site, "account", "create", twin, "--from", str(file))
 
     site.accounts[twin] = issue_credentials(site, twin)
-    site.ledgers[twin] = Ledger(twin, [site.ledgers[name].content])
+    source = site.ledgers[name]
+    site.ledgers[twin] = Ledger(
+        twin, [source.content], has_long_revisions=source.has_long_revisions
+    )
     clients.verify(site, twin)
     del site.accounts[twin], site.ledgers[twin]
 
