@@ -46,7 +46,8 @@ type migration struct {
 // Main is the area moves.
 func Main(context.Context) error {
 	common := options.Parse(nil)
-	flags := []string{"--quota-backend-bytes=16000000000"}
+	// One side's token is not used for as long as the other side is examined.
+	flags := []string{"--quota-backend-bytes=16000000000", "--auth-token-ttl=86400"}
 	j := &migration{keys: 1_000_000, seed: common.Seed, began: time.Now(),
 		etcd: program{"etcd", options.Tool("etcd"), []string{options.Tool("etcdutl"), "snapshot", "restore"},
 			append(flags, "--unsafe-no-fsync")},
