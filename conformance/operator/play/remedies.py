@@ -80,6 +80,9 @@ def _create_database(site: Site, refusal: Refusal) -> bool:
 
     site.bench.postgres.replace(missing[1], site.bench.new_database())
     site.database = missing[1]
+    if not site.program.recovers:
+        # A restore by hand empties the directories, which alone lead from the flag to that name.
+        site.journal_flag = site.database
     return True
 
 
