@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from .. import clients, commands, copies, gateway, keys
 from ..program import CHECKPOINT_BYTES
-from ..site import Node, Site
+from ..site import STORE, Node, Site
 from ..stage import Stage
 from .action import Action, only_if
 
@@ -84,6 +84,9 @@ def fill(stage: Stage, _: list[str]) -> None:
         for _attempt in site.bench.patience.attempts("a checkpoint is durable"):
             if _count_checkpoints(site) > checkpoints:
                 break
+            # The journal must also outgrow the last checkpoint, which clients may have made large.
+            if site.program.checkpoints_early:
+                _write_bulk(site, STORE, total)
 
 
 def save(stage: Stage, _: list[str]) -> None:
