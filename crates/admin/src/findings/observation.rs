@@ -54,7 +54,7 @@ pub(crate) struct Observation {
     /// The names of its accounts that the backend alone could not load.
     #[serde(default)]
     pub(crate) stranded: Vec<String>,
-    /// It has not yet looked at all its accounts, so `stranded` may lack some.
+    /// True until the host has checked whether the backend alone could load each of its accounts.
     #[serde(default)]
     pub(crate) may_have_more_stranded: bool,
     /// The names of its accounts whose backup is missing or outdated.

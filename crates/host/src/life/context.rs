@@ -47,7 +47,7 @@ pub struct Life {
     pub(super) schedule: Mutex<Schedule>,
     /// Wakes the runner when the schedule was changed beside it.
     pub(super) has_news: Notify,
-    /// Wakes all who wait for evidence, at the same times.
+    /// Wakes the requests that wait for a survey, when the schedule was changed beside the runner.
     has_evidence: Notify,
     /// The records of the accounts whose stores the last search has not found.
     pub(super) missing: Cached<Vec<Arc<Account>>>,
