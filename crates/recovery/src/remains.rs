@@ -4,6 +4,8 @@
 //! The states of its [places](Origin) cannot be merged, because two of them may have given the same
 //! revisions to different writes. So one is kept, and a new timeline begins above all of them.
 
+use std::ops::RangeInclusive;
+
 use backup::Heritage;
 use serde::Serialize;
 use state::{Checkpoint, KvRef, Revision, State, Timestamp, View};
@@ -72,6 +74,16 @@ pub struct Candidate {
     pub losses: Vec<(Origin, Loss)>,
 }
 
+impl Candidate {
+    /// True if `other` counts as an old copy of this state only because a compaction hides where
+    /// the two part. It may then have writes that this one lacks.
+    #[must_use]
+    pub fn may_lack_writes_of(&self, other: &Self) -> bool {
+        let is_hidden = |lost: &_| matches!(lost, &(of, Loss::Keys(_)) if of == self.origin);
+        other.losses.iter().any(is_hidden) && self.losses.iter().all(|(of, _)| *of != other.origin)
+    }
+}
+
 /// The states that are left of one store.
 #[derive(Default)]
 pub struct Remains {
@@ -85,6 +97,8 @@ pub struct Remains {
     pub archive: Option<State>,
     /// The journal is known to lack entries of the others, whatever their revisions are.
     pub is_journal_behind: bool,
+    /// The revisions of each timeline in the archive.
+    pub archived: Vec<RangeInclusive<Revision>>,
     /// Clients may have seen revisions up to this one, which none of the states need show.
     pub highest: Revision,
     /// Lets the store go on in its archive.
@@ -137,7 +151,21 @@ impl Remains {
     ) -> Vec<(Origin, Loss)> {
         let is_behind = origin == Origin::Journal && self.is_journal_behind;
         let others = states.iter().filter(|(other, _)| *other != origin);
-        others.filter_map(|(other, state)| Some((*other, loss(kept, state, is_behind)?))).collect()
+        let lost = |(other, state): &(Origin, Checkpoint)| {
+            let has_own_entries = is_behind || self.was_passed_over(state, kept);
+            Some((*other, loss(kept, state, has_own_entries)?))
+        };
+        others.filter_map(lost).collect()
+    }
+
+    /// True if `state` lies between two timelines of the archive, and `kept` beyond that gap. The
+    /// later timeline may then have begun without the last writes of `state`.
+    fn was_passed_over(&self, state: &Checkpoint, kept: &Checkpoint) -> bool {
+        let revision = state.view().revision();
+        let since = revision.next()..=kept.view().revision();
+        self.archived.iter().all(|timeline| !timeline.contains(&revision))
+            && self.archived.iter().any(|timeline| *timeline.end() < revision)
+            && self.archived.iter().any(|timeline| since.contains(timeline.start()))
     }
 
     /// The source that keeps the state of `origin`; `None` if that place has none.
@@ -166,10 +194,10 @@ impl Remains {
     }
 }
 
-/// What `other` has that `kept` lacks. `is_behind` says that it has some entries of its own.
-fn loss(kept: &Checkpoint, other: &Checkpoint, is_behind: bool) -> Option<Loss> {
+/// What `other` has that `kept` lacks. `has_own_entries` says that it is no mere old copy.
+fn loss(kept: &Checkpoint, other: &Checkpoint, has_own_entries: bool) -> Option<Loss> {
     let last = other.view().revision();
-    let is_later = is_behind || other.clock() > kept.clock();
+    let is_later = has_own_entries || other.clock() > kept.clock();
     match common(kept.view(), other.view()) {
         Some(common) if common < last => {
             return Some(Loss::Revisions { first: common.next(), last });

@@ -1,5 +1,7 @@
 //! Plans, from states that are built here.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use state::{
     AuthChange, Command, DeleteRange, Entry, KeyRange, LeaseId, PasswordHash, Put, Revision, State,
@@ -142,6 +144,35 @@ fn each_state_is_told_what_it_lacks_of_the_other() {
     assert_eq!(losses(&first, &[], &compacted), [Some(Loss::Keys(3)), None]);
     let later = [put("x", "", 0), grant(1), grant(2), grant(3), grant(4)];
     assert_eq!(losses(&first, &later, &compacted), [Some(Loss::Keys(4)); 2]);
+}
+
+#[test]
+fn a_state_in_a_gap_between_archived_timelines_is_no_old_copy() {
+    let first = [put("a", "", 0)];
+    let [_, journal] = history(&first, &[put("x", "", 0)]);
+    let later = ["b", "c", "d"].map(|key| put(key, "", 0));
+    let compact = Command::Compact { revision: Revision(5) };
+    let later = [&later[..], &[compact]].concat();
+
+    // The journal ends at revision 3, and the archive's state at revision 5.
+    for (timelines, is_loss) in [
+        (&[1..=2, 5..=5][..], true),
+        (&[1..=3, 5..=5], false),
+        (&[1..=2, 6..=7], false),
+        (&[4..=4, 5..=5], false),
+    ] {
+        let revisions = |it: &RangeInclusive<i64>| Revision(*it.start())..=Revision(*it.end());
+        let [_, archive] = history(&first, &later);
+        let remains = Remains {
+            journal: Some(journal.checkpoint()),
+            archive: Some(archive),
+            archived: timelines.iter().map(revisions).collect(),
+            ..Remains::default()
+        };
+        let [journal, archive] = &remains.candidates()[..] else { panic!("there are two states") };
+        assert_eq!(!archive.losses.is_empty(), is_loss, "{timelines:?}");
+        assert_eq!(archive.may_lack_writes_of(journal), !is_loss, "{timelines:?}");
+    }
 }
 
 #[test]

@@ -123,6 +123,59 @@ async fn a_copy_that_has_taken_writes_of_its_own_needs_a_choice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_writes_that_the_archive_missed_needs_a_choice_after_a_restore() {
+    let site = with_old_copy().await;
+    let site = site.restart("TERM", |dir| copy(dir, "archive", "early"));
+    site.put("unarchived", "3").await;
+
+    let site = site.restart("TERM", |dir| {
+        copy(dir, "data", "old");
+        copy(dir, "early", "archive");
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        assert_says(&recover(dir, "--yes"), 0, &["revision 3 from the archive"]);
+    });
+    site.put("c", "4").await;
+    site.server.says(&["archived a checkpoint"]);
+
+    site.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        let words = ["loses what the journal has of 2 keys", "you have to choose"];
+        assert_says(&recover(dir, "--yes"), 1, &words);
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &["Lost: what the journal has"]);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_state_that_a_compaction_keeps_from_being_compared_is_named_as_a_possible_loss() {
+    let site = with_old_copy().await.restart("TERM", |dir| {
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        assert_says(&recover(dir, "--yes"), 0, &["Recovered."]);
+    });
+    site.server.says(&["archived a checkpoint"]);
+
+    site.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        let words = ["any writes that only the journal has"];
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &words);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_copy_is_told_both_ways_past_the_archive_of_its_original() {
+    let site = with_old_copy().await.restart("TERM", |dir| {
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        let restore = format!("restore {0}/old --data-dir {0}/data --new-timeline", dir.display());
+        assert_says(&program(&restore), 0, &[]);
+        let ways = ["Start this store with an empty archive", "with an empty --data-dir"];
+        assert_says(&recover(dir, "--yes"), 0, &ways);
+
+        fs::remove_dir_all(dir.join("data")).unwrap();
+        assert_says(&recover(dir, "--yes"), 0, &["Recovered."]);
+    });
+    assert_eq!(site.contents().await.0, ["a=1", "b=2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_second_store_is_made_beside_one_that_runs() {
     let site = with_old_copy().await;
     let dir = site.dir.path();

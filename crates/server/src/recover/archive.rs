@@ -1,5 +1,7 @@
 //! What the archive has of a store that is being recovered.
 
+use std::ops::RangeInclusive;
+
 use backup::owner::Owner;
 use backup::{Binding, Catalog, Clearance, Ends, Error, Heritage, Selection, Store, TimelineId};
 use config::Identity;
@@ -68,9 +70,12 @@ impl Backups {
 
     /// True if one of the timelines has the state at `revision`.
     pub(super) fn has_revision(&self, revision: Revision) -> bool {
-        self.catalog
-            .timelines()
-            .any(|it| (it.start().revision..=it.end().revision).contains(&revision))
+        self.revisions().iter().any(|timeline| timeline.contains(&revision))
+    }
+
+    /// The revisions of each timeline.
+    pub(super) fn revisions(&self) -> Vec<RangeInclusive<Revision>> {
+        self.catalog.revisions()
     }
 
     /// Compares the archive with a store whose journal cannot be read. `owner` and `id` are what

@@ -119,7 +119,12 @@ fn archive(facts: &Facts) -> String {
         Archive::AheadByOther => {
             "has a backup whose last entries another store has written.".to_owned()
         }
-        Archive::OfOther => "has the backups of another store: give this one its own.".to_owned(),
+        Archive::OfOther => {
+            "has the backups of another store, and a store that was restored from a snapshot or a \
+             copy counts as one. Start this store with an empty archive. To go on with the \
+             archive's store instead, run this command with an empty --data-dir or --journal."
+                .to_owned()
+        }
     }
 }
 
@@ -207,6 +212,10 @@ pub(super) fn proposal(facts: &Facts, origin: Origin) -> String {
         || (facts.member == Member::Unsaved && origin != Origin::Journal)
     {
         lost.push(format!("whatever was written after {time}, if anything"));
+    }
+    for other in facts.candidates.iter().filter(|other| kept.may_lack_writes_of(other)) {
+        let place = place(other.origin);
+        lost.push(format!("any writes that only {place} has, which a compaction would hide"));
     }
 
     let lost = if lost.is_empty() { "nothing".to_owned() } else { lost.join(", and ") };
