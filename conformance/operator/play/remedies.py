@@ -75,8 +75,11 @@ def tend_archive(site: Site, refusal: Refusal) -> bool:
 def _create_database(site: Site, refusal: Refusal) -> bool:
     """The members ask for a database by the name that they recorded at a move."""
     missing = MISSING_DATABASE.search(refusal.message)
-    if not missing or any(ledger.held for ledger in site.ledgers.values()):
+    if not missing:
         return False
+    if any(ledger.held for ledger in site.ledgers.values()):
+        detail = f"a second database is asked for, though one has the store: {refusal.message}"
+        raise ViolationError(Invariant.REMEDY, detail)
 
     site.bench.postgres.replace(missing[1], site.bench.new_database())
     site.database = missing[1]

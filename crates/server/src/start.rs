@@ -52,7 +52,7 @@ pub(crate) use self::directory::Directory;
 pub(crate) use self::hosting::{Hosting, Tenancy};
 use self::journal::Context;
 pub use self::listen::bind_listener;
-pub use self::moves::{SuppliedJournal, after_moves};
+pub use self::moves::{SuppliedJournal, after_moves, after_rename};
 pub use self::preflight::{journal_exists, preflight};
 pub use self::remedy::way_back;
 pub(crate) use self::rotation::AccountKey;
@@ -174,11 +174,16 @@ async fn start_behind_lobby(
             }
         };
         let started = start_once(disk, &of_flag, kept, on_recovery).await;
+        let is_there = match &started {
+            Ok(_) => true,
+            Err(MemberError::Outdated(_)) if has_begun_recovery => true,
+            Err(_) => moves::renamed(&settings).await.is_some(),
+        };
         match started {
-            Err(error) if !(has_begun_recovery && matches!(error, MemberError::Outdated(_))) => {
+            Err(error) if !is_there => {
                 tracing::info!(%error, "the store does not start at --journal either");
             }
-            // A store that is behind its archive is there too, and the remedy must find it.
+            // A store that lacks entries is there too, and the remedy must find it.
             started => {
                 moves::note_return(&of_flag)?;
                 return started;

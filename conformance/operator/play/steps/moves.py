@@ -144,7 +144,6 @@ def rename_database(stage: Stage, _: list[str]) -> None:
 
     stage.bench.postgres.replace(stage.sealed_database, site.database)
     site.database = site.journal_flag = stage.sealed_database
-    site.generation += 1
     stage.sealed_database = None
 
 

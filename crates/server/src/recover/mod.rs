@@ -30,7 +30,7 @@ use self::archive::Backups;
 pub use self::steps::{Recovery, Step};
 use crate::hosted::examine_catalogue;
 use crate::keys;
-use crate::start::{StartError, after_moves};
+use crate::start::{StartError, after_moves, after_rename};
 
 /// The recovery of one store, before anything has been read.
 pub struct Recover {
@@ -80,6 +80,12 @@ impl Recover {
     /// # Errors
     /// If its keys cannot be loaded, or the wrong user runs this.
     pub fn of_server(config: &Config, selection: Selection) -> Result<Self, StartError> {
+        let mut recover = Self::new(config, selection)?;
+        recover.config = recover.runtime.block_on(after_rename(recover.config));
+        Ok(recover)
+    }
+
+    fn new(config: &Config, selection: Selection) -> Result<Self, StartError> {
         check_user(&config.data_dir)?;
         let keys = keys::load(config.flags.encryption_config.as_deref());
         Ok(Self {
@@ -100,7 +106,7 @@ impl Recover {
         let host_dir = &settings.member.data_dir;
         check_user(host_dir)?;
         let catalogue = examine_catalogue(&settings.member, &settings.service)?;
-        Ok(Self { host_dir: Some(host_dir.clone()), ..Self::of_server(&catalogue, selection)? })
+        Ok(Self { host_dir: Some(host_dir.clone()), ..Self::new(&catalogue, selection)? })
     }
 
     /// The settings of the store's member.

@@ -13,7 +13,7 @@ use boxed::boxed;
 use config::{Config, JournalPlace, Tls};
 use engine::{JournalContents, StoreId};
 use offline::data_dir::Start;
-use postgres_journal::Reader;
+use postgres_journal::{FailureKind, Reader};
 use security::Credentials;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -48,7 +48,7 @@ struct Stored {
 #[boxed]
 pub async fn preflight(config: &Config) -> Result<(), StartError> {
     let config = &super::moves::after_moves(config)?;
-    let stored = timeout(DATABASE_TIMEOUT, read_journal(config)).await.ok().flatten();
+    let stored = read_in_time(config).await;
 
     // A mount that hangs blocks the thread that asks.
     let config = config.clone();
@@ -127,6 +127,23 @@ pub async fn journal_exists(config: &Config) -> Result<Option<bool>, StartError>
     let found = timeout(DATABASE_TIMEOUT, read).await;
     let found = found.map_err(|_| failed(&"the database does not answer; check the address"))?;
     found.map(Some).map_err(|failure| failed(&failure))
+}
+
+/// True if a PostgreSQL server answers that it has no database of the journal's name.
+pub(super) async fn is_database_missing(config: &Config) -> bool {
+    let JournalPlace::Postgres(address) = &config.journal else { return false };
+    let connect = Reader::connect(address, &config.initial_cluster_token);
+    let answer = timeout(DATABASE_TIMEOUT, connect).await;
+    matches!(answer, Ok(Err(failure)) if failure.kind == FailureKind::Database)
+}
+
+/// Whose store the journal has, as far as that can be read without opening it.
+pub(super) async fn contents_of(config: &Config) -> Option<JournalContents> {
+    Some(read_in_time(config).await?.contents)
+}
+
+async fn read_in_time(config: &Config) -> Option<Stored> {
+    timeout(DATABASE_TIMEOUT, read_journal(config)).await.ok().flatten()
 }
 
 /// Returns `None` if the journal cannot be read. Only PostgreSQL's can be without opening it, which

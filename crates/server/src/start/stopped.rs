@@ -198,13 +198,12 @@ impl StoppedMember<PlannedRepair> {
 
 /// Opens the journal and the data directory of a stopped member, and compares them. Opening a
 /// journal creates it, so a dry run takes an empty one in memory for one that does
-/// not exist.
+/// not exist. `config` must name the journal that the store has now.
 ///
 /// # Errors
 /// If the journal is not shared, or the database or the data directory cannot be read.
 #[boxed]
 pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, StartError> {
-    let config = &moves::after_moves(config)?;
     if !config.journal.is_shared() {
         let why =
             "repair is for members that share a journal in a database: name it with --journal";
@@ -243,13 +242,12 @@ pub async fn repair(config: &Config, is_dry_run: bool) -> Result<StoppedMember, 
     Ok(StoppedMember { repair, around, unfinished_move, damage, _claim: claim })
 }
 
-/// Deletes the shared journal of a store, with the objects beside it. Can be repeated.
+/// Deletes the shared journal that `config` names, with the objects beside it. Can be repeated.
 ///
 /// # Errors
 /// If the backend refuses. A part of the journal may be gone then.
 #[boxed]
 pub async fn erase_journal(config: &Config) -> Result<(), StartError> {
-    let config = &moves::after_moves(config)?;
     let connections = Connections::new(Arc::new(Prefix::open));
     let backend = connections.to(&config.journal, config).await?;
     backend.erase(&config.initial_cluster_token).await

@@ -24,6 +24,7 @@
 //! | `member.rs` | what every member does after it |
 //! | `arrival.rs` | decides whether a starting process follows a seal |
 //! | `record.rs` | starts a member where its data directory knows the store to have gone |
+//! | `renamed.rs` | finds the store at `--journal` again, if its database has got that address |
 //! | `supplied.rs` | lets the simulation run all this on its own databases |
 
 mod arrival;
@@ -33,6 +34,7 @@ mod marks;
 mod member;
 mod mirror;
 mod record;
+mod renamed;
 mod service;
 mod supplied;
 mod switch;
@@ -42,8 +44,10 @@ pub(super) use self::marks::name_cluster;
 pub(crate) use self::marks::{read as read_object, unfinished_move, write as write_object};
 pub(super) use self::member::Movable;
 pub use self::record::after_moves;
+pub(super) use self::record::forget_unless_member;
 pub(crate) use self::record::{after_any_moves, explain};
-pub(super) use self::record::{back_at_flag, forget_unless_member, note_return};
+pub use self::renamed::after_rename;
+pub(super) use self::renamed::{back_at_flag, note_return, renamed};
 pub(crate) use self::service::Moves;
 pub use self::supplied::SuppliedJournal;
 pub(super) use self::switch::Switch;

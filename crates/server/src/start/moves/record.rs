@@ -114,19 +114,6 @@ pub(in crate::start) fn forget_unless_member(dir: &Path) {
     }
 }
 
-/// The settings with the shared journal that `--journal` names, if the store has left that for
-/// another shared one.
-pub(in crate::start) fn back_at_flag(moved: &Config) -> Option<Config> {
-    let flag = moved.moved_from.clone().filter(|it| it.is_shared() && moved.journal.is_shared())?;
-    with_journal(moved, flag, moved.identity.cluster_id).ok()
-}
-
-/// Notes that `--journal` is right again.
-pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
-    let moves = Moves { cluster_id: config.identity.cluster_id, ..Moves::default() };
-    Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
-}
-
 /// Adds to the error of a start why it has used another journal than `--journal`, or why not.
 pub(crate) fn explain(config: &Config, why: StartError) -> StartError {
     if !matches!(why, StartError::Journal { .. } | StartError::Directory { .. }) {

@@ -1,0 +1,49 @@
+//! Finds a store whose database has been given the address of the one that the store has left. The
+//! data directory then records an address that no longer works, and `--journal` is right again.
+
+use std::sync::Arc;
+
+use config::Config;
+use engine::JournalContents;
+use observe::store::StoreMetrics;
+use offline::data_dir::{DataDir, Moves};
+
+use super::record::with_journal;
+use crate::start::journal::Context;
+use crate::start::preflight::{contents_of, is_database_missing};
+use crate::start::{StartError, backend};
+
+/// The settings with the shared journal that `--journal` names, if the store has left that for
+/// another shared one.
+pub(in crate::start) fn back_at_flag(moved: &Config) -> Option<Config> {
+    let flag = moved.moved_from.clone().filter(|it| it.is_shared() && moved.journal.is_shared())?;
+    with_journal(moved, flag, moved.identity.cluster_id).ok()
+}
+
+/// Notes that `--journal` is right again.
+pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
+    let moves = Moves { cluster_id: config.identity.cluster_id, ..Moves::default() };
+    Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
+}
+
+/// Takes the result of `after_moves`, and goes back to `--journal` if [`renamed`] says so.
+pub async fn after_rename(moved: Config) -> Config {
+    renamed(&moved).await.unwrap_or(moved)
+}
+
+/// The settings for `--journal`, if that has this store in any state, and the server of the recorded
+/// address says that it has no such database. A database that does not answer may still have the
+/// newest state, and a sealed one is the one that the store has left.
+pub(in crate::start) async fn renamed(moved: &Config) -> Option<Config> {
+    let at_flag = back_at_flag(moved)?;
+    let known = DataDir::at(&moved.data_dir).record().ok()?.store?;
+    let has_store = is_database_missing(moved).await
+        && contents_of(&at_flag).await == Some(JournalContents::Store(known.id));
+    if !has_store {
+        return None;
+    }
+
+    let metrics = Arc::new(StoreMetrics::new(at_flag.flags.warning_apply_duration));
+    let opened = backend::open(&at_flag, Context::of_command(metrics)).await.ok()?;
+    opened.journal.successor().await.ok()?.is_none().then_some(at_flag)
+}
