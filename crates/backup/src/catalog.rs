@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::iter;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use engine::StoreId;
@@ -405,12 +404,6 @@ impl Catalog {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.objects().map(|object| object.bytes).sum()
-    }
-
-    /// The revisions of each timeline.
-    #[must_use]
-    pub fn revisions(&self) -> Vec<RangeInclusive<Revision>> {
-        self.timelines().map(|it| it.start().revision..=it.end().revision).collect()
     }
 
     /// The highest revision in any timeline; `None` if the archive is empty.

@@ -1,7 +1,7 @@
 //! Runs a single server: one member, until a signal or a failure stops it.
 
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use config::{Config, Notice};
 use observe::logs::Terminals;
@@ -23,7 +23,7 @@ pub fn serve(flags: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
     if config.journal.is_shared() {
         notices.retain(|notice| notice.text != config::NO_EFFECT_ON_A_FILE);
     }
-    process::supervise(SingleServer { flags, config }, notices)
+    process::supervise(SingleServer { flags, config, refused_at: OnceLock::new() }, notices)
 }
 
 /// The start reports an error in the record of moves, once there is a log.
@@ -35,6 +35,8 @@ struct SingleServer {
     flags: Box<Config>,
     /// With the journal that the store had when the process began.
     config: Box<Config>,
+    /// See [`Kept::refused_at`].
+    refused_at: OnceLock<Config>,
 }
 
 impl Program for SingleServer {
@@ -43,7 +45,7 @@ impl Program for SingleServer {
     }
 
     fn way_back(&self) -> String {
-        server::start::way_back(&as_moved(&self.flags), None)
+        server::start::way_back(self.refused_at.get().unwrap_or(&as_moved(&self.flags)), None)
     }
 
     fn announce(&self, terminals: &Terminals) {
@@ -56,7 +58,12 @@ impl Program for SingleServer {
         terminals: &Terminals,
         shutdown: Shutdown,
     ) -> Result<&'static str, MemberError> {
-        run_until_stopped(&self.config, terminals, shutdown).await
+        let mut kept = Kept::default();
+        let ended = run_until_stopped(&self.config, &mut kept, terminals, shutdown).await;
+        if let Some(config) = kept.refused_at {
+            self.refused_at.get_or_init(|| config);
+        }
+        ended
     }
 }
 
@@ -64,15 +71,15 @@ impl Program for SingleServer {
 /// reason for the stop.
 async fn run_until_stopped(
     config: &Config,
+    kept: &mut Kept,
     terminals: &Terminals,
     mut shutdown: Shutdown,
 ) -> Result<&'static str, MemberError> {
-    let mut kept = Kept::default();
     loop {
         let notified = shutdown.clone();
         let on_recovery = move || notified.begin_recovery();
         let member = tokio::select! {
-            member = start_keeping(config, &mut kept, on_recovery) => member?,
+            member = start_keeping(config, kept, on_recovery) => member?,
             // The start can wait a long time for the database.
             signal = shutdown.requested() => return Ok(signal),
         };

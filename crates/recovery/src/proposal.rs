@@ -214,7 +214,8 @@ mod tests {
             };
             let revision = Revision(word[1..].trim_end_matches('!').parse().unwrap());
             let losses = Vec::from_iter(word.ends_with('!').then_some((origin, Loss::Keys(1))));
-            Candidate { origin, extent: Extent { revision, clock: Timestamp(0) }, keys: 1, losses }
+            let extent = Extent { revision, clock: Timestamp(0) };
+            Candidate { origin, extent, keys: 1, losses, is_archived: false }
         };
         let candidates = states.split_whitespace().map(candidate).collect();
         Facts { is_shared, has_other_members: false, journal, member, archive, candidates }

@@ -4,7 +4,7 @@
 //! The states of its [places](Origin) cannot be merged, because two of them may have given the same
 //! revisions to different writes. So one is kept, and a new timeline begins above all of them.
 
-use std::ops::RangeInclusive;
+use std::collections::BTreeMap;
 
 use backup::Heritage;
 use serde::Serialize;
@@ -72,6 +72,8 @@ pub struct Candidate {
     pub keys: usize,
     /// What the other places have that it lacks.
     pub losses: Vec<(Origin, Loss)>,
+    /// The archive is known to have had this state.
+    pub is_archived: bool,
 }
 
 impl Candidate {
@@ -80,7 +82,9 @@ impl Candidate {
     #[must_use]
     pub fn may_lack_writes_of(&self, other: &Self) -> bool {
         let is_hidden = |lost: &_| matches!(lost, &(of, Loss::Keys(_)) if of == self.origin);
-        other.losses.iter().any(is_hidden) && self.losses.iter().all(|(of, _)| *of != other.origin)
+        !other.is_archived
+            && other.losses.iter().any(is_hidden)
+            && self.losses.iter().all(|(of, _)| *of != other.origin)
     }
 }
 
@@ -97,8 +101,9 @@ pub struct Remains {
     pub archive: Option<State>,
     /// The journal is known to lack entries of the others, whatever their revisions are.
     pub is_journal_behind: bool,
-    /// The revisions of each timeline in the archive.
-    pub archived: Vec<RangeInclusive<Revision>>,
+    /// For the places that were looked up in the archive, whether it has had their states. A state
+    /// that it has not had is no mere old copy of another.
+    pub is_archived: BTreeMap<Origin, bool>,
     /// Clients may have seen revisions up to this one, which none of the states need show.
     pub highest: Revision,
     /// Lets the store go on in its archive.
@@ -114,6 +119,12 @@ impl Remains {
             (Origin::Archive, self.archive.as_ref().map(State::checkpoint)),
         ];
         places.into_iter().filter_map(|(origin, state)| Some((origin, state?))).collect()
+    }
+
+    /// The state of `origin`, if that place has one.
+    #[must_use]
+    pub fn state(&self, origin: Origin) -> Option<Checkpoint> {
+        self.states().into_iter().find(|(place, _)| *place == origin).map(|(_, state)| state)
     }
 
     /// The place whose state reaches furthest.
@@ -139,6 +150,7 @@ impl Remains {
             extent: Extent::of(state),
             keys: state.view().len(),
             losses: self.losses(&states, *origin, state),
+            is_archived: self.is_archived.get(origin) == Some(&true),
         };
         states.iter().map(candidate).collect()
     }
@@ -152,28 +164,17 @@ impl Remains {
         let is_behind = origin == Origin::Journal && self.is_journal_behind;
         let others = states.iter().filter(|(other, _)| *other != origin);
         let lost = |(other, state): &(Origin, Checkpoint)| {
-            let has_own_entries = is_behind || self.was_passed_over(state, kept);
+            let has_own_entries = is_behind || self.is_archived.get(other) == Some(&false);
             Some((*other, loss(kept, state, has_own_entries)?))
         };
         others.filter_map(lost).collect()
-    }
-
-    /// True if `state` lies between two timelines of the archive, and `kept` beyond that gap. The
-    /// later timeline may then have begun without the last writes of `state`.
-    fn was_passed_over(&self, state: &Checkpoint, kept: &Checkpoint) -> bool {
-        let revision = state.view().revision();
-        let since = revision.next()..=kept.view().revision();
-        self.archived.iter().all(|timeline| !timeline.contains(&revision))
-            && self.archived.iter().any(|timeline| *timeline.end() < revision)
-            && self.archived.iter().any(|timeline| since.contains(timeline.start()))
     }
 
     /// The source that keeps the state of `origin`; `None` if that place has none.
     #[must_use]
     pub fn choose(self, origin: Origin) -> Option<Source> {
         let states = self.states();
-        let (_, kept) = states.iter().find(|(place, _)| *place == origin)?;
-        let losses = self.losses(&states, origin, kept);
+        let losses = self.losses(&states, origin, &self.state(origin)?);
         let loses_from = |place: Origin| losses.iter().any(|(other, _)| *other == place);
 
         // The plan is told of the journal's state by its target.

@@ -1,7 +1,5 @@
 //! Plans, from states that are built here.
 
-use std::ops::RangeInclusive;
-
 use bytes::Bytes;
 use state::{
     AuthChange, Command, DeleteRange, Entry, KeyRange, LeaseId, PasswordHash, Put, Revision, State,
@@ -147,31 +145,26 @@ fn each_state_is_told_what_it_lacks_of_the_other() {
 }
 
 #[test]
-fn a_state_in_a_gap_between_archived_timelines_is_no_old_copy() {
+fn a_state_that_the_archive_has_not_had_is_no_old_copy() {
     let first = [put("a", "", 0)];
     let [_, journal] = history(&first, &[put("x", "", 0)]);
     let later = ["b", "c", "d"].map(|key| put(key, "", 0));
     let compact = Command::Compact { revision: Revision(5) };
     let later = [&later[..], &[compact]].concat();
 
-    // The journal ends at revision 3, and the archive's state at revision 5.
-    for (timelines, is_loss) in [
-        (&[1..=2, 5..=5][..], true),
-        (&[1..=3, 5..=5], false),
-        (&[1..=2, 6..=7], false),
-        (&[4..=4, 5..=5], false),
-    ] {
-        let revisions = |it: &RangeInclusive<i64>| Revision(*it.start())..=Revision(*it.end());
+    for (is_archived, is_loss, is_doubt) in
+        [(Some(false), true, false), (Some(true), false, false), (None, false, true)]
+    {
         let [_, archive] = history(&first, &later);
         let remains = Remains {
             journal: Some(journal.checkpoint()),
             archive: Some(archive),
-            archived: timelines.iter().map(revisions).collect(),
+            is_archived: is_archived.map(|it| (Origin::Journal, it)).into_iter().collect(),
             ..Remains::default()
         };
         let [journal, archive] = &remains.candidates()[..] else { panic!("there are two states") };
-        assert_eq!(!archive.losses.is_empty(), is_loss, "{timelines:?}");
-        assert_eq!(archive.may_lack_writes_of(journal), !is_loss, "{timelines:?}");
+        assert_eq!(!archive.losses.is_empty(), is_loss, "{is_archived:?}");
+        assert_eq!(archive.may_lack_writes_of(journal), is_doubt, "{is_archived:?}");
     }
 }
 

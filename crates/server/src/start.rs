@@ -52,7 +52,7 @@ pub(crate) use self::directory::Directory;
 pub(crate) use self::hosting::{Hosting, Tenancy};
 use self::journal::Context;
 pub use self::listen::bind_listener;
-pub use self::moves::{SuppliedJournal, after_moves, after_rename};
+pub use self::moves::{Renamed, SuppliedJournal, after_moves};
 pub use self::preflight::{journal_exists, preflight};
 pub use self::remedy::way_back;
 pub(crate) use self::rotation::AccountKey;
@@ -95,6 +95,8 @@ pub struct Kept {
     clearance: Clearance,
     continuity: dashboard::Continuity,
     rollbacks: services::RollbackLog,
+    /// The settings with which a start was refused, if the store has been [`Renamed`].
+    pub refused_at: Option<Config>,
 }
 
 /// As [`start`], for a process that starts its member again by itself. `on_recovery` is called
@@ -166,29 +168,20 @@ async fn start_behind_lobby(
     // has left. The directory's record and its last entry tell whether the store is there.
     let MemberError::Refused(why) = error else { return Err(error) };
     if let Some(of_flag) = moves::back_at_flag(&settings) {
-        let mut has_begun_recovery = false;
-        let on_recovery = || {
-            has_begun_recovery = true;
-            if let Some(notify) = on_recovery.take() {
-                notify();
-            }
-        };
-        let started = start_once(disk, &of_flag, kept, on_recovery).await;
-        let is_there = match &started {
-            Ok(_) => true,
-            Err(MemberError::Outdated(_)) if has_begun_recovery => true,
-            Err(_) => moves::renamed(&settings).await.is_some(),
-        };
-        match started {
-            Err(error) if !is_there => {
-                tracing::info!(%error, "the store does not start at --journal either");
-            }
-            // A store that lacks entries is there too, and the remedy must find it.
-            started => {
+        let on_recovery = || on_recovery.take().map_or((), |notify| notify());
+        let error = match start_once(disk, &of_flag, kept, on_recovery).await {
+            Ok(member) => {
                 moves::note_return(&of_flag)?;
-                return started;
+                return Ok(member);
             }
+            Err(error) => error,
+        };
+        if let Some(Renamed { warning, config }) = Renamed::find(&settings).await {
+            tracing::warn!("{warning}");
+            kept.refused_at = Some(config);
+            return Err(error);
         }
+        tracing::info!(%error, "the store does not start at --journal either");
     }
     Err(MemberError::Refused(moves::explain(&settings, why)))
 }

@@ -153,6 +153,37 @@ def rename_choices(stage: Stage) -> list[str]:
     return only_if(is_possible and not site.disaster)
 
 
+def misplace_database(stage: Stage, _: list[str]) -> None:
+    """For one start, the store's database is missing, and the one that it has left has a dump."""
+    site = stage.original
+    postgres = stage.bench.postgres
+    assert stage.sealed_database and site.database
+    stage.start()
+    dump = stage.bench.new_path("dump")
+    postgres.dump(site.database, dump)
+    clients.write(site, STORE)
+    clients.verify(site, STORE)
+    site.stop()
+
+    aside = stage.bench.new_database()
+    postgres.replace(aside, site.database)
+    postgres.replace(stage.sealed_database, stage.bench.new_database(dump))
+    for node in site.nodes:
+        if not site.start(node):
+            raise ViolationError(Invariant.ACKNOWLEDGED, f"{node.name} serves an old dump")
+
+    postgres.replace(site.database, aside)
+    stage.sealed_database = None
+    for node in site.nodes:
+        if refusal := site.start(node):
+            raise ViolationError(Invariant.WORKS, f"{node.name} stays with the dump: {refusal}")
+
+
+def misplace_choices(stage: Stage) -> list[str]:
+    is_flag_outdated = stage.original.journal_flag == stage.sealed_database
+    return rename_choices(stage) if is_flag_outdated else []
+
+
 def revert(stage: Stage, _: list[str]) -> None:
     """Unless that is refused, etcd serves the directory for a while, and it is converted again."""
     site = stage.original
@@ -234,6 +265,10 @@ def _database_in_use(site: Site) -> str | None:
     return str(journal["place"]).partition("?")[0].rpartition("/")[2]
 
 
+def _never(_: Stage) -> bool:
+    return False
+
+
 def _if_flag_is_outdated(stage: Stage) -> list[str]:
     return only_if(stage.original.journal_flag != stage.original.database)
 
@@ -244,5 +279,7 @@ ACTIONS = [
     Action("copy former", copy_former, copy_former_choices, 6),
     Action("update flag", update_flag, _if_flag_is_outdated, 4),
     Action("rename database", rename_database, rename_choices, 2),
+    # The dump stays where --journal points, so the model cannot judge a later loss of a directory.
+    Action("misplace database", misplace_database, misplace_choices, 1, is_affordable=_never),
     Action("revert", revert, revert_choices, 4),
 ]

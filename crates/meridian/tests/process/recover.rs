@@ -5,6 +5,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use wire::etcdserverpb as pb;
+
 use super::rollback::{Site, assert_says, program};
 use super::running::{free_address, meridian, run};
 use super::terminal::open_terminal;
@@ -43,10 +45,20 @@ async fn with_old_copy() -> Site {
     let site = Site::start(&[]);
     site.put("a", "1").await;
     let site = site.restart("TERM", |dir| copy(dir, "data", "old"));
-    site.put("b", "2").await;
-    let list = format!("backup list file://{}/archive", site.dir.path().display());
-    eventually("the archive has it", || program(&list).1.contains("to 3")).await;
+    put_and_archive(&site, "b", "2").await;
     site
+}
+
+async fn put_and_archive(site: &Site, key: &str, value: &str) {
+    let end = format!("to {}", site.put(key, value).await);
+    let list = format!("backup list file://{}/archive", site.dir.path().display());
+    eventually("the archive has it", || program(&list).1.contains(&end)).await;
+}
+
+async fn compact(site: &Site) {
+    let request = pb::CompactionRequest { revision: site.contents().await.1, physical: true };
+    let mut client = site.server.client().await;
+    client.call::<_, pb::CompactionResponse>("/etcdserverpb.KV/Compact", request).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,17 +151,48 @@ async fn a_directory_with_writes_that_the_archive_missed_needs_a_choice_after_a_
 
     site.restart("TERM", |dir| {
         copy(dir, "old", "data");
-        let words = ["loses what the journal has of 2 keys", "you have to choose"];
+        let words = ["only the journal has (the two differ in 2 keys)", "you have to choose"];
         assert_says(&recover(dir, "--yes"), 1, &words);
-        assert_says(&recover(dir, "--yes --keep=archive"), 0, &["Lost: what the journal has"]);
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &["Lost: the writes that only"]);
     });
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_that_a_compaction_keeps_from_being_compared_is_named_as_a_possible_loss() {
+async fn a_fork_within_an_archived_timeline_needs_a_choice_after_a_compaction() {
     let site = with_old_copy().await.restart("TERM", |dir| {
-        fs::remove_dir_all(dir.join("data")).unwrap();
-        assert_says(&recover(dir, "--yes"), 0, &["Recovered."]);
+        copy(dir, "archive", "early");
+        copy(dir, "data", "twin");
+    });
+    site.put("unarchived", "3").await;
+
+    let site = site.restart("TERM", |dir| {
+        copy(dir, "data", "fork");
+        copy(dir, "early", "archive");
+        copy(dir, "twin", "data");
+    });
+    site.put("c", "3").await;
+    site.put("d", "4").await;
+    compact(&site).await;
+    put_and_archive(&site, "e", "5").await;
+
+    site.restart("TERM", |dir| {
+        copy(dir, "old", "data");
+        let (code, plan) = recover(dir, "--dry-run");
+        assert!(code == 0 && plan.contains("Lost: ") && !plan.contains("any writes"), "{plan}");
+
+        copy(dir, "fork", "data");
+        assert_says(&recover(dir, "--yes"), 1, &["differ in 4 keys", "you have to choose"]);
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &["Recovered."]);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_state_from_before_the_archive_and_a_compaction_is_named_as_a_possible_loss() {
+    let site = with_old_copy().await;
+    compact(&site).await;
+    let site = site.restart("TERM", |dir| {
+        fs::remove_dir_all(dir.join("archive")).unwrap();
+        fs::create_dir_all(dir.join("archive/etcd-cluster.backup")).unwrap();
     });
     site.server.says(&["archived a checkpoint"]);
 

@@ -78,7 +78,8 @@ async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
     let first = site.member("b").with(&archive).serve();
 
     site.member("a").with(&archive).end().said(1, &["holds store", "`meridian recover"]);
-    assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &["Lost: nothing.", "Move "]);
+    let words = ["Lost: any writes that this member has applied and that store lacks.", "Move "];
+    assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &words);
     assert_eq!(keys(&site.member("a").with(&archive).serve()).await, 1);
     assert_eq!(keys(&first).await, 1);
 }

@@ -1,16 +1,16 @@
 //! What the archive has of a store that is being recovered.
 
-use std::ops::RangeInclusive;
-
 use backup::owner::Owner;
-use backup::{Binding, Catalog, Clearance, Ends, Error, Heritage, Selection, Store, TimelineId};
+use backup::{
+    Binding, Catalog, Clearance, Ends, Error, Heritage, Selection, Store, Target, TimelineId,
+};
 use config::Identity;
 use engine::{Clock, StoreId, SystemClock};
 use journal::{Journal, Objects};
 use observe::progress::Lines;
-use recovery::Source;
 use recovery::proposal::Archive;
-use state::{Revision, State, View};
+use recovery::{Difference, Source};
+use state::{Checkpoint, Revision, State, View};
 
 use super::Recover;
 use crate::start::{Clients, StartError};
@@ -68,14 +68,35 @@ impl Backups {
         owner.is_some() && (self.owner.is_none() || self.owner.as_ref() == owner)
     }
 
-    /// True if one of the timelines has the state at `revision`.
-    pub(super) fn has_revision(&self, revision: Revision) -> bool {
-        self.revisions().iter().any(|timeline| timeline.contains(&revision))
-    }
+    /// Whether a timeline had the keys of `state` at its revision. `None` if the archive does not
+    /// reach to that revision, or cannot be read there.
+    pub(super) fn has_had(
+        &self,
+        recover: &Recover,
+        state: &Checkpoint,
+        lines: &mut Lines<'_>,
+    ) -> Option<bool> {
+        let revision = state.view().revision();
+        let begun = || self.catalog.timelines().filter(|it| it.start().revision <= revision);
+        if begun().next().is_none() || self.highest_revision() < revision {
+            return None;
+        }
 
-    /// The revisions of each timeline.
-    pub(super) fn revisions(&self) -> Vec<RangeInclusive<Revision>> {
-        self.catalog.revisions()
+        let mut answer = Some(false);
+        for timeline in begun().filter(|it| revision <= it.end().revision) {
+            let selection =
+                Selection { target: Target::Revision(revision), timeline: Some(timeline.id()) };
+            let rebuilt = lines.phase("looking for an earlier state in the archive", |step| {
+                recover.runtime.block_on(backup::restore(&self.store, selection, step))
+            });
+            match rebuilt.map(|it| Difference::between(&it.state.checkpoint(), state)) {
+                Ok(difference) if difference.total.sum() == 0 => return Some(true),
+                // The timeline has given that revision to another write, or has jumped over it.
+                Ok(_) | Err(Error::Refused(_)) => {}
+                Err(_) => answer = None,
+            }
+        }
+        answer
     }
 
     /// Compares the archive with a store whose journal cannot be read. `owner` and `id` are what

@@ -30,12 +30,14 @@ use self::archive::Backups;
 pub use self::steps::{Recovery, Step};
 use crate::hosted::examine_catalogue;
 use crate::keys;
-use crate::start::{StartError, after_moves, after_rename};
+use crate::start::{Renamed, StartError, after_moves};
 
 /// The recovery of one store, before anything has been read.
 pub struct Recover {
     /// The settings of its member, with the journal to which it has moved.
     config: Config,
+    /// Why `config` names another journal than the data directory records.
+    rename_warning: Option<String>,
     /// The data directory of the host whose catalogue it is.
     host_dir: Option<PathBuf>,
     keys: Encryption,
@@ -80,9 +82,13 @@ impl Recover {
     /// # Errors
     /// If its keys cannot be loaded, or the wrong user runs this.
     pub fn of_server(config: &Config, selection: Selection) -> Result<Self, StartError> {
-        let mut recover = Self::new(config, selection)?;
-        recover.config = recover.runtime.block_on(after_rename(recover.config));
-        Ok(recover)
+        let recover = Self::new(config, selection)?;
+        Ok(match recover.runtime.block_on(Renamed::find(&recover.config)) {
+            Some(Renamed { config, warning }) => {
+                Self { config, rename_warning: Some(warning), ..recover }
+            }
+            None => recover,
+        })
     }
 
     fn new(config: &Config, selection: Selection) -> Result<Self, StartError> {
@@ -90,6 +96,7 @@ impl Recover {
         let keys = keys::load(config.flags.encryption_config.as_deref());
         Ok(Self {
             config: after_moves(config)?,
+            rename_warning: None,
             host_dir: None,
             keys: keys.map_err(StartError::part)?,
             runtime: Runtime::new()
@@ -177,13 +184,29 @@ impl Examination<'_> {
     fn read_candidates(&mut self, lines: &mut Lines<'_>) {
         if let Some(backups) = &mut self.backups {
             let archive = &mut self.facts.archive;
-            self.remains.archived = backups.revisions();
             self.remains.highest = backups.highest_revision();
             self.remains.archive =
                 backups.rebuild(self.recover, archive, &mut self.warnings, lines);
         }
 
         self.facts.candidates = self.remains.candidates();
+        self.look_for_hidden_forks(lines);
+    }
+
+    /// Where a compaction keeps a state from being compared with a later one, the archive tells
+    /// whether it is only an old copy.
+    fn look_for_hidden_forks(&mut self, lines: &mut Lines<'_>) {
+        let Some(backups) = self.backups.as_ref().filter(|it| it.is_own) else { return };
+        let all = &self.facts.candidates;
+        let hidden = all.iter().filter(|it| all.iter().any(|kept| kept.may_lack_writes_of(it)));
+        let look_up = |origin| {
+            Some((origin, backups.has_had(self.recover, &self.remains.state(origin)?, lines)?))
+        };
+        self.remains.is_archived = hidden.map(|it| it.origin).filter_map(look_up).collect();
+
+        if !self.remains.is_archived.is_empty() {
+            self.facts.candidates = self.remains.candidates();
+        }
     }
 }
 

@@ -86,7 +86,7 @@ pub(super) fn read<'a>(
     let known = found.record.store.clone();
     let owner = runtime.block_on(start::archive_owner(&data_dir, &found.record));
     let mut remains = Remains::default();
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(recover.rename_warning.clone());
     let mut is_member_ahead = data_dir.has_role();
     let mut former = None;
     let mut has_other_members = false;
@@ -165,7 +165,9 @@ pub(super) fn read<'a>(
     if let (Journal::OfOtherStore { is_successor, .. }, Ok(backups)) = (&journal, &mut backups) {
         backups.is_own |= backups.is_of(owner.as_ref());
         // The successor has begun with the archive, which had all of this member's state.
-        remains.member.take_if(|state| *is_successor && backups.has_revision(state.revision()));
+        remains.member.take_if(|state| {
+            *is_successor && backups.has_had(recover, &state.checkpoint(), lines) == Some(true)
+        });
     }
 
     remains.is_journal_behind = is_member_ahead

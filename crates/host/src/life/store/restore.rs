@@ -153,7 +153,6 @@ impl StoppedStore {
         let mut remains = Remains {
             journal: journal.state(),
             member: saved,
-            archived: listed.revisions(),
             highest: listed.highest_revision().max(in_archive).unwrap_or_default(),
             heritage,
             ..Remains::default()

@@ -129,7 +129,7 @@ fn archive(facts: &Facts) -> String {
 }
 
 fn candidate(candidate: &Candidate) -> String {
-    let Candidate { origin, extent, keys, losses } = candidate;
+    let Candidate { origin, extent, keys, losses, .. } = candidate;
     let mut text = format!(
         "  --keep={:8} revision {}, {}, as of {}",
         name(*origin),
@@ -146,7 +146,9 @@ fn loss(other: Origin, loss: Loss) -> String {
     match loss {
         Loss::Revisions { first, last } if first == last => format!("revision {last} of {place}"),
         Loss::Revisions { first, last } => format!("the revisions {first} to {last} of {place}"),
-        Loss::Keys(keys) => format!("what {place} has of {}", counted(keys, "key")),
+        Loss::Keys(keys) => {
+            format!("the writes that only {place} has (the two differ in {})", counted(keys, "key"))
+        }
         Loss::Access => format!("changes to users or roles that {place} has"),
     }
 }
@@ -202,10 +204,9 @@ pub(super) fn proposal(facts: &Facts, origin: Origin) -> String {
     let is_unreadable = !matches!(facts.journal, Journal::Intact(_) | Journal::OfOtherStore { .. });
     if matches!(facts.journal, Journal::DamagedValues { .. }) {
         lost.extend((origin == Origin::Journal).then(|| "the values above".to_owned()));
-    } else if facts.member == Member::Unsaved
-        && origin == Origin::Journal
-        && !is_joining(facts, origin)
-    {
+    } else if facts.member == Member::Unsaved && is_joining(facts, origin) {
+        lost.push("any writes that this member has applied and that store lacks".to_owned());
+    } else if facts.member == Member::Unsaved && origin == Origin::Journal {
         lost.push(format!("all that this member has applied after {time}"));
     } else if is_unreadable
         || origin == Origin::Archive

@@ -38,7 +38,12 @@ impl Job for Arguments {
 async fn repair(arguments: &Arguments, console: &mut Console<'_>) -> Result<Document, StartError> {
     drop(writeln!(console.err, "reading the database and the data directory"));
     let Arguments { config, consent, .. } = arguments;
-    let config = &start::after_rename(start::after_moves(config)?).await;
+    let moved = start::after_moves(config)?;
+    let renamed = start::Renamed::find(&moved).await;
+    if let Some(renamed) = &renamed {
+        console.say(&format!("warning: {}", renamed.warning));
+    }
+    let config = renamed.as_ref().map_or(&moved, |it| &it.config);
     let is_dry_run = *consent == Consent::PreviewOnly;
     let repair = start::repair(config, is_dry_run).await?;
     let is_damaged = repair.damage().is_some();

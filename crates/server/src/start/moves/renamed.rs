@@ -26,24 +26,37 @@ pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
     Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
 }
 
-/// Takes the result of `after_moves`, and goes back to `--journal` if [`renamed`] says so.
-pub async fn after_rename(moved: Config) -> Config {
-    renamed(&moved).await.unwrap_or(moved)
+/// A store that is at `--journal` in any state, while the server of the recorded address says that
+/// it has no such database.
+///
+/// That database may only be in the middle of a restore. So the record stays until a member has
+/// started at `--journal`, which shows that this journal lacks nothing.
+pub struct Renamed {
+    /// The settings for `--journal`.
+    pub config: Config,
+    /// Tells the operator of both databases.
+    pub warning: String,
 }
 
-/// The settings for `--journal`, if that has this store in any state, and the server of the recorded
-/// address says that it has no such database. A database that does not answer may still have the
-/// newest state, and a sealed one is the one that the store has left.
-pub(in crate::start) async fn renamed(moved: &Config) -> Option<Config> {
-    let at_flag = back_at_flag(moved)?;
-    let known = DataDir::at(&moved.data_dir).record().ok()?.store?;
-    let has_store = is_database_missing(moved).await
-        && contents_of(&at_flag).await == Some(JournalContents::Store(known.id));
-    if !has_store {
-        return None;
-    }
+impl Renamed {
+    /// Takes the result of `after_moves`. A database that does not answer may still have the newest
+    /// state, and a sealed one is the one that the store has left, so neither counts.
+    pub async fn find(moved: &Config) -> Option<Self> {
+        let config = back_at_flag(moved)?;
+        let known = DataDir::at(&moved.data_dir).record().ok()?.store?;
+        let has_store = is_database_missing(moved).await
+            && contents_of(&config).await == Some(JournalContents::Store(known.id));
+        if !has_store {
+            return None;
+        }
 
-    let metrics = Arc::new(StoreMetrics::new(at_flag.flags.warning_apply_duration));
-    let opened = backend::open(&at_flag, Context::of_command(metrics)).await.ok()?;
-    opened.journal.successor().await.ok()?.is_none().then_some(at_flag)
+        let metrics = Arc::new(StoreMetrics::new(config.flags.warning_apply_duration));
+        let opened = backend::open(&config, Context::of_command(metrics)).await.ok()?;
+        let warning = format!(
+            "the store has moved to {}, but that database does not exist, so {} is used. If you \
+             are putting the missing database back, finish that and start the member again",
+            moved.journal, config.journal
+        );
+        opened.journal.successor().await.ok()?.is_none().then_some(Self { config, warning })
+    }
 }
