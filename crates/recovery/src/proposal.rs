@@ -58,7 +58,7 @@ pub enum Journal {
 pub enum Member {
     /// Nothing that the journal lacks.
     Covered,
-    /// A saved state from before the last recovery, which no start uses.
+    /// Entries or a saved state from before the last recovery, which no start uses.
     Former,
     /// Entries that the journal lacks, and the state after the last of them.
     Saved,
@@ -120,7 +120,7 @@ pub enum Doubt {
 }
 
 impl Facts {
-    /// True if a start finds nothing wrong with the store.
+    /// True if the journal is whole, and lacks nothing of the member or the archive.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         matches!(self.journal, Journal::Intact(_))

@@ -72,7 +72,7 @@ pub struct Candidate {
     pub keys: usize,
     /// What the other places have that it lacks.
     pub losses: Vec<(Origin, Loss)>,
-    /// The archive is known to have had this state.
+    /// The archive's newest timeline is known to have gone through this state.
     pub is_archived: bool,
 }
 
@@ -101,8 +101,8 @@ pub struct Remains {
     pub archive: Option<State>,
     /// The journal is known to lack entries of the others, whatever their revisions are.
     pub is_journal_behind: bool,
-    /// For the places that were looked up in the archive, whether it has had their states. A state
-    /// that it has not had is no mere old copy of another.
+    /// For the places that were looked up in the archive, true if its newest timeline has gone
+    /// through their state, and false if it has never had that. Such a state is no mere old copy.
     pub is_archived: BTreeMap<Origin, bool>,
     /// Clients may have seen revisions up to this one, which none of the states need show.
     pub highest: Revision,

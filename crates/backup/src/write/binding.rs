@@ -128,7 +128,8 @@ impl Binding {
         Ok(None)
     }
 
-    /// The timelines of `catalog` for which a start on `journal` would be refused as behind.
+    /// The timelines of `catalog` that `journal` is behind. A start also passes one that ends before
+    /// the store's compaction, although the journal lacks its last entries.
     ///
     /// # Errors
     /// If the journal cannot be read.
@@ -139,7 +140,7 @@ impl Binding {
         journal: &dyn Journal,
         recovered: &View,
     ) -> Result<Missing, Error> {
-        let position = self.position(recovered.revision(), recovered.compact_revision());
+        let position = self.position(recovered.revision(), Revision::default());
         let timelines = Lineage::find(catalog, journal, position).await?.missing;
         let is_own = |id: &TimelineId| catalog.succession().may_be_of(*id, self.store.writer());
         Ok(Missing { are_own: timelines.iter().all(is_own), timelines })

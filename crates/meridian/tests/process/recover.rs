@@ -187,6 +187,34 @@ async fn a_fork_within_an_archived_timeline_needs_a_choice_after_a_compaction() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_has_outrun_the_archive_and_compacted_is_not_called_healthy() {
+    let site = with_old_copy().await.restart("TERM", |dir| {
+        copy(dir, "data", "real");
+        copy(dir, "old", "data");
+        fs::rename(dir.join("archive"), dir.join("unmounted")).unwrap();
+        fs::create_dir(dir.join("archive")).unwrap();
+    });
+    site.put("c", "3").await;
+    site.put("d", "4").await;
+    compact(&site).await;
+
+    let site = site.restart("TERM", |dir| {
+        copy(dir, "unmounted", "archive");
+        let words = ["has entries that the journal lacks", "you have to choose"];
+        assert_says(&recover(dir, "--yes"), 1, &words);
+        assert_says(&recover(dir, "--yes --keep=journal"), 0, &["Recovered."]);
+    });
+    site.server.says(&["archived a checkpoint"]);
+
+    // The original's state is in the archive, but the newest timeline has not gone through it.
+    site.restart("TERM", |dir| {
+        copy(dir, "real", "data");
+        let words = ["writes that only the journal has"];
+        assert_says(&recover(dir, "--yes --keep=archive"), 0, &words);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_state_from_before_the_archive_and_a_compaction_is_named_as_a_possible_loss() {
     let site = with_old_copy().await;
     compact(&site).await;

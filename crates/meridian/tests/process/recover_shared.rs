@@ -78,10 +78,30 @@ async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
     let first = site.member("b").with(&archive).serve();
 
     site.member("a").with(&archive).end().said(1, &["holds store", "`meridian recover"]);
-    let words = ["Lost: any writes that this member has applied and that store lacks.", "Move "];
+    let words = ["Lost: any writes that this member has applied and the journal lacks.", "Move "];
     assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &words);
     assert_eq!(keys(&site.member("a").with(&archive).serve()).await, 1);
     assert_eq!(keys(&first).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_saved_state_is_told_that_a_recovery_may_lack_its_writes() {
+    let site = Site::new().await;
+    std::fs::create_dir(site.dir("archive")).unwrap();
+    let url = format!("file://{}", site.dir("archive").display());
+    let archive = [&format!("--archive={url}")[..]];
+    let member = site.found(&archive).await;
+    eventually("the archive has it", || program(&format!("backup list {url}")).1.contains("to 2"))
+        .await;
+    stop(member);
+    let copy = Command::new("cp").arg("-a").args([site.dir("a"), site.dir("old")]).status();
+    assert!(copy.unwrap().success());
+    site.bucket.tamper("log/", |_, _| false);
+
+    let words = ["any writes that this member has applied and the archive lacks"];
+    assert_says(&site.member("old").with(&archive).recover("--yes"), 0, &words);
+    let words = ["may have given up some of its writes"];
+    assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &words);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,6 +30,19 @@ pub(super) struct Backups {
     pub(super) identity: Option<Identity>,
 }
 
+/// What an archive shows of a state.
+#[derive(Clone, Copy)]
+pub(super) enum Trace {
+    /// The newest timeline has gone through it.
+    InNewest,
+    /// An earlier timeline has it, and the next may have begun without its last writes.
+    InEarlier,
+    /// The archive has never had it.
+    Absent,
+    /// The archive does not reach to its revision, or cannot be read there.
+    Unknown,
+}
+
 /// A journal that can be read, as its archive knows it.
 pub(super) struct Readable<'a> {
     pub(super) journal: &'a dyn Journal,
@@ -68,32 +81,35 @@ impl Backups {
         owner.is_some() && (self.owner.is_none() || self.owner.as_ref() == owner)
     }
 
-    /// Whether a timeline had the keys of `state` at its revision. `None` if the archive does not
-    /// reach to that revision, or cannot be read there.
-    pub(super) fn has_had(
+    /// Looks for a timeline that had the keys of `state` at its revision.
+    pub(super) fn trace(
         &self,
         recover: &Recover,
         state: &Checkpoint,
         lines: &mut Lines<'_>,
-    ) -> Option<bool> {
+    ) -> Trace {
         let revision = state.view().revision();
         let begun = || self.catalog.timelines().filter(|it| it.start().revision <= revision);
         if begun().next().is_none() || self.highest_revision() < revision {
-            return None;
+            return Trace::Unknown;
         }
 
-        let mut answer = Some(false);
-        for timeline in begun().filter(|it| revision <= it.end().revision) {
+        let newest = self.catalog.timelines().next_back().map(|it| it.id());
+        let mut answer = Trace::Absent;
+        for timeline in begun().rev().filter(|it| revision <= it.end().revision) {
             let selection =
                 Selection { target: Target::Revision(revision), timeline: Some(timeline.id()) };
             let rebuilt = lines.phase("looking for an earlier state in the archive", |step| {
                 recover.runtime.block_on(backup::restore(&self.store, selection, step))
             });
             match rebuilt.map(|it| Difference::between(&it.state.checkpoint(), state)) {
-                Ok(difference) if difference.total.sum() == 0 => return Some(true),
+                Ok(difference) if difference.total.sum() == 0 => {
+                    let is_newest = Some(timeline.id()) == newest;
+                    return if is_newest { Trace::InNewest } else { Trace::InEarlier };
+                }
                 // The timeline has given that revision to another write, or has jumped over it.
                 Ok(_) | Err(Error::Refused(_)) => {}
-                Err(_) => answer = None,
+                Err(_) => answer = Trace::Unknown,
             }
         }
         answer
@@ -115,7 +131,7 @@ impl Backups {
         if self.is_own && has_written { Archive::Ahead } else { Archive::AheadByOther }
     }
 
-    /// Compares the archive with a journal, as a start does.
+    /// Compares the archive with a journal.
     pub(super) async fn beside(&mut self, store: Readable<'_>) -> Result<Archive, StartError> {
         let Readable { journal, local, id, view } = store;
         let highest = self.highest_revision();

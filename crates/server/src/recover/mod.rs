@@ -26,7 +26,7 @@ use recovery::proposal::Facts;
 use recovery::remains::Remains;
 use tokio::runtime::Runtime;
 
-use self::archive::Backups;
+use self::archive::{Backups, Trace};
 pub use self::steps::{Recovery, Step};
 use crate::hosted::examine_catalogue;
 use crate::keys;
@@ -199,9 +199,12 @@ impl Examination<'_> {
         let Some(backups) = self.backups.as_ref().filter(|it| it.is_own) else { return };
         let all = &self.facts.candidates;
         let hidden = all.iter().filter(|it| all.iter().any(|kept| kept.may_lack_writes_of(it)));
-        let look_up = |origin| {
-            Some((origin, backups.has_had(self.recover, &self.remains.state(origin)?, lines)?))
-        };
+        let look_up =
+            |origin| match backups.trace(self.recover, &self.remains.state(origin)?, lines) {
+                Trace::InNewest => Some((origin, true)),
+                Trace::Absent => Some((origin, false)),
+                Trace::InEarlier | Trace::Unknown => None,
+            };
         self.remains.is_archived = hidden.map(|it| it.origin).filter_map(look_up).collect();
 
         if !self.remains.is_archived.is_empty() {

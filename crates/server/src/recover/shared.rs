@@ -19,7 +19,7 @@ use storage::DiskPath;
 use storage::checkpoint::{self, PRESERVED, preserved};
 use tempfile::TempDir;
 
-use super::archive::{Backups, Readable};
+use super::archive::{Backups, Readable, Trace};
 use super::{Examination, Lock, Place, Recover, lock};
 use crate::start::{self, StartError, remedy};
 
@@ -89,6 +89,7 @@ pub(super) fn read<'a>(
     let mut warnings = Vec::from_iter(recover.rename_warning.clone());
     let mut is_member_ahead = data_dir.has_role();
     let mut former = None;
+    let mut member = Member::Covered;
     let mut has_other_members = false;
 
     lines.say("reading the journal");
@@ -132,6 +133,9 @@ pub(super) fn read<'a>(
                     let standing =
                         runtime.block_on(member::standing(&data_dir.checkpoints(), &store))?;
                     is_member_ahead = standing == Standing::Ahead;
+                    if standing == Standing::Repaired {
+                        member = Member::Former;
+                    }
                     if standing != Standing::Ahead {
                         former = former_state(recover, &store, standing)?;
                     }
@@ -151,7 +155,6 @@ pub(super) fn read<'a>(
         (None, Ok(backups)) => backups.beside_lost(owner.as_ref(), known.map(|it| it.id)),
         (None, Err(fact)) => fact.clone(),
     };
-    let mut member = Member::Covered;
     if is_member_ahead {
         member = read_member(recover, &mut remains, &mut warnings);
     } else if let Some(file) = former {
@@ -166,7 +169,8 @@ pub(super) fn read<'a>(
         backups.is_own |= backups.is_of(owner.as_ref());
         // The successor has begun with the archive, which had all of this member's state.
         remains.member.take_if(|state| {
-            *is_successor && backups.has_had(recover, &state.checkpoint(), lines) == Some(true)
+            let mut trace = || backups.trace(recover, &state.checkpoint(), lines);
+            *is_successor && matches!(trace(), Trace::InNewest | Trace::InEarlier)
         });
     }
 

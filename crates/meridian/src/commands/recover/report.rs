@@ -95,8 +95,8 @@ const fn member(member: Member) -> &'static str {
     match member {
         Member::Covered => "has nothing that the journal lacks.",
         Member::Former => {
-            "has a state from before the last recovery, which may have kept another. Members do \
-             not use it, and keep it in checkpoints/lost."
+            "is from before the last recovery, which may have given up some of its writes. A \
+             member does not use those, and keeps any state that it has saved in checkpoints/lost."
         }
         Member::Saved => "has a saved state with entries that the journal lacks.",
         Member::Unsaved => {
@@ -202,17 +202,15 @@ pub(super) fn proposal(facts: &Facts, origin: Origin) -> String {
 
     let time = timestamp::format(kept.extent.clock);
     let is_unreadable = !matches!(facts.journal, Journal::Intact(_) | Journal::OfOtherStore { .. });
+    let is_unsaved = facts.member == Member::Unsaved;
     if matches!(facts.journal, Journal::DamagedValues { .. }) {
         lost.extend((origin == Origin::Journal).then(|| "the values above".to_owned()));
-    } else if facts.member == Member::Unsaved && is_joining(facts, origin) {
-        lost.push("any writes that this member has applied and that store lacks".to_owned());
-    } else if facts.member == Member::Unsaved && origin == Origin::Journal {
-        lost.push(format!("all that this member has applied after {time}"));
-    } else if is_unreadable
-        || origin == Origin::Archive
-        || (facts.member == Member::Unsaved && origin != Origin::Journal)
+    } else if is_unreadable || origin == Origin::Archive || (is_unsaved && origin == Origin::Member)
     {
         lost.push(format!("whatever was written after {time}, if anything"));
+    }
+    if is_unsaved && origin != Origin::Member {
+        lost.push(format!("any writes that this member has applied and {} lacks", place(origin)));
     }
     for other in facts.candidates.iter().filter(|other| kept.may_lack_writes_of(other)) {
         let place = place(other.origin);
