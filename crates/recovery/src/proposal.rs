@@ -75,7 +75,7 @@ pub enum Archive {
     Unreadable(String),
     /// It has no backup.
     Empty,
-    /// It has backups up to this revision, and nothing that the journal lacks.
+    /// It has backups up to this revision, and the journal is not known to be behind them.
     Covered(Revision),
     /// It has entries that the journal lacks.
     Ahead,

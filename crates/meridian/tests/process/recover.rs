@@ -203,6 +203,7 @@ async fn a_copy_that_has_outrun_the_archive_and_compacted_is_not_called_healthy(
         let words = ["has entries that the journal lacks", "you have to choose"];
         assert_says(&recover(dir, "--yes"), 1, &words);
         assert_says(&recover(dir, "--yes --keep=journal"), 0, &["Recovered."]);
+        assert_says(&recover(dir, "--yes"), 0, &["look for an earlier timeline", "is healthy"]);
     });
     site.server.says(&["archived a checkpoint"]);
 

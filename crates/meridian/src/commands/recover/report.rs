@@ -95,8 +95,9 @@ const fn member(member: Member) -> &'static str {
     match member {
         Member::Covered => "has nothing that the journal lacks.",
         Member::Former => {
-            "is from before the last recovery, which may have given up some of its writes. A \
-             member does not use those, and keeps any state that it has saved in checkpoints/lost."
+            "has entries or a saved state from before the last recovery, which may have given up \
+             some of its writes. A member keeps a saved state in checkpoints/lost, and does not \
+             use it."
         }
         Member::Saved => "has a saved state with entries that the journal lacks.",
         Member::Unsaved => {
@@ -112,7 +113,10 @@ fn archive(facts: &Facts) -> String {
         Archive::NotGiven | Archive::Empty => "has no backup.".to_owned(),
         Archive::Unreadable(why) => format!("cannot be used: {why}"),
         Archive::Covered(revision) => {
-            format!("reaches revision {revision}, and has nothing that the journal lacks.")
+            format!(
+                "reaches revision {revision}, which the store has reached or passed. If writes are \
+                 missing, look for an earlier timeline with `meridian backup list`."
+            )
         }
         Archive::Ahead if is_beside_journal => "has entries that the journal lacks.".to_owned(),
         Archive::Ahead => "has a backup.".to_owned(),
