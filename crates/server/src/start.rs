@@ -19,6 +19,7 @@ pub(crate) mod moves;
 mod postgres;
 mod preflight;
 pub(crate) mod remedy;
+mod renamed;
 mod rotation;
 mod stopped;
 mod storage;
@@ -52,9 +53,10 @@ pub(crate) use self::directory::Directory;
 pub(crate) use self::hosting::{Hosting, Tenancy};
 use self::journal::Context;
 pub use self::listen::bind_listener;
-pub use self::moves::{Renamed, SuppliedJournal, after_moves};
+pub use self::moves::{SuppliedJournal, after_moves};
 pub use self::preflight::{journal_exists, preflight};
 pub use self::remedy::way_back;
+pub use self::renamed::Renamed;
 pub(crate) use self::rotation::AccountKey;
 pub use self::rotation::Encrypted;
 pub(crate) use self::stopped::{Around, archive_owner, temporary_beside};
@@ -167,11 +169,11 @@ async fn start_behind_lobby(
     // The journal that the store has moved to may have been given the address of the one that it
     // has left. The directory's record and its last entry tell whether the store is there.
     let MemberError::Refused(why) = error else { return Err(error) };
-    if let Some(of_flag) = moves::back_at_flag(&settings) {
+    if let Some(of_flag) = renamed::back_at_flag(&settings) {
         let on_recovery = || on_recovery.take().map_or((), |notify| notify());
         let error = match start_once(disk, &of_flag, kept, on_recovery).await {
             Ok(member) => {
-                moves::note_return(&of_flag)?;
+                renamed::note_return(&of_flag)?;
                 return Ok(member);
             }
             Err(error) => error,

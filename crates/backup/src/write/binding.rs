@@ -128,8 +128,8 @@ impl Binding {
         Ok(None)
     }
 
-    /// The timelines of `catalog` that `journal` is behind. A start also passes one that ends before
-    /// the store's compaction, although the journal lacks its last entries.
+    /// The timelines of `catalog` that `journal` is behind. A start also passes one that ends
+    /// before the store's compaction, although the journal lacks its last entries.
     ///
     /// # Errors
     /// If the journal cannot be read.

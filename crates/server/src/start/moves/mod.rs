@@ -24,7 +24,6 @@
 //! | `member.rs` | what every member does after it |
 //! | `arrival.rs` | decides whether a starting process follows a seal |
 //! | `record.rs` | starts a member where its data directory knows the store to have gone |
-//! | `renamed.rs` | finds the store at `--journal` again, if its database has got that address |
 //! | `supplied.rs` | lets the simulation run all this on its own databases |
 
 mod arrival;
@@ -34,7 +33,6 @@ mod marks;
 mod member;
 mod mirror;
 mod record;
-mod renamed;
 mod service;
 mod supplied;
 mod switch;
@@ -44,10 +42,8 @@ pub(super) use self::marks::name_cluster;
 pub(crate) use self::marks::{read as read_object, unfinished_move, write as write_object};
 pub(super) use self::member::Movable;
 pub use self::record::after_moves;
-pub(super) use self::record::forget_unless_member;
 pub(crate) use self::record::{after_any_moves, explain};
-pub use self::renamed::Renamed;
-pub(super) use self::renamed::{back_at_flag, note_return};
+pub(super) use self::record::{forget_unless_member, with_journal};
 pub(crate) use self::service::Moves;
 pub use self::supplied::SuppliedJournal;
 pub(super) use self::switch::Switch;

@@ -54,7 +54,7 @@ fn after(moves: &Moves, config: &Config) -> Result<Config, StartError> {
 }
 
 /// The settings of this member for another journal.
-pub(super) fn with_journal(
+pub(in crate::start) fn with_journal(
     config: &Config,
     place: JournalPlace,
     cluster_id: u64,

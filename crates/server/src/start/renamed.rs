@@ -8,20 +8,20 @@ use engine::JournalContents;
 use observe::store::StoreMetrics;
 use offline::data_dir::{DataDir, Moves};
 
-use super::record::with_journal;
-use crate::start::journal::Context;
-use crate::start::preflight::{contents_of, is_database_missing};
-use crate::start::{StartError, backend};
+use super::journal::Context;
+use super::moves::with_journal;
+use super::preflight::{contents_of, is_database_missing};
+use super::{StartError, backend};
 
 /// The settings with the shared journal that `--journal` names, if the store has left that for
 /// another shared one.
-pub(in crate::start) fn back_at_flag(moved: &Config) -> Option<Config> {
+pub(super) fn back_at_flag(moved: &Config) -> Option<Config> {
     let flag = moved.moved_from.clone().filter(|it| it.is_shared() && moved.journal.is_shared())?;
     with_journal(moved, flag, moved.identity.cluster_id).ok()
 }
 
 /// Notes that `--journal` is right again.
-pub(in crate::start) fn note_return(config: &Config) -> Result<(), StartError> {
+pub(super) fn note_return(config: &Config) -> Result<(), StartError> {
     let moves = Moves { cluster_id: config.identity.cluster_id, ..Moves::default() };
     Ok(DataDir::at(&config.data_dir).set_moves(Some(&moves))?)
 }
