@@ -35,7 +35,7 @@ struct SingleServer {
     flags: Box<Config>,
     /// With the journal that the store had when the process began.
     config: Box<Config>,
-    /// See [`Kept::refused_at`].
+    /// With the journal that has refused the start, if the data directory records another.
     refused_at: OnceLock<Config>,
 }
 

@@ -75,7 +75,7 @@ pub enum Archive {
     Unreadable(String),
     /// It has no backup.
     Empty,
-    /// It has backups up to this revision, and the journal is not known to be behind them.
+    /// The archive reaches this revision, and nothing shows that the journal lacks its entries.
     Covered(Revision),
     /// It has entries that the journal lacks.
     Ahead,
@@ -120,7 +120,7 @@ pub enum Doubt {
 }
 
 impl Facts {
-    /// True if the journal is whole, and lacks nothing of the member or the archive.
+    /// True if the journal is whole, and is not known to be behind the member or the archive.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         matches!(self.journal, Journal::Intact(_))

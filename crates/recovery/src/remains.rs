@@ -101,8 +101,8 @@ pub struct Remains {
     pub archive: Option<State>,
     /// The journal is known to lack entries of the others, whatever their revisions are.
     pub is_journal_behind: bool,
-    /// For the places that were looked up in the archive, true if its newest timeline has gone
-    /// through their state, and false if it has never had that. Such a state is no mere old copy.
+    /// What the archive has shown of the state of a place. True: its newest timeline has gone
+    /// through that state. False: no timeline has had the state, so it has writes of its own.
     pub is_archived: BTreeMap<Origin, bool>,
     /// Clients may have seen revisions up to this one, which none of the states need show.
     pub highest: Revision,

@@ -24,6 +24,24 @@ async fn stop_during_outage(site: &Site) {
     site.bucket.set_silent(false);
 }
 
+/// Founds a store with one key, and stops its only member once the archive has that key. Returns
+/// the flag of the archive.
+async fn stop_when_archived(site: &Site) -> String {
+    std::fs::create_dir(site.dir("archive")).unwrap();
+    let url = format!("file://{}", site.dir("archive").display());
+    let flag = format!("--archive={url}");
+    let member = site.found(&[&flag]).await;
+    eventually("the archive has it", || program(&format!("backup list {url}")).1.contains("to 2"))
+        .await;
+    stop(member);
+    flag
+}
+
+fn copy_member(site: &Site, from: &str, to: &str) {
+    let copy = Command::new("cp").arg("-a").args([site.dir(from), site.dir(to)]).status();
+    assert!(copy.unwrap().success());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_stopped_during_an_outage_can_fill_the_journal_again() {
     let site = Site::new().await;
@@ -60,13 +78,8 @@ async fn what_is_left_of_a_damaged_journal_is_deleted_only_by_a_choice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
     let site = Site::new().await;
-    std::fs::create_dir(site.dir("archive")).unwrap();
-    let url = format!("file://{}", site.dir("archive").display());
-    let archive = [&format!("--archive={url}")[..]];
-    let member = site.found(&archive).await;
-    eventually("the archive has it", || program(&format!("backup list {url}")).1.contains("to 2"))
-        .await;
-    stop(member);
+    let flag = stop_when_archived(&site).await;
+    let archive = [&flag[..]];
     site.bucket.tamper("log/", |_, _| false);
 
     // The first to be recovered has lost its directory too.
@@ -87,15 +100,9 @@ async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_a_saved_state_is_told_that_a_recovery_may_lack_its_writes() {
     let site = Site::new().await;
-    std::fs::create_dir(site.dir("archive")).unwrap();
-    let url = format!("file://{}", site.dir("archive").display());
-    let archive = [&format!("--archive={url}")[..]];
-    let member = site.found(&archive).await;
-    eventually("the archive has it", || program(&format!("backup list {url}")).1.contains("to 2"))
-        .await;
-    stop(member);
-    let copy = Command::new("cp").arg("-a").args([site.dir("a"), site.dir("old")]).status();
-    assert!(copy.unwrap().success());
+    let flag = stop_when_archived(&site).await;
+    let archive = [&flag[..]];
+    copy_member(&site, "a", "old");
     site.bucket.tamper("log/", |_, _| false);
 
     let words = ["any writes that this member has applied and the archive lacks"];
@@ -126,8 +133,7 @@ async fn on_a_terminal_a_cluster_is_replaced_only_after_a_yes() {
 async fn a_saved_state_outlives_a_recovery_from_an_older_one() {
     let site = Site::new().await;
     stop_during_outage(&site).await;
-    let copy = Command::new("cp").arg("-a").args([site.dir("a"), site.dir("old")]).status();
-    assert!(copy.unwrap().success());
+    copy_member(&site, "a", "old");
     let member = site.member("a").serve();
     member.client().await.put("later", "value").await;
     // The member has had no time to notice this outage.

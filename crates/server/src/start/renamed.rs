@@ -29,8 +29,9 @@ pub(super) fn note_return(config: &Config) -> Result<(), StartError> {
 /// A store that is at `--journal` in any state, while the server of the recorded address says that
 /// it has no such database.
 ///
-/// That database may only be in the middle of a restore. So the record stays until a member has
-/// started at `--journal`, which shows that this journal lacks nothing.
+/// The recorded database may be missing only while it is being restored. So a data directory keeps
+/// its record of the move until the member has started at `--journal`, which a member does only if
+/// it knows of no entry that the journal there lacks.
 pub struct Renamed {
     /// The settings for `--journal`.
     pub config: Config,
