@@ -78,7 +78,7 @@ def move_service(stage: Stage, words: list[str]) -> None:
 
     clients.verify_all(site)
     with clients.traffic(site):
-        commands.require(commands.run(site, command))
+        _move_or_mend(site, command)
     if site.unanswered:
         raise ViolationError(Invariant.WORKS, "a request has failed in the move of the service")
 
