@@ -5,7 +5,7 @@
 #
 # It needs no CA certificates of the system: Kubernetes and --admin-cacert give it their own.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 ARG TARGET=x86_64-unknown-linux-gnu
 WORKDIR /source
 COPY Cargo.toml Cargo.lock ./

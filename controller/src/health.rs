@@ -3,7 +3,6 @@
 //! They are asked in the background. So a probe is answered at once, and whoever reaches this port
 //! cannot make the controller send requests.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -87,7 +86,7 @@ async fn answer(stream: TcpStream, obstacle: Obstacle) {
         };
         let mut response = Response::new(Full::new(Bytes::from(format!("{text}\n"))));
         *response.status_mut() = status;
-        std::future::ready(Ok::<_, Infallible>(response))
+        std::future::ready(Ok::<_, !>(response))
     });
 
     let mut server = http1::Builder::new();

@@ -4,7 +4,6 @@
 //! A connection carries one request. That puts an end to every connection, and a certificate that
 //! is no longer trusted cannot go on using an old one.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ impl Connection {
             progress.notify_one();
 
             let progress = Arc::clone(progress);
-            Ok::<_, Infallible>(response.map(|bytes| match pieces {
+            Ok::<_, !>(response.map(|bytes| match pieces {
                 Some(pieces) => in_pieces(pieces.inspect(move |_| progress.notify_one()).boxed()),
                 None => whole(bytes),
             }))

@@ -1,6 +1,5 @@
 //! The listeners of the API, and the loop that accepts its connections.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -90,14 +89,14 @@ impl Admin {
     /// Serves the listeners. Call it before the host starts, which may wait long for its database,
     /// so that probes get an answer. Dropping the future closes the connections.
     #[boxed]
-    pub async fn listen(&self) -> Infallible {
+    pub async fn listen(&self) -> ! {
         join_all(self.ports.iter().map(|port| port.serve(self))).await;
         std::future::pending().await
     }
 
     /// Gives the listeners their host, and serves the other hosts.
     #[boxed]
-    pub async fn run(&self, running: &Running) -> Infallible {
+    pub async fn run(&self, running: &Running) -> ! {
         let (sender, own_connections) = mpsc::channel(MAX_CONNECTIONS);
         let api = Arc::new(Api {
             host: running.host().clone(),
@@ -162,7 +161,7 @@ fn close_to_others(path: &Path) -> Result<(), MemberError> {
 }
 
 impl Port {
-    async fn serve(&self, admin: &Admin) -> Infallible {
+    async fn serve(&self, admin: &Admin) -> ! {
         let mut connections = JoinSet::new();
         loop {
             let arrival = match self.credentials {
@@ -191,11 +190,7 @@ impl Port {
 
 /// Serves the requests of hosts, which the links between them have authenticated. A host has
 /// checked the rights of an administrator before it passes a request on.
-async fn serve_hosts(
-    admin: &Admin,
-    api: &Api,
-    mut own: mpsc::Receiver<DuplexStream>,
-) -> Infallible {
+async fn serve_hosts(admin: &Admin, api: &Api, mut own: mpsc::Receiver<DuplexStream>) -> ! {
     let mut connections = JoinSet::new();
     loop {
         let has_room = connections.len() < MAX_CONNECTIONS;

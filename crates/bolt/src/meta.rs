@@ -63,12 +63,12 @@ impl Meta {
     pub(crate) fn encode(&self) -> [u8; META] {
         let mut out = [0; META];
         let numbers = [MAGIC, VERSION, self.page_size as u32, 0];
-        for (place, number) in out.chunks_exact_mut(4).zip(numbers) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in out.as_chunks_mut().0.iter_mut().zip(numbers) {
+            *place = number.to_le_bytes();
         }
         let rest = [self.root, self.sequence, self.freelist, self.pages, self.transaction];
-        for (place, number) in out[16..].chunks_exact_mut(8).zip(rest) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in out[16..].as_chunks_mut().0.iter_mut().zip(rest) {
+            *place = number.to_le_bytes();
         }
         let sum = fnv(&out[..META_SUMMED]);
         out[META_SUMMED..].copy_from_slice(&sum.to_le_bytes());

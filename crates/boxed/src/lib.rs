@@ -9,8 +9,8 @@ use proc_macro::TokenStream;
 use quote::{ToTokens, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
-    Error, FnArg, ItemFn, Lifetime, ParenthesizedGenericArguments, Pat, ReturnType, Stmt,
-    TypeImplTrait, TypeReference, parse_macro_input, parse_quote,
+    Error, FnArg, ItemFn, Lifetime, ParenthesizedGenericArguments, Pat, ReceiverKind, ReturnType,
+    Stmt, TypeImplTrait, TypeReference, parse_macro_input, parse_quote,
 };
 
 /// Makes an `async fn` return a boxed future, which is `Send` unless the attribute is written
@@ -41,7 +41,8 @@ fn rewrite(function: &mut ItemFn, option: &str) -> Result<(), &'static str> {
         return Err("a generic function is compiled in each caller: take a `dyn` parameter");
     }
     signature.generics = parse_quote!(<'future>);
-    if signature.receiver().is_some_and(|receiver| receiver.reference.is_none()) {
+    let receiver = signature.receiver().map(|receiver| &receiver.kind);
+    if receiver.is_some_and(|kind| !matches!(kind, ReceiverKind::Reference(..))) {
         signature.generics.where_clause = Some(parse_quote!(where Self: 'future));
     }
 
@@ -76,7 +77,7 @@ struct Parameters {
 
 impl VisitMut for Parameters {
     fn visit_receiver_mut(&mut self, receiver: &mut syn::Receiver) {
-        if let Some((_, lifetime)) = &mut receiver.reference {
+        if let ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
             *lifetime = Some(parse_quote!('future));
         }
         visit_mut::visit_receiver_mut(self, receiver);

@@ -82,8 +82,8 @@ pub fn parse_all(text: &str, max_items: usize, too_many: &str) -> Result<Vec<Roo
         let (event, span) = next.map_err(|error| describe_error(text, &error))?;
         let line = span.start.line() as u64;
         match event {
-            Event::StreamStart | Event::DocumentStart(..) => {}
-            Event::DocumentEnd => {
+            Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
+            Event::DocumentEnd { .. } => {
                 let node = tree.root.take().unwrap_or(Node::Null);
                 let line = first_line.take().unwrap_or(line);
                 items += match &node {
@@ -108,7 +108,7 @@ pub fn parse_all(text: &str, max_items: usize, too_many: &str) -> Result<Vec<Roo
 
 /// Refuses `0100`, which YAML reads as 64, and `1.000`, which it reads as 1.
 fn check_spelling(event: &Event<'_>) -> Result<(), String> {
-    let Event::Scalar(text, style, _, tag) = event else { return Ok(()) };
+    let Event::Scalar { value: text, style, tag, .. } = event else { return Ok(()) };
     let reading = match value(text, *style, tag.as_deref()) {
         Node::Int(number) => number.to_string(),
         Node::Float(number) => number.to_string(),
@@ -168,16 +168,19 @@ impl Document {
         let mut tree = TreeBuilder::new(Merging::AllKeys, MAX_VALUES);
         for next in events.by_ref() {
             let (event, span) = next.map_err(|error| describe_error(text, &error))?;
-            if event == Event::DocumentEnd {
+            if matches!(event, Event::DocumentEnd { .. }) {
                 break;
             }
             let line = span.start.line() as u64;
             tree.take(event, line).map_err(|why| format!("line {line}: {why}"))?;
         }
         let more = events.find_map(|next| match next {
-            Ok((Event::StreamEnd | Event::DocumentStart(..) | Event::DocumentEnd, _)) => None,
+            Ok((
+                Event::StreamEnd { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. },
+                _,
+            )) => None,
             // An empty document.
-            Ok((Event::Scalar(text, ScalarStyle::Plain, ..), _)) if text == "~" => None,
+            Ok((Event::Scalar { value, style, .. }, _)) if value == "~" && is_plain(style) => None,
             Ok((_, span)) => Some(span.start.line() as u64),
             Err(error) => Some(error.marker().line() as u64),
         });
@@ -269,19 +272,19 @@ impl TreeBuilder {
 
     fn take(&mut self, event: Event<'_>, line: u64) -> Result<(), String> {
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let node = value(&text, style, tag.as_deref());
                 if anchor != 0 {
                     self.anchors.insert(anchor, copy(&node, &mut self.copied_bytes)?);
                 }
                 if let Some(key) = self.awaited_key() {
-                    let merges = text == "<<" && style == ScalarStyle::Plain;
+                    let merges = text == "<<" && is_plain(style);
                     *key = Some(Key { name: text.into_owned(), line, merges });
                     return Ok(());
                 }
                 self.put(node)
             }
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id: anchor, .. } => {
                 let node = self.anchors.get(&anchor).ok_or("recursive alias")?;
                 let node = copy(node, &mut self.copied_bytes)?;
                 if let Some(key) = self.awaited_key() {
@@ -291,9 +294,13 @@ impl TreeBuilder {
                 }
                 self.put(node)
             }
-            Event::SequenceStart(_, anchor, _) => self.begin(anchor, Content::List(Vec::new())),
-            Event::MappingStart(_, anchor, _) => self.begin(anchor, Content::Map(Vec::new(), None)),
-            Event::SequenceEnd | Event::MappingEnd => self.end(),
+            Event::SequenceStart { anchor_id, .. } => {
+                self.begin(anchor_id, Content::List(Vec::new()))
+            }
+            Event::MappingStart { anchor_id, .. } => {
+                self.begin(anchor_id, Content::Map(Vec::new(), None))
+            }
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.end(),
             _ => Ok(()),
         }
     }
@@ -392,9 +399,13 @@ fn with_missing_keys(mut entries: Vec<Entry>, offered: Vec<Entry>) -> Vec<Entry>
     entries
 }
 
+fn is_plain(style: ScalarStyle) -> bool {
+    matches!(style, ScalarStyle::Plain { .. })
+}
+
 fn value(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Node {
     match tag {
-        None if style == ScalarStyle::Plain => scalar::resolve(text),
+        None if is_plain(style) => scalar::resolve(text),
         Some(tag) if ["int", "float", "bool", "null"].map(Some).contains(&tag.core_suffix()) => {
             scalar::resolve(text)
         }

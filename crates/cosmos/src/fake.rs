@@ -12,7 +12,7 @@ use journal::remote;
 use journal::remote::items::{Batched, Item, ItemKind, Items, Name, Purpose, Range};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
 use crate::account::{Account, Consistency};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use journal::Nonce;
-use rand::Rng;
+use rand::RngExt;
 
 use super::*;
 use crate::init::Plan;

@@ -1,6 +1,5 @@
 //! Serves one browser connection with HTTP/1.1: `GET` for files, `POST /api/NAME` for calls.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -85,7 +84,7 @@ pub async fn serve_connection(
             error(StatusCode::MISDIRECTED_REQUEST, UNKNOWN_HOST)
         };
         guard::protect(response.headers_mut());
-        Ok::<_, Infallible>(response.map(Full::new))
+        Ok::<_, !>(response.map(Full::new))
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(TIMEOUT);

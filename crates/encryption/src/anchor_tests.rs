@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::executor::block_on;
 use journal::{Append, MemoryJournal, Nonce};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::Encryption;

@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use journal::remote::EntryId;
 use journal::{Append, Journal, JournalError, Nonce, Record, Slot};
-use rand::Rng;
+use rand::RngExt;
 use state::{Command, Entry, Level, Outcome, State};
 use storage::OpenError;
 use storage::entries::read_entry;

@@ -1,6 +1,5 @@
 //! Serves one connection as HTTP/2 or HTTP/1, depending on its first bytes.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
@@ -169,7 +168,7 @@ async fn handle_http1<S: Service, W: HttpHandler>(
     response
 }
 
-async fn infallible<T>(future: impl Future<Output = T>) -> Result<T, Infallible> {
+async fn infallible<T>(future: impl Future<Output = T>) -> Result<T, !> {
     Ok(future.await)
 }
 

@@ -2,7 +2,6 @@
 //! that it hands over.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::pin::pin;
@@ -92,7 +91,7 @@ impl Host {
     /// Runs the failure detector. It outlasts the catalogue's member, because those of accounts
     /// rely on it. A host that has only its own files needs none.
     #[boxed]
-    async fn watch_health(&self) -> Infallible {
+    async fn watch_health(&self) -> ! {
         let context = &self.context;
         context.reached(Stage::Serving).await;
         if context.named_backends().next().is_none() {
@@ -170,7 +169,7 @@ impl Host {
         let context = &self.context;
         context.catalogue.attach(member.door());
 
-        let follow = context.catalogue.follow().then(|()| pending::<Infallible>());
+        let follow = context.catalogue.follow().then(|()| pending::<!>());
         let among_others = async {
             context.shared().await;
             context.reached(Stage::Serving).await;

@@ -64,10 +64,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Follows until something halts it.
-    pub(super) fn follow(
-        &mut self,
-        lines: &mut Lines<'_>,
-    ) -> Result<std::convert::Infallible, Halt> {
+    pub(super) fn follow(&mut self, lines: &mut Lines<'_>) -> Result<!, Halt> {
         let mut reported: Option<Instant> = None;
         loop {
             let newest = self.source.revision()?;

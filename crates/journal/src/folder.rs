@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
 use futures::{FutureExt, TryStreamExt};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::{JournalError, Object, Objects, Pieces, Visitor};
 

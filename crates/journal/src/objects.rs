@@ -93,7 +93,6 @@ pub fn if_shared(objects: Option<&Arc<dyn Objects>>) -> Option<Arc<dyn Objects>>
 }
 
 /// The bytes in `range` of an object, of which `pieces` has those from `offset` on.
-#[must_use]
 pub fn cut_to(range: Range<u64>, mut offset: u64, pieces: Pieces) -> Pieces {
     let cut = move |piece: Bytes| {
         let length = piece.len() as u64;

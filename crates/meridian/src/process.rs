@@ -191,7 +191,7 @@ mod tests {
         let lines = LogLines::to(&LogSettings::default(), vec![Box::new(file.reopen().unwrap())]);
         tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
             tracing::error!(severity = "panic", "a connection has ended");
-            end();
+            let _code: ExitCode = end();
             tracing::warn!("a task still runs");
         });
 

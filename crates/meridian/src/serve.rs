@@ -17,7 +17,6 @@ const IS_CATALOGUE: &str = "this store is the catalogue of a service, and a plai
                             give its private keys to any client: start `meridian host` instead";
 
 /// Runs a member, and returns the exit code of the process.
-#[must_use]
 pub fn serve(flags: Box<Config>, mut notices: Vec<Notice>) -> ExitCode {
     let config = Box::new(as_moved(&flags));
     if config.journal.is_shared() {

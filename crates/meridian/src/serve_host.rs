@@ -1,6 +1,5 @@
 //! Runs `meridian host`: a host and its admin API, until a signal or a failure stops them.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::process::ExitCode;
 
@@ -17,7 +16,6 @@ use crate::signals::Shutdown;
 use crate::{allocator, serve, summary};
 
 /// Runs a host, and returns the exit code of the process.
-#[must_use]
 pub fn serve_host(settings: Box<HostSettings>, notices: Vec<Notice>) -> ExitCode {
     process::supervise(HostProgram(settings), notices)
 }
@@ -75,7 +73,7 @@ async fn announce_readiness(
     running: &Running,
     terminals: &Terminals,
     supervisor: &Supervisor,
-) -> Infallible {
+) -> ! {
     let origin = running.ready().await;
     let settings = running.settings();
     let contents = running.host().catalogue().contents();

@@ -1,6 +1,5 @@
 //! The follower's end of a peer connection.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -311,7 +310,7 @@ struct RequestBody {
     to_leader: mpsc::Receiver<FollowerMessage>,
     next: Option<Bytes>,
     /// Ready once the other direction is over.
-    closed: oneshot::Receiver<Infallible>,
+    closed: oneshot::Receiver<!>,
     peer: Arc<Peer>,
 }
 

@@ -1,6 +1,5 @@
 //! The leader's end of peer connections: the service `meridian.peer.v1.Replicas`.
 
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -113,7 +112,7 @@ impl PeerService {
         mut requests: Requests,
         to_follower: mpsc::Sender<LeaderMessage>,
         open: oneshot::Sender<()>,
-        dropped: oneshot::Receiver<Infallible>,
+        dropped: oneshot::Receiver<!>,
         follower: Arc<OnceLock<Arc<Peer>>>,
     ) -> Result<(), Status> {
         let limit = self.timing.open_timeout();
@@ -273,7 +272,7 @@ struct Responses {
     to_follower: mpsc::Receiver<LeaderMessage>,
     /// The follower's counters, known after its hello.
     follower: Arc<OnceLock<Arc<Peer>>>,
-    _keep_open: oneshot::Sender<Infallible>,
+    _keep_open: oneshot::Sender<!>,
 }
 
 impl Responses {

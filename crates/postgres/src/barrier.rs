@@ -228,7 +228,7 @@ impl Record {
     /// out.
     fn should_try(&self) -> bool {
         let fewer = |commits: u32| commits.checked_sub(1);
-        self.commits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_err()
+        self.commits.try_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_err()
     }
 
     /// Waits until the record that ends at `end_lsn` is as durable as a commit, and returns the

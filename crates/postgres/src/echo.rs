@@ -5,7 +5,7 @@
 //! session mode. That client gets the remaining answers first, and would take each answer for that
 //! of a later statement. Once a random text has come back in its place, none of them is left.
 
-use rand::Rng;
+use rand::RngExt;
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::failure::{Failure, FailureKind};

@@ -2,7 +2,6 @@
 //! heartbeat waits for the standbys, so it would hold up the reads of any other connection.
 //! `continuity` explains what the registry is for.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -85,7 +84,7 @@ async fn beat(
     lifetime: Lifetime,
     interval: Duration,
     mut after_round: impl FnMut(),
-) -> SqlResult<Infallible> {
+) -> SqlResult<!> {
     if link.lifetime != Some(lifetime) {
         return Err(Failure::new(FailureKind::Absent, "the server has no journal"));
     }

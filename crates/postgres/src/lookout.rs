@@ -9,7 +9,6 @@
 //! Of two servers that both commit, no check of a connection can tell the right one. A member that
 //! changed sides would fork the history, which is why `scouts.rs` leaves no primary that works.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -180,7 +179,7 @@ impl Lookout {
         }
     }
 
-    async fn count_as_overdue(&self, after: Duration) -> Infallible {
+    async fn count_as_overdue(&self, after: Duration) -> ! {
         sleep(after).await;
         self.overdue.send_modify(|count| *count += 1);
         let _counted = Overdue(&self.overdue);

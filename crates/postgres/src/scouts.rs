@@ -15,7 +15,6 @@
 //! are opened while the failover is still to come. Afterwards each needs only its set-up, which is
 //! one round trip instead of seven with TLS and a password.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -112,7 +111,7 @@ pub(crate) async fn run(database: &Database, connections: usize) {
 
 impl Watch<'_> {
     /// Keeps `last_fit` current.
-    async fn examine_primary(&self) -> Infallible {
+    async fn examine_primary(&self) -> ! {
         loop {
             let Err(failure) = self.question_primary().await;
 
@@ -125,7 +124,7 @@ impl Watch<'_> {
         }
     }
 
-    async fn question_primary(&self) -> SqlResult<Infallible> {
+    async fn question_primary(&self) -> SqlResult<!> {
         let address = &self.database.address;
         let link = Link::open_host(address, self.primary.position, Purpose::Unchecked).await?;
         let client = link.client();
@@ -213,12 +212,7 @@ async fn until_writable(address: &Address, position: usize, count: usize) -> Sql
     Ok(Writable { position, lifetime, links })
 }
 
-async fn open_more(
-    address: &Address,
-    position: usize,
-    count: usize,
-    links: &mut Vec<Link>,
-) -> Infallible {
+async fn open_more(address: &Address, position: usize, count: usize, links: &mut Vec<Link>) -> ! {
     let mut opening: FuturesUnordered<_> =
         (0..count).map(|_| Link::open_host(address, position, Purpose::Unchecked)).collect();
     while let Some(opened) = opening.next().await {

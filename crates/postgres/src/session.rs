@@ -19,7 +19,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join, join_all, ready};
 use journal::{Nonce, Slot};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 

@@ -28,7 +28,6 @@
 //! when the primary loses its standbys or its disk. And whenever an answer is missing or
 //! unexpected, the read takes the barrier.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -82,7 +81,7 @@ impl Witnesses {
         &self,
         database: &Database,
         reading: impl Fn() -> Option<Arc<Connection>>,
-    ) -> Infallible {
+    ) -> ! {
         let mut surveyor = Surveyor::new(database);
         loop {
             self.wanted.notified().await;
@@ -156,7 +155,7 @@ impl Witnesses {
 
     fn skips(&self) -> bool {
         let fewer = |left: u32| left.checked_sub(1);
-        self.to_skip.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_ok()
+        self.to_skip.try_update(Ordering::Relaxed, Ordering::Relaxed, fewer).is_ok()
     }
 
     fn note_attempt(&self, has_succeeded: bool) {

@@ -1,6 +1,5 @@
 //! Connects to a member as etcdctl does, logs in, and makes unary and server-streaming calls.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -98,7 +97,7 @@ impl<'a> Client<'a> {
         let stream = self.dialer.connect(url, Protocol::Grpc).await?;
         let mut connection = client::Channel::open_tuned(stream, origin(url), LONG_CALL).await?;
 
-        let first = Ok::<_, Infallible>(Frame::data(frame(message)));
+        let first = Ok::<_, !>(Frame::data(frame(message)));
         let request = StreamBody::new(stream::iter([first]).chain(stream::pending()));
         let path = format!("/{method}");
         let metadata = channel.metadata();

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use journal::{Append, Journal, JournalError, Nonce, Slot, Writers};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
 use super::{body, open_with};

@@ -56,7 +56,7 @@ impl Suspicion {
         answer
     }
 
-    async fn raise_when_overdue(&self) -> std::convert::Infallible {
+    async fn raise_when_overdue(&self) -> ! {
         sleep(OVERDUE).await;
         loop {
             self.raised.notify_one();

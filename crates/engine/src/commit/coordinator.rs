@@ -1,7 +1,6 @@
 //! The interface between the commit loop and replication, and its implementation for a member
 //! without a cluster.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use basics::EngineError;
@@ -85,13 +84,13 @@ impl Standalone {
 }
 
 impl Coordinator for Standalone {
-    type Input = Infallible;
+    type Input = !;
 
-    async fn next_input(&mut self) -> Infallible {
+    async fn next_input(&mut self) -> ! {
         std::future::pending().await
     }
 
-    fn handle(&mut self, _: &mut Node, input: Infallible) {
+    fn handle(&mut self, _: &mut Node, input: !) {
         match input {}
     }
 

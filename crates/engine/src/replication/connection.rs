@@ -1,6 +1,5 @@
 //! The follower's end of a peer connection, to the leader or to a relay.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -33,7 +32,7 @@ pub(super) struct UpstreamConnection {
     /// Grows whenever a connection is closed.
     generation: u64,
     /// The attempt to open a connection, which ends when this is dropped.
-    attempt: Option<oneshot::Sender<Infallible>>,
+    attempt: Option<oneshot::Sender<!>>,
     /// Present while a connection is open.
     sender: Option<mpsc::Sender<FollowerMessage>>,
 }

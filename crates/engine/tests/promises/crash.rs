@@ -12,7 +12,7 @@ use journal::faulty::Odds;
 use journal::{Faulty, Journal, MemoryJournal};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::support::{Node, memory, put, reopen, replay};
 
@@ -161,7 +161,7 @@ async fn write_until_killed(dir: &Path) {
         tokio::spawn(async move {
             let key = format!("client{client}");
             let start = crate::support::get(&engine, &key).map_or(0, |kv| kv.version);
-            for number in start + 1.. {
+            for number in start + 1..i64::MAX {
                 let outcome = engine.commit(put(&key, &number.to_string())).await.unwrap();
                 let mut out = std::io::stdout().lock();
                 writeln!(out, "\nacked {client} {number} {}", outcome.revision).unwrap();

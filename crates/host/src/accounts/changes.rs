@@ -1,7 +1,6 @@
 //! Passes changes of the catalogue on to the accounts that they concern, and removes the folders of
 //! accounts that have left.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ const TIDY_DELAY: Duration = Duration::from_secs(10);
 
 /// Wakes only the accounts whose record or placement has changed, unless the hosts or the service
 /// have.
-pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
+pub(crate) async fn pass_on_changes(context: &Context) -> ! {
     let mut changes = context.catalogue.subscribe();
     let mut known = Arc::new(Contents::default());
     loop {
@@ -46,7 +45,7 @@ pub(crate) async fn pass_on_changes(context: &Context) -> Infallible {
 
 /// With a shared journal, a folder is only a cache. It is of no use once its account belongs to
 /// another host, and must not outlast the erasure of its account.
-pub(crate) async fn tidy_folders(context: &Arc<Context>) -> Infallible {
+pub(crate) async fn tidy_folders(context: &Arc<Context>) -> ! {
     let mut changes = context.catalogue.subscribe();
     loop {
         sleep(TIDY_DELAY).await;

@@ -4,7 +4,6 @@
 //! or on an observer, *defers* to the account's first host: it starts only once the account serves
 //! there or on another near host, and keeps it loaded there for as long as it runs itself.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +27,7 @@ const COPY_INTERVAL: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Has the account's other hosts load it and keep it, for as long as it has clients here.
-pub(crate) async fn keep(context: &Context, entry: &Entry, orders: &Orders) -> Infallible {
+pub(crate) async fn keep(context: &Context, entry: &Entry, orders: &Orders) -> ! {
     let others = orders.hosts.iter().enumerate().filter(|(_, host)| host.name != context.name());
     let backend = &orders.account.place.backend;
     let interest = |(_, host): (_, &Arc<Host>)| context.health.take_interest(&host.name, backend);
@@ -53,7 +52,7 @@ enum Need {
 }
 
 /// Each host has a loop of its own, so that one that is slow or cut off holds up no other.
-async fn keep_at(context: &Context, entry: &Entry, host: &Host, need: Need) -> Infallible {
+async fn keep_at(context: &Context, entry: &Entry, host: &Host, need: Need) -> ! {
     let interval = context.parts.unload_after / 3;
 
     // Only clients count. The request of another copy is a visitor too, and the copies would keep

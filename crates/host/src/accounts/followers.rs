@@ -5,7 +5,6 @@
 //! account's host fails. A member holds the calls, takes the lead within a fraction of a second,
 //! and sends them again. It gives the lead back once the account's first host is fit for it.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -183,7 +182,7 @@ async fn leave_lead_to(
     entry: &Entry,
     orders: &Orders,
     engine: &Engine,
-) -> Infallible {
+) -> ! {
     if !entry.is_spare() {
         give_lead_to(first, engine).await;
         entry.tenure.send_replace(Tenure::Spare);

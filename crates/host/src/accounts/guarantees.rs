@@ -7,7 +7,6 @@
 //! Every other account that is loaded has an equal share of the last eighth of the room.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use account::{AccountId, Contents};
@@ -20,9 +19,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// So many quarters of the room can be guaranteed. Clients and the other accounts need the rest.
 const QUARTERS: u64 = 3;
 
-pub(crate) async fn keep_granted(context: &Context) -> Infallible {
+pub(crate) async fn keep_granted(context: &Context) -> ! {
     if !context.pool.has_limit() {
-        return std::future::pending().await;
+        std::future::pending::<!>().await;
     }
     context.reached(Stage::Serving).await;
     loop {

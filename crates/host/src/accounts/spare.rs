@@ -1,7 +1,6 @@
 //! Takes the memory of warm followers back before any other account would miss it.
 
 use std::cmp::Reverse;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -41,7 +40,7 @@ pub(super) fn in_use(context: &Context) -> u64 {
 }
 
 /// Evicts followers when memory is no longer spare. Without any it has no timer.
-pub(crate) async fn keep_free(context: &Context) -> Infallible {
+pub(crate) async fn keep_free(context: &Context) -> ! {
     loop {
         let followers = followers(context);
         if followers.is_empty() {

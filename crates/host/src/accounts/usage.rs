@@ -2,7 +2,6 @@
 //! has too much.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use account::capacity::{self, Carried};
@@ -39,7 +38,7 @@ pub(crate) fn memory_load(context: &Context) -> HostLoad {
 }
 
 /// Keeps the figures in the catalogue true.
-pub(crate) async fn keep_published(context: &Context) -> Infallible {
+pub(crate) async fn keep_published(context: &Context) -> ! {
     let mut work = Work { units: BTreeMap::new(), rates: BTreeMap::new(), at: Instant::now() };
     let mut next_relief = Instant::now();
     loop {

@@ -2,7 +2,6 @@
 //! they answer.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 
 use account::AccountId;
@@ -16,7 +15,7 @@ use crate::detector::times::{BEAT, LONGEST_WAIT, SLOW_BEAT};
 use crate::detector::{Condition, Observation, Resource};
 
 /// Runs one series of checks for each resource.
-pub(crate) async fn keep_checking(context: &Context) -> Infallible {
+pub(crate) async fn keep_checking(context: &Context) -> ! {
     let named = context.named_backends().map(Resource::Backend);
     let resources = named.chain([Resource::backend(DEFAULT), Resource::Disk]);
     let checking = join_all(resources.map(|resource| keep_checking_one(context, resource)));
@@ -28,14 +27,14 @@ pub(crate) async fn keep_checking(context: &Context) -> Infallible {
 
 /// This is no part of a check, because it needs the catalogue, whose outage must not count as that
 /// of the backend.
-async fn keep_answering(context: &Context, backend: String) -> Infallible {
+async fn keep_answering(context: &Context, backend: String) -> ! {
     loop {
         context.parts.members.answer_others(&backend).await;
         sleep(SLOW_BEAT).await;
     }
 }
 
-async fn keep_checking_one(context: &Context, resource: Resource) -> Infallible {
+async fn keep_checking_one(context: &Context, resource: Resource) -> ! {
     let health = &context.health;
     loop {
         until_of_use(context, &resource).await;
@@ -95,8 +94,8 @@ async fn read_catalogue(context: &Context, backend: &Resource) -> Option<String>
 }
 
 /// While a check of a backend is late, tells the detector if accounts go on appending there.
-async fn report_progress(context: &Context, resource: &Resource) -> Infallible {
-    let Resource::Backend(backend) = resource else { return pending().await };
+async fn report_progress(context: &Context, resource: &Resource) -> ! {
+    let Resource::Backend(backend) = resource else { pending::<!>().await };
     let mut before = BTreeMap::new();
     sleep(BEAT / 2).await;
     loop {

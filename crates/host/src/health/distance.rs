@@ -9,7 +9,6 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use account::place::DEFAULT;
@@ -52,7 +51,7 @@ pub(crate) async fn measure_first(context: &Context) {
 }
 
 /// Keeps the extra round trip in this host's record true.
-pub(crate) async fn keep_published(context: &Context) -> Infallible {
+pub(crate) async fn keep_published(context: &Context) -> ! {
     let mut damper = Damper::new(context.health.own_extra_rtt_ms().unwrap_or(0));
     loop {
         let due = Instant::now() + SLOW_BEAT;

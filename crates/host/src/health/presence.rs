@@ -3,7 +3,6 @@
 //! Another host cannot tell a dead host from one that it merely cannot reach, so it first writes a
 //! suspicion. This one sees that through the journal, and answers by writing that it is up.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use account::{Change, Contents, Host, Presence};
@@ -66,7 +65,7 @@ fn stays_down(context: &Context) -> bool {
 }
 
 /// Registers this host and answers suspicions. Once it has tried to register, the host serves.
-pub(crate) async fn stay_up(context: &Context) -> Infallible {
+pub(crate) async fn stay_up(context: &Context) -> ! {
     // If the catalogue's member has started again, it may have missed a mark on this host.
     if context.is_shared() && context.stage() == Stage::Serving {
         context.health.observe(Observation::Doubted);

@@ -4,7 +4,6 @@
 //! take this bypass, and no account has to move or to be loaded twice.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,10 +35,10 @@ const PROBER_DOWN: u8 = 4;
 const DETAILS: u8 = 8;
 
 /// Probes each other host whose process has not ended.
-pub(crate) async fn probe_others(context: &Arc<Context>) -> Infallible {
+pub(crate) async fn probe_others(context: &Arc<Context>) -> ! {
     let mut hosts = context.catalogue.subscribe_to_hosts();
     // Dropping a set ends its one task.
-    let mut probers: BTreeMap<u64, JoinSet<Infallible>> = BTreeMap::new();
+    let mut probers: BTreeMap<u64, JoinSet<!>> = BTreeMap::new();
     loop {
         let mut others = hosts.borrow_and_update().clone();
         others.retain(|name, host| name != context.name() && !host.has_ended());
@@ -116,7 +115,7 @@ impl Drop for Prober {
 }
 
 impl Prober {
-    async fn run(self) -> Infallible {
+    async fn run(self) -> ! {
         let mut link = self.connect().await;
         loop {
             self.context.health.note_new_link(&self.host);
@@ -160,7 +159,7 @@ impl Prober {
         self.context.health.observe(failed);
     }
 
-    async fn probe(&self, stream: &mut Stream) -> io::Result<Infallible> {
+    async fn probe(&self, stream: &mut Stream) -> io::Result<!> {
         let health = &self.context.health;
         loop {
             let sent = Instant::now();

@@ -1,7 +1,6 @@
 //! Carries out the verdicts of the failure detector: tells the members and the placement, and
 //! writes the marks on other hosts into the catalogue.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use account::place::DEFAULT;
@@ -15,7 +14,7 @@ use crate::detector::{Mark, Resource, Verdicts};
 use crate::tables::residents::send_if_new;
 
 /// Has the detector judge at each tick, and when the list of hosts changes.
-pub(crate) async fn keep_current(context: &Context) -> Infallible {
+pub(crate) async fn keep_current(context: &Context) -> ! {
     let mut hosts = context.catalogue.subscribe_to_hosts();
     let mut known = hosts.borrow().clone();
     loop {
@@ -101,7 +100,7 @@ fn why_lost(context: &Context, host: &Host) -> String {
 }
 
 /// Writes the marks that are due.
-pub(crate) async fn keep_marking(context: &Context) -> Infallible {
+pub(crate) async fn keep_marking(context: &Context) -> ! {
     let marks = |verdicts: &Verdicts| {
         Vec::from_iter(verdicts.peers.values().filter_map(|peer| peer.mark.clone()))
     };

@@ -1,7 +1,6 @@
 //! Does the jobs that the schedule hands out. It is the only loop in the life of accounts, and has
 //! the only timer that says when one begins.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use account::AccountId;
@@ -19,7 +18,7 @@ use super::{erasure, moves};
 
 /// Runs on every host, until it is dropped.
 #[boxed]
-pub async fn run(life: &Life) -> Infallible {
+pub async fn run(life: &Life) -> ! {
     life.host.ready().await;
     let mut changes = life.host.catalogue().subscribe();
     let mut running = FuturesUnordered::new();

@@ -2,7 +2,6 @@
 //! [`Freshness`](crate::tables::freshness::Freshness) is younger than `--access-timeout`, and than
 //! its last thaw.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use account::Presence;
@@ -15,7 +14,7 @@ use crate::tables::freshness::Standing;
 use crate::tables::residents::send_if_new;
 
 /// `enforce` tells the connections of the catalogue as it is at the time of the call.
-pub(super) async fn keep_judging(context: &Context, enforce: impl Fn()) -> Infallible {
+pub(super) async fn keep_judging(context: &Context, enforce: impl Fn()) -> ! {
     // A host that has only its own files can miss nothing.
     context.reached(Stage::Serving).await;
     context.shared().await;

@@ -10,7 +10,6 @@ mod stored;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -85,11 +84,11 @@ impl Recorder {
     }
 
     /// Runs while the host accepts clients. Looks go on while a write waits for the catalogue.
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         tokio::join!(self.keep_looking(), self.keep_writing()).0
     }
 
-    async fn keep_looking(&self) -> Infallible {
+    async fn keep_looking(&self) -> ! {
         let mut outage_detector = OutageDetector::default();
         loop {
             outage_detector.look(self.host.context());
@@ -143,7 +142,7 @@ impl Recorder {
         }
     }
 
-    async fn keep_writing(&self) -> Infallible {
+    async fn keep_writing(&self) -> ! {
         let mut written: Option<Instant> = None;
         loop {
             sleep(TICK).await;

@@ -14,7 +14,6 @@
 //! A client belongs with a copy in the region at which it enters. While that copy is loading, one
 //! in another region serves the client, and sends it a GOAWAY when the nearer one has caught up.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -209,7 +208,7 @@ async fn enter_follower(context: &Arc<Context>, orders: &Orders) -> Option<Visit
 }
 
 /// Has a warm follower loaded for a forwarded connection, as soon as there may be one.
-async fn ask_for_follower(context: &Arc<Context>, id: AccountId) -> Infallible {
+async fn ask_for_follower(context: &Arc<Context>, id: AccountId) -> ! {
     loop {
         sleep(FOLLOWER_POLL).await;
         let orders = context.orders(&context.catalogue.contents(), id);

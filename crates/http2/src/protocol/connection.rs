@@ -194,7 +194,8 @@ impl Connection {
     /// Like grpc-go, tolerates an initial window that raises an open stream's above the maximum.
     fn settings(&mut self, payload: &[u8]) -> Outcome<'static> {
         let window_before = self.streams.initial_send_window;
-        for mut setting in payload.chunks_exact(SETTING_LENGTH) {
+        for setting in payload.as_chunks::<SETTING_LENGTH>().0 {
+            let mut setting = setting.as_slice();
             match (setting.get_u16(), setting.get_u32()) {
                 (HEADER_TABLE_SIZE, size) => self.streams.output.hpack.limit_table(size),
                 (INITIAL_WINDOW_SIZE, size @ ..=MAX_U31) => {

@@ -29,7 +29,7 @@ use bytes::{Bytes, BytesMut};
 use futures::future::ready;
 use futures::stream::{self, FuturesOrdered, FuturesUnordered, StreamExt, TryStreamExt};
 use futures::{FutureExt, TryFutureExt};
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

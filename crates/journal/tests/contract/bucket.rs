@@ -16,7 +16,7 @@ use journal::remote::{Client, Failure, Options, Remote};
 use journal::{Journal, Nonce, Slot};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::runtime::Runtime;
 
 use crate::objects::{an_object_is_whole_or_not_there, one_of_two_that_put_the_same_name_wins};

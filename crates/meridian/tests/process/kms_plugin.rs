@@ -1,7 +1,6 @@
 //! A KMS v2 plugin, with the messages of `k8s.io/kms/apis/v2/api.proto`.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -60,7 +59,7 @@ pub(super) struct Plugin {
     pub(super) encrypt_calls: AtomicU64,
 }
 
-type Frames = futures::stream::Iter<std::array::IntoIter<Result<Frame<Bytes>, Infallible>, 2>>;
+type Frames = futures::stream::Iter<std::array::IntoIter<Result<Frame<Bytes>, !>, 2>>;
 
 impl Plugin {
     /// Serves until the test's runtime ends, which must have a worker thread.

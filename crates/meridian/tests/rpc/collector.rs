@@ -1,6 +1,5 @@
 //! A minimal OTLP trace collector.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -33,13 +32,13 @@ pub(crate) async fn collector(
     (address, receiver)
 }
 
-type Frames = futures::stream::Iter<std::vec::IntoIter<Result<Frame<Bytes>, Infallible>>>;
+type Frames = futures::stream::Iter<std::vec::IntoIter<Result<Frame<Bytes>, !>>>;
 
 async fn export(
     request: Request<Incoming>,
     sender: UnboundedSender<ExportTraceServiceRequest>,
     rejected: i64,
-) -> Result<Response<StreamBody<Frames>>, Infallible> {
+) -> Result<Response<StreamBody<Frames>>, !> {
     let path = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     assert_eq!(request.uri().path(), path);
     assert_eq!(request.headers()["content-type"], "application/grpc");

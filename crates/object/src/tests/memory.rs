@@ -8,7 +8,7 @@ use bytes::Bytes;
 use journal::Object;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::runtime::Handle;
 
 use crate::Address;

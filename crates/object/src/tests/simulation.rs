@@ -12,7 +12,7 @@ use futures::future::join_all;
 use journal::{Append, Journal, JournalError, Nonce, Object, Slot};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::runtime::{Builder, Handle};
 use tokio::time::sleep;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use engine::CommitTimes;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use wire::grpc::{Code, Status};
 
 use super::Spans;

@@ -20,7 +20,7 @@ use config::Tracing;
 use context::TraceParent;
 pub use export::Exporter;
 use http2::Fields;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::mpsc;
 
 use super::method::MethodName;

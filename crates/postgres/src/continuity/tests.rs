@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use journal::{Continuation, Evidence};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::judge::{Holdings, Judge, PATIENCE, Refusal, Step};
 use super::registry::{ProcessId, Registration, Registry, Verdict};

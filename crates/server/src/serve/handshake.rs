@@ -178,6 +178,7 @@ pub(super) async fn accept(
 /// The reason of a failure, and the socket if the client may still read from it.
 type Failure = (Rejection, Option<RawStream>);
 
+#[expect(clippy::result_large_err, reason = "it is returned once for a connection")]
 async fn negotiate(
     mut raw: RawStream,
     terms: &dyn Terms,

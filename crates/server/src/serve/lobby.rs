@@ -6,7 +6,6 @@
 //! sees a connection that is not ready yet, and uses its other endpoints. After an error it would
 //! instead go on sending a share of its calls here.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -175,7 +174,7 @@ impl Greeter {
         let checks_host = !stream.is_secure() && self.entrance.traffic != Traffic::Metrics;
         let access = checks_host.then_some(&*self.access);
         let service = service_fn(|request| {
-            ready(Ok::<_, Infallible>(self.pages.respond(&request, access).map(ReplyBody::plain)))
+            ready(Ok::<_, !>(self.pages.respond(&request, access).map(ReplyBody::plain)))
         });
 
         let mut builder = http1::Builder::new();

@@ -346,7 +346,7 @@ fn the_previous_values_of_events_are_requested_before_any_is_awaited() {
     let file = Arc::new(ColdFile::default());
     let mut layout = Layout::from(&mut state);
     let moved = layout.begin_move(0..layout.segments().len());
-    let Ok(table) = moved.write(|_| Ok::<_, std::convert::Infallible>(0));
+    let Ok(table) = moved.write(|_| Ok::<_, !>(0));
     layout.finish_move(&moved, Some(KeyTable::decode(&table, file.clone()).unwrap()));
     for key in 0..20 {
         apply(&mut state, Command::Put(put(key, 100)));

@@ -1,6 +1,5 @@
 //! Selections are read in turns and in bounded memory, with few reads of values.
 
-use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -55,7 +54,7 @@ fn move_to_file(mvcc: &mut Mvcc) -> Arc<CountingFile> {
     let Ok(table) = moved.write(|value| {
         let offset = values.len() as u32;
         values.extend_from_slice(&value.read());
-        Ok::<_, Infallible>(offset)
+        Ok::<_, !>(offset)
     });
     let file = Arc::new(CountingFile { values, reads: AtomicUsize::new(0) });
     layout.finish_move(&moved, Some(KeyTable::decode(&table, file.clone()).unwrap()));

@@ -1,6 +1,5 @@
 //! Value files in memory, and moves into them that last for any number of steps.
 
-use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -88,7 +87,7 @@ impl Files {
     fn write(&mut self, moved: &Move) -> KeyTable {
         let id = self.written.len() as u64;
         let mut values = Vec::new();
-        let Ok(table) = moved.write::<Infallible>(|value| {
+        let Ok(table) = moved.write::<!>(|value| {
             values.extend_from_slice(&value.read());
             Ok((values.len() - value.len()) as u32)
         });

@@ -174,7 +174,7 @@ impl Naive {
                 let granted = epoch > self.epoch && self.may_lead(member);
                 if granted {
                     self.epoch = epoch;
-                    self.leader = Some(member).filter(|_| !self.members.is_empty());
+                    self.leader = (!self.members.is_empty()).then_some(member);
                 }
                 Ok(Reply::Claim { granted })
             }

@@ -255,7 +255,7 @@ mod tests {
     fn a_read_waits_for_a_descriptor_but_not_for_ever() {
         static REFUSALS: AtomicU32 = AtomicU32::new(u32::MAX);
         static STARVED: Table = Table::new(4, |path| {
-            match REFUSALS.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
+            match REFUSALS.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)) {
                 Ok(_) => Err(Errno::MFILE.into()),
                 Err(_) => path.open(Access::Read),
             }

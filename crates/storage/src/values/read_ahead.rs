@@ -59,7 +59,7 @@ impl ReadAhead {
     /// Notes that `bytes` will be read soon, and returns what the kernel should be asked for.
     pub(super) fn announced(&self, bytes: Range<u64>) -> Option<Range<u64>> {
         MISSES.set((0, 0));
-        if self.hints_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_err() {
+        if self.hints_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_err() {
             return (bytes.end - bytes.start >= LONG_RUN).then_some(bytes);
         }
 

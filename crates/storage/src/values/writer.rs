@@ -3,7 +3,6 @@
 //! It needs no temporary name, unlike a checkpoint. Nothing looks for a value file that no
 //! checkpoint names, and none names it before it is whole and synced.
 
-use std::convert::Infallible;
 use std::io::{self, Write};
 use std::sync::Arc;
 
@@ -129,7 +128,7 @@ fn file_bytes(moved: &Move) -> u64 {
     let Ok(table) = moved.write(|value| {
         let offset = values as u32;
         values += value.len() + ValueCipher::OVERHEAD;
-        Ok::<_, Infallible>(offset)
+        Ok::<_, !>(offset)
     });
     (values + 2 * table.len()) as u64
 }

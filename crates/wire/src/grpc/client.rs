@@ -265,7 +265,6 @@ impl Responses {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::future::ready;
 
     use hyper::service::service_fn;
@@ -278,7 +277,7 @@ mod tests {
         let respond = service_fn(move |_| {
             let trailers = status.as_ref().map(|status| Ok(status.trailers()));
             let body = Full::new(body.clone()).with_trailers(ready(trailers));
-            ready(Ok::<_, Infallible>(http::Response::builder().status(http).body(body).unwrap()))
+            ready(Ok::<_, !>(http::Response::builder().status(http).body(body).unwrap()))
         });
         let (near, far) = tokio::io::duplex(1 << 16);
         let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());

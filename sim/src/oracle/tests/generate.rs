@@ -2,7 +2,7 @@
 //! leases and compactions.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::store::{Store, inside};
 use crate::oracle::history::{

@@ -3,7 +3,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::describe;
 use super::generate::{Shape, generate};

@@ -372,13 +372,10 @@ impl Protocol {
     /// Lets the role react to the state of the journal, and decides what clients are told about the
     /// leader.
     fn judge_leadership(&mut self, step: &mut Step<'_>) {
-        let is_cut_off;
-        let is_missing;
-        match &mut self.role {
+        let (is_cut_off, is_missing) = match &mut self.role {
             RoleState::Leader(leader) => {
                 leader.follow_contact(step, &self.contact);
-                is_cut_off = self.contact.is_cut_off();
-                is_missing = false;
+                (self.contact.is_cut_off(), false)
             }
             RoleState::Follower(follower) => {
                 follower.follow_contact(step, &self.contact);
@@ -386,11 +383,11 @@ impl Protocol {
                 // sends.
                 let is_supplied = (follower.is_connected() || follower.is_changing_leader(step))
                     && !self.catch_up.needs_journal(step);
-                is_cut_off =
+                let is_cut_off =
                     (self.contact.is_cut_off() && !is_supplied) || self.catch_up.is_split(step);
-                is_missing = follower.has_lost_leader(step, &self.geography);
+                (is_cut_off, follower.has_lost_leader(step, &self.geography))
             }
-        }
+        };
 
         // This counts from the member's own observation, not from the leader's last message. After
         // a suspension that message is old, but newer ones are about to be read.

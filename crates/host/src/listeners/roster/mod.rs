@@ -6,7 +6,6 @@
 mod notes;
 
 use std::collections::{HashMap, VecDeque};
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -94,7 +93,7 @@ impl Roster {
 
     /// Follows the catalogue for ever.
     #[boxed]
-    pub async fn follow(&self) -> Infallible {
+    pub async fn follow(&self) -> ! {
         tokio::select! {
             biased;
             never = self.keep_enforcing() => never,
@@ -102,7 +101,7 @@ impl Roster {
         }
     }
 
-    async fn keep_enforcing(&self) -> Infallible {
+    async fn keep_enforcing(&self) -> ! {
         let mut changes = self.host.catalogue().subscribe();
         loop {
             self.update();

@@ -101,8 +101,8 @@ impl Leaf {
 
     /// The row of the existing key with the index `nth`.
     pub(super) fn nth_live(&self, mut nth: u32) -> usize {
-        for row in 0..self.len() {
-            if !self.subs[row].is_tombstone() {
+        for (row, sub) in self.subs[..self.len()].iter().enumerate() {
+            if !sub.is_tombstone() {
                 if nth == 0 {
                     return row;
                 }

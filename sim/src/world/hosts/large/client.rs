@@ -44,7 +44,7 @@ pub(super) async fn run(host: Host, id: AccountId, progress: Shared) {
     sleep(Duration::from_millis(id.0 % PAUSE.as_millis() as u64)).await;
 
     let value = |count: u64| format!("{id} {count}");
-    for count in 0.. {
+    for count in 0..u64::MAX {
         let began = Instant::now();
         let request = PutRequest {
             key: "count".into(),
