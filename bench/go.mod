@@ -1,4 +1,4 @@
 // The dependencies and their versions are those of ../conformance/go.mod, through go.work.
 module bench
 
-go 1.26.0
+go 1.27.0

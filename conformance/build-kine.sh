@@ -13,5 +13,5 @@ cd "$module"
 echo "building kine" >&2
 export CGO_ENABLED=1 GOFLAGS=-buildvcs=false GOGC=400
 go mod init build-kine
-go get github.com/k3s-io/kine@v0.17.6
+go get github.com/k3s-io/kine@v0.18.0
 go build -mod=mod -o "$bin/kine-sqlite" github.com/k3s-io/kine

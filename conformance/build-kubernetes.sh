@@ -6,7 +6,7 @@ set -euo pipefail
 bin="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/bin"
 mkdir -p "$bin"
 cd "$bin/.."
-command -v go >/dev/null || { echo "go is not on PATH: Go 1.26 or later is needed" >&2; exit 1; }
+command -v go >/dev/null || { echo "go is not on PATH: Go 1.27 or later is needed" >&2; exit 1; }
 . ./go-env.sh
 
 version="$(go list -m -f '{{.Version}}' k8s.io/kubernetes)"

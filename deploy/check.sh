@@ -127,7 +127,7 @@ nodeRegistration: {name: node-1, criSocket: "unix:///run/containerd/containerd.s
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
-kubernetesVersion: v1.37.2
+kubernetesVersion: v1.37.3
 controlPlaneEndpoint: 127.0.0.1:$api
 certificatesDir: $work/pki
 apiServer: {certSANs: [127.0.0.1]}

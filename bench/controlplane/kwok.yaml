@@ -48,8 +48,8 @@ spec:
         bootID: 7b0a0c9e-5f4c-4b2a-9a55-0e6b6a7b1c11
         containerRuntimeVersion: containerd://2.2.0
         kernelVersion: 6.12.0
-        kubeProxyVersion: v1.37.2
-        kubeletVersion: v1.37.2
+        kubeProxyVersion: v1.37.3
+        kubeletVersion: v1.37.3
         machineID: 0f7d6a0c2f5b4b0e9b6a1c1d2e3f4a5b
         operatingSystem: linux
         osImage: Simulated by kwok

@@ -5,7 +5,7 @@
 #
 #   deploy/azure/check.sh [MERIDIAN]
 #
-# Needs Python 3.11, micromamba, openssl and curl, and what rehearse.sh needs. The first run
+# Needs Python 3.15, micromamba, openssl and curl, and what rehearse.sh needs. The first run
 # installs the compiler and check/requirements.txt into deploy/bin (git-ignored).
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the format, lint and types of this folder's Python, and its shell scripts. Needs Python
-# 3.11; the first run installs the tools into deploy/bin (git-ignored).
+# 3.15; the first run installs the tools into deploy/bin (git-ignored).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 tools=$PWD/../bin/azure-lint

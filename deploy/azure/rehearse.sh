@@ -5,8 +5,8 @@
 #   deploy/azure/rehearse.sh MERIDIAN [-quick]
 #
 # With -quick it stops after the first deployment and its clients.
-# Needs root, iproute2, systemd-sysusers, and Python 3.11 or newer as /usr/bin/python3. It builds
-# the emulator and etcdctl with Go, unless conformance/bin has them.
+# Needs root, iproute2, systemd-sysusers, Python 3.15, and for the machines' scripts 3.11 or newer as
+# /usr/bin/python3. It builds the emulator and etcdctl with Go, unless conformance/bin has them.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 meridian="$(realpath "${1:?usage: rehearse.sh MERIDIAN [-quick]}")"

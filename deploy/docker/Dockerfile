@@ -7,7 +7,7 @@
 # The second runs as root, as etcd's own image does: kubeadm's keys and data directory are root's.
 # It also has etcdctl, etcdutl and a shell, for the jobs that were written for that image.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 ARG TARGET=x86_64-unknown-linux-gnu
 WORKDIR /source
 COPY . .
@@ -18,7 +18,7 @@ RUN mkdir -p /root-of-image/usr/local/bin /root-of-image/var/lib/meridian /root-
  && install -m 0755 -s "target/$TARGET/release/meridian" /root-of-image/usr/local/bin/meridian \
  && ln -s meridian /root-of-image/usr/local/bin/etcd
 
-FROM golang:1.26-bookworm AS tools
+FROM golang:1.27-bookworm AS tools
 WORKDIR /source
 COPY conformance conformance
 COPY deploy deploy

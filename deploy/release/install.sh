@@ -260,7 +260,7 @@ step_kubeadm_image() {
 
 step_chart() {
   helm lint --strict "$out/$name.tgz" --set tls.enabled=false
-  helm template store "$out/$name.tgz" --kube-version 1.37.2 --set tls.enabled=false --show-only templates/statefulset.yaml >pod
+  helm template store "$out/$name.tgz" --kube-version 1.37.3 --set tls.enabled=false --show-only templates/statefulset.yaml >pod
   unpack_image "$file.oci.tar" "$(sed -n 's/^ *image: "\(.*\)"/\1/p' pod)"
   mapfile -t command < <(sed -n '/command:/,/ports:/s/^ *- //p' pod)
   user=$(sed -n 's/^ *runAsUser: //p' pod):$(sed -n 's/^ *runAsGroup: //p' pod)

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # The variables are those of common.sh and of the caller.
 # Packs the program ./usr/bin/meridian, which is for $arch, into the folder $staged.
 
-build_nfpm() { "$root/conformance/build-module.sh" github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0; }
+build_nfpm() { "$root/conformance/build-module.sh" github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1; }
 
 build_documentation() {
   local emulator=() doc=usr/share/doc/meridian

@@ -26,7 +26,7 @@ const (
 	fullName    = "store-meridian"
 
 	// kubernetesVersion is for what is only rendered.
-	kubernetesVersion = "1.37.2"
+	kubernetesVersion = "1.37.3"
 	// firstChartCommit has the chart that could install only a single server. Its releases must upgrade.
 	firstChartCommit = "fc66079"
 )

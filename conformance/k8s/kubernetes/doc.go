@@ -6,7 +6,7 @@
 	conformance/judge kubernetes-move               # begins on etcd 3.7.1, moves to Meridian and back
 	conformance/judge kubernetes -meridian conformance/bin/etcd     # must pass too, which validates the checks
 
-It starts the store with the flags that kubeadm gives etcd, over mutual TLS, puts a control plane (v1.37.2, built from
+It starts the store with the flags that kubeadm gives etcd, over mutual TLS, puts a control plane (v1.37.3, built from
 its Go modules) on it, uses it, and injects store faults under writes. The quick run omits steps that need controllers
 or much time: deployments, custom kinds, encryption at rest, the long outages.
 

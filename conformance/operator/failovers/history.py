@@ -4,7 +4,6 @@ import itertools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from play import gateway
 from play.failure import Invariant, ViolationError
@@ -15,8 +14,6 @@ from .fleet import Fleet, Node
 
 # A put that got no answer may have taken a revision. A timeline skips far more than this.
 MOST_UNANSWERED = 1_000
-
-Answer = TypeVar("Answer")
 
 
 @dataclass
@@ -75,7 +72,9 @@ class Clients:
                 detail = f"{store} jumps from {before[store]} to {history.revision} without a loss"
                 raise ViolationError(Invariant.WORKS, detail)
 
-    def _insist(self, node: Node, store: str, request: Callable[[Endpoint], Answer]) -> Answer:
+    def _insist[Answer](
+        self, node: Node, store: str, request: Callable[[Endpoint], Answer]
+    ) -> Answer:
         for _ in self._patience.attempts(f"{store} answers on {node.name}"):
             try:
                 return request(self._fleet.endpoint(node, store))

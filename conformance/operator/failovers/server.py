@@ -38,7 +38,7 @@ class Server:
         options = ["-U", USER, "-A", "trust", "--no-sync", "--wal-segsize=1"]
         run(self._command("initdb", "-D", self.folder, *options))
 
-    def copy_from(self, primary: "Server") -> None:
+    def copy_from(self, primary: Server) -> None:
         source = f"{primary.conninfo} application_name={self.name}"
         options = ["--checkpoint=fast", "--write-recovery-conf", "--no-sync"]
         run(self._command("pg_basebackup", "-D", self.folder, "-d", source, *options))
@@ -81,7 +81,7 @@ class Server:
             if self.sql(question) == "t":
                 return
 
-    def copy_tables_from(self, primary: "Server") -> None:
+    def copy_tables_from(self, primary: Server) -> None:
         dump = self.folder.with_suffix(".dump")
         source = f"{primary.conninfo} dbname={DATABASE}"
         run([self.programs / "pg_dump", "-d", source, "--schema-only", "-Fc", "-f", dump])

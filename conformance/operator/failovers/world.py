@@ -28,7 +28,7 @@ class World:
     has_hosts: bool
 
     @staticmethod
-    def draw(chance: random.Random) -> "World":
+    def draw(chance: random.Random) -> World:
         physical = chance.choice([Replication.SYNCHRONOUS, Replication.ASYNCHRONOUS])
         replicas = (physical, chance.choice(list(Replication)))
         durabilities = ["detect", "storage"]

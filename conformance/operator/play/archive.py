@@ -37,7 +37,7 @@ class Archive:
     """A restored store has written to it beside the processes that run now."""
 
     @staticmethod
-    def create(bench: Bench) -> "Archive":
+    def create(bench: Bench) -> Archive:
         folder = bench.new_path("archive")
         folder.mkdir()
         return Archive(folder)
@@ -50,7 +50,7 @@ class Archive:
     def is_mounted(self) -> bool:
         return self.unmounted_at is None
 
-    def seen_by_another_site(self) -> "Archive":
+    def seen_by_another_site(self) -> Archive:
         """The same folder, without what is known of it, because that is about the original."""
         return Archive(self.folder, may_be_forked=True)
 

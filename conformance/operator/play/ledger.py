@@ -30,19 +30,19 @@ class Content:
     leases: frozenset[int] = frozenset()
     users: frozenset[str] = frozenset()
 
-    def with_key(self, key: str, value: Value) -> "Content":
+    def with_key(self, key: str, value: Value) -> Content:
         return replace(self, keys={**self.keys, key: value})
 
-    def without_key(self, key: str) -> "Content":
+    def without_key(self, key: str) -> Content:
         return replace(self, keys={name: value for name, value in self.keys.items() if name != key})
 
-    def with_prefix_of(self, other: "Content", prefix: str) -> "Content":
+    def with_prefix_of(self, other: Content, prefix: str) -> Content:
         """Takes the keys with this prefix from `other`, and keeps everything else."""
         kept = {key: value for key, value in self.keys.items() if not key.startswith(prefix)}
         taken = {key: value for key, value in other.keys.items() if key.startswith(prefix)}
         return replace(self, keys=kept | taken)
 
-    def difference(self, expected: "Content") -> str:
+    def difference(self, expected: Content) -> str:
         shared = self.keys.keys() & expected.keys.keys()
         parts = {
             "lacks the keys": expected.keys.keys() - shared,
@@ -98,7 +98,7 @@ class Ledger:
     def since(self, version: Version) -> frozenset[Version]:
         return frozenset(range(version, len(self.history)))
 
-    def for_copy(self, held: frozenset[Version]) -> "Ledger":
+    def for_copy(self, held: frozenset[Version]) -> Ledger:
         """The model of a copy, which has clients and revisions of its own."""
         return Ledger(
             self.name, list(self.history), held, has_long_revisions=self.has_long_revisions

@@ -21,7 +21,7 @@ class Program:
     """It has the command `recover`, and the operator uses that."""
 
     @staticmethod
-    def install(binary: Path, folder: Path, *, by_hand: bool = False) -> "Program":
+    def install(binary: Path, folder: Path, *, by_hand: bool = False) -> Program:
         if not binary.is_file():
             raise SetupError(f"{binary} does not exist")
 

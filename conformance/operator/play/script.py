@@ -38,7 +38,7 @@ class World:
     traits: frozenset[Trait]
 
     @staticmethod
-    def draw(chance: random.Random, kind: Kind | None, possible: set[Trait]) -> "World":
+    def draw(chance: random.Random, kind: Kind | None, possible: set[Trait]) -> World:
         # Drawn in any case, so that --kind leaves the seeds of that kind as they are.
         drawn_kind = chance.choice(list(Kind))
         kind = kind or drawn_kind
@@ -59,7 +59,7 @@ class World:
         return World(kind, size, frozenset(traits))
 
     @staticmethod
-    def parse(line: str) -> "World":
+    def parse(line: str) -> World:
         try:
             keyword, kind, size, *traits = line.split()
             if keyword == "world":
@@ -79,7 +79,7 @@ class Script:
     steps: tuple[str, ...]
 
     @staticmethod
-    def parse(text: str) -> "Script":
+    def parse(text: str) -> Script:
         """Blank lines are ignored, and so is whatever follows a `#`."""
         lines = (" ".join(line.partition("#")[0].split()) for line in text.splitlines())
         first, *steps = [line for line in lines if line] or [""]

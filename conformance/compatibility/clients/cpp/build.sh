@@ -11,4 +11,4 @@ trap 'rm -rf "$generated"' EXIT
 protoc -I "$1" --cpp_out="$generated" services.proto etcdserverpb.proto mvccpb.proto authpb.proto
 protoc -I "$1" --grpc_out="$generated" --plugin=protoc-gen-grpc="$(command -v grpc_cpp_plugin)" services.proto
 # shellcheck disable=SC2046
-g++ -std=c++17 -I "$generated" "$here/main.cc" "$generated"/*.cc $(pkg-config --libs grpc++ protobuf) -o "$2"
+g++ -std=c++23 -I "$generated" "$here/main.cc" "$generated"/*.cc $(pkg-config --libs grpc++ protobuf) -o "$2"

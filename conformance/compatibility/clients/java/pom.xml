@@ -4,10 +4,10 @@
   <artifactId>clients</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <grpc>1.85.1</grpc>
-    <protobuf>4.36.2</protobuf>
+    <grpc>1.86.0</grpc>
+    <protobuf>4.37.1</protobuf>
   </properties>
   <dependencies>
     <dependency><groupId>io.grpc</groupId><artifactId>grpc-netty-shaded</artifactId><version>${grpc}</version></dependency>
@@ -20,9 +20,9 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf}</protocVersion>
+          <protoc>${protobuf}</protoc>
           <sourceDirectories>
             <sourceDirectory>${project.basedir}/..</sourceDirectory>
             <sourceDirectory>${project.basedir}/../../../../crates/wire/proto</sourceDirectory>
@@ -33,18 +33,18 @@
             <include>mvccpb.proto</include>
             <include>authpb.proto</include>
           </includes>
-          <binaryMavenPlugins>
-            <binaryMavenPlugin>
+          <plugins>
+            <plugin kind="binary-maven">
               <groupId>io.grpc</groupId>
               <artifactId>protoc-gen-grpc-java</artifactId>
               <version>${grpc}</version>
               <options>@generated=omit</options>
-            </binaryMavenPlugin>
-          </binaryMavenPlugins>
+            </plugin>
+          </plugins>
         </configuration>
         <executions><execution><goals><goal>generate</goal></goals></execution></executions>
       </plugin>
-      <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.0</version></plugin>
+      <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version></plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
         <executions>

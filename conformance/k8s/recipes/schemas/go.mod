@@ -1,6 +1,6 @@
 module schemas
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/clastix/kamaji v1.0.0

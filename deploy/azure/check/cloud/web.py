@@ -49,7 +49,7 @@ def json_answer(status: int, document: object) -> Answer:
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    server: "Server"
+    server: Server
 
     def respond(self) -> None:
         headers = {name.lower(): value for name, value in self.headers.items()}
