@@ -138,9 +138,13 @@ fn new_authority(name: &str) -> Result<KeyPair, AuthorityError> {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
-    let key = rcgen::KeyPair::generate()?;
+    let key = new_key()?;
     let certificate = params.self_signed(&key)?;
     Ok(KeyPair { certificate: certificate.pem(), key: Secret(key.serialize_pem()) })
+}
+
+fn new_key() -> Result<rcgen::KeyPair, rcgen::Error> {
+    rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 fn parameters(common_name: &str, valid_for: Duration) -> CertificateParams {
@@ -161,7 +165,7 @@ fn sign(authority: &KeyPair, mut params: CertificateParams) -> Result<KeyPair, A
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
 
-    let key = rcgen::KeyPair::generate()?;
+    let key = new_key()?;
     let certificate = params.signed_by(&key, &issuer)?;
     Ok(KeyPair { certificate: certificate.pem(), key: Secret(key.serialize_pem()) })
 }
@@ -197,6 +201,16 @@ impl From<rcgen::Error> for AuthorityError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn all_keys_are_on_p256() {
+        let authority = of_account(AccountId(1)).unwrap();
+        let signed = sign(&authority, parameters("alice", MAX_VALIDITY)).unwrap();
+        for pair in [of_service().unwrap(), authority, signed] {
+            let key = rcgen::KeyPair::from_pem(&pair.key.0).unwrap();
+            assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
+    }
 
     #[test]
     fn the_first_day_of_a_ca_does_not_depend_on_the_clock() {

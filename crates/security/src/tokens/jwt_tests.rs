@@ -396,7 +396,7 @@ const RSA_1024: &str = "MIGfMA0GCSqGSIb3DQEBAQUAA4GNADCBiQKBgQCflW7QsOF3pkCzrDcI
 
 #[test]
 fn all_go_key_formats_are_accepted() {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = rcgen::CertificateParams::default().self_signed(&key).unwrap();
     let signer = Files::new(ES256).private(&key.serialize_pem()).open();
     let token = signer.issue("alice", AuthRevision(7)).unwrap();
