@@ -104,17 +104,24 @@ async fn an_idle_account_is_no_longer_called_full_once_its_neighbour_has_made_ro
     let mut large = host.connect(&host.declare(with_memory("large", "32MiB")).await).await;
     let mut small = host.connect(&host.declare(quick("small")).await).await;
     let keys = fill(&mut large, 0).await;
-    let mut small_keys = fill(&mut small, 0).await;
+    fill(&mut small, 0).await;
 
     let is_called_full = async || {
         let diagnosis = host.call("GET", "/v1/diagnosis", Value::Null).await;
         let mut findings = diagnosis["findings"].as_array().unwrap().iter();
         findings.any(|it| it["check"] == "memory" && it["accounts"].to_string().contains("small"))
     };
-    // Memory that the host has needed only for a moment may have become free since the refusal.
+    // A large request takes memory of its own, so the host may still have room for smaller ones.
     soon(async {
+        let mut nth = 0;
         while !is_called_full().await {
-            small_keys += fill(&mut small, small_keys).await;
+            nth += 1;
+            let key = format!("{nth:08}").repeat(1 << 10).into();
+            let put = pb::PutRequest { key, ..Default::default() };
+            let answer = small.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put).await;
+            if answer.is_err() {
+                refused(answer, Code::ResourceExhausted, FULL);
+            }
         }
     })
     .await;
