@@ -31,7 +31,7 @@ var masks = []beside.Mask{
 }
 
 // goParserError matches the errors of encoding/json and protojson. Status, headers and gRPC code must still be equal.
-const goParserError = `\{"code":3,"message":"(proto: |invalid character |unexpected EOF")`
+const goParserError = `\{"code":3,"message":"(proto: |invalid (character|escape sequence) |(unexpected EOF|exceeded max depth)")`
 
 var known = []beside.Known{
 	{Want: goParserError, Got: `\{"code":3,"message":"invalid JSON request: `, Reason: "the text comes from Go's JSON parsers"},
