@@ -47,7 +47,8 @@ func answersOfGo(now time.Time) []byte {
 		}
 		client := verify(row.shown, x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		server := verify(row.shown, x509.VerifyOptions{Roots: roots, CurrentTime: now, DNSName: "127.0.0.1"})
-		fmt.Fprintf(&body, "row %v %v %s %s %s\n", client == nil, server == nil, numbered(row.shown), numbered(row.trusted), row.name)
+		parses := !strings.Contains(row.name, newlyParsed)
+		fmt.Fprintf(&body, "row %v %v %s %s %s\n", parses && client == nil, parses && server == nil, numbered(row.shown), numbered(row.trusted), row.name)
 	}
 	return fmt.Appendf(nil, "now %d\n%s%s", now.Unix(), head.Bytes(), body.Bytes())
 }

@@ -153,7 +153,8 @@ func (j *judge) asClient(ctx context.Context, all []testCase) error {
 	var cas []byte
 	var usable []testCase
 	for _, row := range all {
-		if row.hasFile() {
+		// A server does not start with a root that it cannot parse.
+		if row.hasFile() || strings.Contains(row.name, newlyParsed) {
 			continue
 		}
 		if _, err := readRoots(j.dir, row.rootsFile()); err == nil {
