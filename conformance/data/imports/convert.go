@@ -66,11 +66,14 @@ func (c *conversion) run(end func(*conversion)) {
 	want = c.facts()
 	must.Do(c.server.Stop())
 
-	// The same command line works again after the revert, so it is the directory that etcd refuses.
-	c.server.Become(c.etcd)
-	must.Do(c.server.Launch())
-	must.Do(c.await("etcd to refuse the converted directory", func() error { return expect(!c.server.Alive(), "it runs") }))
-	must.Do(expect(!strings.Contains(c.server.Process().Failure(), "exit status 0"), "etcd has ended without an error"))
+	c.startEtcdByMistake()
+
+	// A held level has the other layout, whose guard is another file.
+	c.start(c.Meridian, "--hold-level=7")
+	must.Do(c.server.Stop())
+	c.startEtcdByMistake()
+	_, err := os.Lstat(filepath.Join(c.server.Data(), "member"))
+	must.Do(expect(os.IsNotExist(err), "the directory of a held level has a member, which a backup would save for nothing"))
 
 	c.start(c.Meridian)
 	must.Do(same("Meridian after etcd was started by mistake", want, c.facts()))
@@ -90,8 +93,17 @@ func (c *conversion) run(end func(*conversion)) {
 	must.Do(same("etcd after the revert and a SIGKILL", want, c.facts()))
 }
 
-func (c *conversion) start(binary string) {
-	c.server.Become(binary)
+// startEtcdByMistake requires that etcd ends with an error. The same command line works again after the revert, so it is the
+// directory that etcd refuses.
+func (c *conversion) startEtcdByMistake() {
+	c.server.Become(c.etcd)
+	must.Do(c.server.Launch())
+	must.Do(c.await("etcd to refuse the converted directory", func() error { return expect(!c.server.Alive(), "it runs") }))
+	must.Do(expect(!strings.Contains(c.server.Process().Failure(), "exit status 0"), "etcd has ended without an error"))
+}
+
+func (c *conversion) start(binary string, args ...string) {
+	c.server.Become(binary, args...)
 	must.Do(c.server.Restart())
 	if len(c.users) == 0 {
 		c.root = c.connect(nil, c.server.Endpoint)

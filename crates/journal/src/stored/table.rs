@@ -121,6 +121,8 @@ table! {
         ETCD_MEMBER = Is("member"), offline: Left, Removed, Kept, WithFolder;
         /// What is about to take that place, or has just left it.
         NEXT_MEMBER = Is("member.next"), offline: Left, Refused, Kept, WithFolder;
+        /// The file that keeps etcd out of a directory without [`ETCD_MEMBER`].
+        ETCD_PROXY = Is("proxy"), offline: Left, Removed, Kept, WithFolder;
         /// The folder with the member's files while they move into `member` or out of it.
         REARRANGING = Is("rearranging"), offline: Left, Refused, Kept, WithFolder;
         /// etcd's folder after a conversion.

@@ -58,7 +58,8 @@ async fn a_host_keeps_nothing_below_the_member_that_a_failed_server_has_left() {
     assert!(dir.join("member").is_dir());
 
     let _host = setup.start();
-    assert!(dir.join("member").is_file() && dir.join("identity").is_file());
+    assert!(!dir.join("member").exists());
+    assert!(dir.join("proxy").is_file() && dir.join("identity").is_file());
 }
 
 #[tokio::test]

@@ -35,11 +35,13 @@ async fn a_service_that_has_lost_its_disk_comes_back_by_one_command_that_is_run_
     assert_eq!(read(&host, &shop).await, "paid");
 }
 
+/// The `member` of an earlier release's host is a guard, which a backup saves without an error.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_member_alone_is_no_new_service() {
     let keep_only_member = |setup: &Setup| {
         let member = setup.data_dir().join("member");
-        let copy = fs::read(&member).unwrap();
+        assert!(!member.exists());
+        let copy = fs::read(setup.data_dir().join("proxy")).unwrap();
         fs::remove_dir_all(setup.data_dir()).unwrap();
         fs::create_dir(setup.data_dir()).unwrap();
         fs::write(&member, copy).unwrap();

@@ -51,9 +51,11 @@ async fn assert_is_etcds(store: &Store) {
     assert_eq!((revision, compact_revision, hash), (REVISION, COMPACTED, HASH));
 }
 
-/// A directory as its conversion leaves it, which a held level does not rearrange.
+/// A directory as its conversion leaves it. A start with a held level only replaces the guard.
 async fn converted() -> TempDir {
-    Store::start_in(etcd_directory(), free_address(), &["--hold-level=7"]).await.kill()
+    let dir = Store::start_in(etcd_directory(), free_address(), &["--hold-level=7"]).await.kill();
+    fs::rename(dir.path().join("proxy"), dir.path().join("member")).unwrap();
+    dir
 }
 
 fn start_fails(dir: &TempDir, words: &[&str]) {
@@ -240,6 +242,26 @@ async fn the_way_back_keeps_the_writes_since_the_conversion() {
     let dir = store.kill();
     revert(dir.path()).said(0, &[]);
     assert_eq!(names(dir.path()), ["member", "meridian-original", "meridian-original-2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_held_level_leaves_no_guard_in_etcds_way() {
+    // An earlier release that has run since has written its own guard too.
+    for has_earlier_guard in [false, true] {
+        let store = serve(etcd_directory(), &["--hold-level=7"]).await;
+        store.put("since").await.unwrap();
+        let expected = store.contents().await;
+
+        let dir = store.kill();
+        assert!(!dir.path().join("member").exists());
+        if has_earlier_guard {
+            fs::copy(dir.path().join("proxy"), dir.path().join("member")).unwrap();
+        }
+
+        revert(dir.path()).said(0, &[]);
+        assert_eq!(names(dir.path()), ["member", "meridian-original"]);
+        assert_eq!(serve(dir, &[]).await.contents().await, expected);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -37,7 +37,7 @@ fn copy(from: impl AsRef<Path>, into: &Path) {
 }
 
 fn is_flat(dir: &Path) -> bool {
-    dir.join("member").is_file() && dir.join("identity").is_file()
+    !dir.join("member").exists() && dir.join("proxy").is_file() && dir.join("identity").is_file()
 }
 
 /// The tests of k0s and of RKE2.
@@ -102,8 +102,24 @@ fn a_refused_start_leaves_an_earlier_releases_directory_as_it_is() {
     let mut command = meridian(&dir, free_address());
     command.arg("--journal=postgres://nobody@127.0.0.1:1/none");
 
+    let before = checksums(&dir);
     run(command).said(1, &["contains a file journal"]);
+    assert_eq!(checksums(&dir), before);
+}
+
+#[test]
+fn a_held_level_leaves_no_member_that_a_backup_would_save_for_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = unpack("33922240-store", folder.path());
+    assert!(dir.join("member").is_file());
+
+    let keys = format!("--encryption-config={}/keys.yaml", folder.path().display());
+    stop(start(&dir, &[&keys, HELD]));
     assert!(is_flat(&dir));
+
+    // etcd refuses a directory that has both names, also after a `meridian revert`.
+    stop(start(&dir, &[&keys]));
+    assert!(looks_used(&dir) && !dir.join("proxy").exists());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -180,7 +196,6 @@ async fn a_directory_that_etcd_has_used_too_gives_up_either_store() {
         let dir = folder.path().join("data");
         store_with_a_key(&dir, flags).await;
 
-        drop(fs::remove_file(dir.join("member")));
         copy(ETCD, &dir);
         let remedy = format!("{} out of the directory", etcds.last().unwrap());
         let advice = ["holds Meridian's data", &remedy, "/member --data-dir"];

@@ -15,7 +15,8 @@
 //! After it, the next start moves the remaining files. There is no moment at which etcd would find
 //! no `member`, and serve an empty store.
 //!
-//! Both directions work on the flat [`Layout`](crate::data_dir::Layout).
+//! Both directions work on the flat [`Layout`](crate::data_dir::Layout), whose guard has the name
+//! `member` for that time.
 
 mod revert;
 
@@ -24,7 +25,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use encryption::Encryption;
-use journal::stored::{CONVERTING, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL};
+use journal::stored::{CONVERTING, ETCD_MEMBER as MEMBER, ETCD_ORIGINAL as ORIGINAL, ETCD_PROXY};
 pub use revert::{Revert, Reverted};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
@@ -96,7 +97,7 @@ impl Conversion {
     pub fn switch(self) -> Result<(), StoreError> {
         let original = self.dir.join(ORIGINAL);
         let switch = || {
-            fs::rename(self.folder().join(MEMBER), &original)?;
+            fs::rename(self.folder().join(ETCD_PROXY), &original)?;
             sync(&self.dir)?;
             exchange(&self.dir.join(MEMBER), &original)?;
             sync(&self.dir)

@@ -20,7 +20,7 @@ use journal::stored::{
 use state::{Revision, State};
 
 use super::{Conversion, exchange, sync};
-use crate::data_dir::DataDir;
+use crate::data_dir::{DataDir, guard};
 use crate::restore::{Directory, Member, Progress, StoreError};
 
 /// The result of a [`Revert`].
@@ -112,6 +112,7 @@ impl Revert {
         replace_database(dir, &state, &etcd, progress)?;
         drop(etcd);
         DataDir::at(dir).flatten().map_err(failed)?;
+        guard::rename_to_member(dir).map_err(failed)?;
         exchange(&dir.join(MEMBER), &dir.join(ORIGINAL))
             .and_then(|()| sync(dir))
             .map_err(failed)?;

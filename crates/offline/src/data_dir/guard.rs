@@ -1,22 +1,30 @@
-//! What stands in the place of etcd's folder `member`, so that etcd refuses to start instead of
-//! serving an empty store.
+//! The guards: files that make etcd refuse a data directory instead of serving an empty store.
 //!
-//! In the flat [`Layout`](super::Layout), `member` is a file. In the nested one it is a folder with
-//! a text in the place of etcd's database, and another in the place of its log, in case somebody
-//! deletes the first. Installers test those paths to learn whether a directory is in use: k0s wants
-//! `snap/db` to be a file, and RKE2 wants `wal` to be a folder.
+//! In the nested [`Layout`](super::Layout), the folder `member` has a text in the place of etcd's
+//! database, and another in the place of its log, in case somebody deletes the first. Installers
+//! test those paths to learn whether a directory is in use: k0s wants `snap/db` to be a file, and
+//! RKE2 wants `wal` to be a folder.
+//!
+//! The flat layout has no `member`, so that a script which backs it up fails instead of saving
+//! nothing. Its guard is the file `proxy`. etcd takes a directory with that name in it for one of a
+//! v2 proxy (`identifyDataDirOrDie` in `etcdmain/etcd.go`). From 3.6 on it has no such proxy, and
+//! earlier versions need the name for a folder.
+//!
+//! A file `member` keeps etcd out too. Earlier releases write it, and a conversion exchanges it
+//! with etcd's folder. The next start replaces it.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use journal::file::{Disk, RealDisk};
-use journal::stored::{ETCD_MEMBER, NEXT_MEMBER, STORE_FOLDER};
+use journal::stored::{ETCD_MEMBER, ETCD_PROXY, NEXT_MEMBER, STORE_FOLDER};
 
 /// How every guard begins, also that of an earlier release.
 const BEGINNING: &str = "This is a data directory of Meridian.";
 const PURPOSE: &str = "This file keeps etcd from starting here with an empty store.";
 const NO_BACKUP: &str = "It holds no data. To back the store up, use `etcdctl snapshot save`.";
+const AFTER_REVERT: &str = "If `meridian revert` has given the directory back to etcd, delete it.";
 
 const DATABASE: &str = "snap/db";
 const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
@@ -33,9 +41,10 @@ pub(super) fn is_folder(member: &Path) -> bool {
     [DATABASE, LOG].iter().any(|name| is_guard(&member.join(name)))
 }
 
-/// True if `member` keeps etcd out, in either form.
-pub(super) fn is_present(member: &Path) -> bool {
-    member.is_file() || is_folder(member)
+/// True if `dir` has a guard of any form.
+pub(super) fn is_present(dir: &Path) -> bool {
+    let member = dir.join(ETCD_MEMBER);
+    dir.join(ETCD_PROXY).is_file() || member.is_file() || is_folder(&member)
 }
 
 /// True if the folder `member` has a database that etcd or one of its tools has put there.
@@ -56,7 +65,7 @@ pub(super) fn has_etcd_files(member: &Path) -> bool {
 }
 
 /// Fails if the folder `member` has anything but guards and the store. Such a file would have
-/// nowhere to go when the flat layout turns `member` into a plain file.
+/// nowhere to go when the flat layout removes `member`.
 pub(super) fn refuse_foreign_files(member: &Path) -> io::Result<()> {
     let list = |folder: &Path| -> Vec<PathBuf> {
         let names = RealDisk.list(folder).unwrap_or_default();
@@ -78,39 +87,56 @@ pub(super) fn refuse_foreign_files(member: &Path) -> io::Result<()> {
     )))
 }
 
-/// Writes the guards that `dir` lacks, in the form that it has.
+/// Writes the guards that `dir` lacks, for the layout that it has.
 pub(super) fn complete(dir: &Path) -> io::Result<()> {
     let member = dir.join(ETCD_MEMBER);
     // This removes only an empty folder. One with etcd's data is refused before.
     drop(fs::remove_dir(&member));
-    if member.is_dir() {
-        return fill(&member);
-    }
-    if member.exists() {
-        return Ok(());
-    }
-    fs::write(&member, format!("{BEGINNING} {PURPOSE}\n"))?;
-    RealDisk.sync_dir(dir)
+    if member.is_dir() { make_folder(dir) } else { make_file(dir) }
 }
 
-/// Makes `member` in `dir` a folder with guards.
+/// Guards `dir` with a folder `member`, instead of a file.
 pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
     let member = dir.join(ETCD_MEMBER);
     if member.is_dir() {
-        return fill(&member);
+        fill(&member)?;
+    } else {
+        remove_next(dir)?;
+        fill(&dir.join(NEXT_MEMBER))?;
+        replace_member(dir)?;
     }
-    remove_next(dir)?;
-    fill(&dir.join(NEXT_MEMBER))?;
-    replace_member(dir)
+
+    let proxy = dir.join(ETCD_PROXY);
+    if proxy.is_file() { fs::remove_file(proxy) } else { Ok(()) }
 }
 
-/// Makes the folder `member` in `dir`, which has no store, a file.
+/// Guards `dir` with the file `proxy`, and removes its `member`, which must have no store.
 pub(super) fn make_file(dir: &Path) -> io::Result<()> {
-    refuse_foreign_files(&dir.join(ETCD_MEMBER))?;
+    let member = dir.join(ETCD_MEMBER);
+    let proxy = dir.join(ETCD_PROXY);
+    if !proxy.is_file() {
+        // On a full disk an empty file has to do.
+        drop(writeln!(File::create(&proxy)?, "{BEGINNING} {PURPOSE}\n{AFTER_REVERT}"));
+        RealDisk.sync_dir(dir)?;
+    }
     remove_next(dir)?;
-    // On a full disk an empty file has to do.
-    drop(writeln!(File::create(dir.join(NEXT_MEMBER))?, "{BEGINNING} {PURPOSE}"));
-    replace_member(dir)
+    if !member.exists() {
+        return Ok(());
+    }
+
+    // The folder leaves in one step, because `snap` or `wal` without a guard passes for etcd's.
+    refuse_foreign_files(&member)?;
+    fs::rename(&member, dir.join(NEXT_MEMBER))?;
+    RealDisk.sync_dir(dir)?;
+    remove_next(dir)
+}
+
+/// Gives the guard of the flat directory `dir` the name `member`, so that a conversion can
+/// exchange it with etcd's folder.
+pub(crate) fn rename_to_member(dir: &Path) -> io::Result<()> {
+    complete(dir)?;
+    fs::rename(dir.join(ETCD_PROXY), dir.join(ETCD_MEMBER))?;
+    RealDisk.sync_dir(dir)
 }
 
 /// Removes what an interrupted [`make_folder`] or [`make_file`] has left.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!                 member              the member's files
-//! flat            a file              in the directory
+//! flat            none                in the directory
 //! announced       a folder of guards  in the directory
 //! rearranging     a folder of guards  in the directory and in `rearranging`
 //! nested          a folder of guards  in `member/meridian`
@@ -201,7 +201,7 @@ impl DataDir {
         let member = self.path.join(ETCD_MEMBER);
         // A guard says that a store has been here, so a new directory gets it only with its role,
         // or with the lock of a shared journal's member.
-        let needs_guard = self.has_role() || self.has_segments() || guard::is_present(&member);
+        let needs_guard = self.has_role() || self.has_segments() || guard::is_present(&self.path);
 
         let mut steps = Vec::new();
         match layout {

@@ -62,7 +62,7 @@ fn an_interruption_at_any_step_leads_to_either_layout_whole() {
 
             let member = dir.path().join("member");
             let is_flat = dir.path().join("identity").exists() && !dir.is_rearranging();
-            assert!(guard::is_present(&member), "etcd could start {case}");
+            assert!(guard::is_present(dir.path()), "etcd could start {case}");
             assert!(is_flat || guard::is_folder(&member), "an old release could start {case}");
             let copied = tree(&member.join("meridian"));
             assert!(copied.is_empty() || copied == whole, "a copy has a part {case}");
@@ -74,6 +74,28 @@ fn an_interruption_at_any_step_leads_to_either_layout_whole() {
 
             dir.arrange(next).unwrap();
             assert_eq!(tree(dir.path()), tree_of(next), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_start_leaves_a_member_only_if_that_holds_the_store() {
+    // An earlier release writes a file `member`, and may find the guard of this one beside it.
+    for guards in [&["proxy"][..], &["member"], &["member", "proxy"]] {
+        for layout in [Layout::Flat, Layout::Nested] {
+            let (_kept, dir) = store(Layout::Flat);
+            let guard = tree(dir.path()).into_values().find(|it| it.starts_with(b"This is"));
+            drop(fs::remove_file(dir.path().join("proxy")));
+            for name in guards {
+                fs::write(dir.path().join(name), guard.as_ref().unwrap()).unwrap();
+            }
+
+            dir.arrange(layout).unwrap();
+            dir.set_role(&Role::File(IDS)).unwrap();
+
+            let case = format!("from {guards:?} to {layout:?}");
+            assert_eq!(dir.path().join("member").exists(), layout == Layout::Nested, "{case}");
+            assert_eq!(tree(dir.path()), tree_of(layout), "{case}");
         }
     }
 }
@@ -126,7 +148,6 @@ fn only_one_process_opens_a_directory() {
 fn a_backup_that_is_unpacked_over_a_store_is_refused() {
     let (_kept, dir) = store(Layout::Flat);
     let (_backup, backup) = store(Layout::Nested);
-    fs::remove_file(dir.path().join("member")).unwrap();
     fs::rename(backup.path().join("member"), dir.path().join("member")).unwrap();
 
     assert_eq!(decide(&dir.survey().unwrap(), &SERVE), Err(Refusal::TwoStores));

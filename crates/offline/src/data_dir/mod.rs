@@ -281,8 +281,8 @@ impl DataDir {
     /// need a free block.
     pub fn keep_etcd_out(&self) {
         if let Err(error) = guard::complete(&self.path) {
-            let file = self.path.join(stored::ETCD_MEMBER).display().to_string();
-            tracing::warn!(%error, %file, "cannot write the file that keeps etcd out");
+            let dir = self.path.display();
+            tracing::warn!(%error, %dir, "cannot write the file that keeps etcd out");
         }
     }
 

@@ -82,8 +82,7 @@ impl DataDir {
             fs::read_dir(self.checkpoints()).is_ok_and(|mut it| it.next().is_some());
         let was_converted = self.path.join(stored::ETCD_ORIGINAL).is_dir();
         // A member of a shared journal writes its lock and the guards before it has a store.
-        let is_guarded = guard::is_present(&self.path.join(stored::ETCD_MEMBER))
-            && !self.file(stored::LOCK).exists();
+        let is_guarded = guard::is_present(&self.path) && !self.file(stored::LOCK).exists();
         if has_checkpoints || was_converted || is_guarded { Files::Remains } else { Files::None }
     }
 
