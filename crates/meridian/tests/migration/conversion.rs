@@ -265,6 +265,23 @@ async fn a_held_level_leaves_no_guard_in_etcds_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_way_back_that_was_interrupted_while_it_moved_the_files_is_repeated() {
+    let store = serve(etcd_directory(), &[]).await;
+    store.put("since").await.unwrap();
+    let expected = store.contents().await;
+    let dir = store.kill();
+
+    let staging = dir.path().join("rearranging");
+    fs::create_dir(dir.path().join("reverting")).unwrap();
+    fs::rename(dir.path().join("member/meridian"), &staging).unwrap();
+    move_files(&staging, dir.path(), |name| name == "checkpoints");
+
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(names(dir.path()), ["member", "meridian-original"]);
+    assert_eq!(serve(dir, &[]).await.contents().await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_way_back_is_repeated() {
     for was_exchanged in [false, true] {
         let store = serve(etcd_directory(), &[]).await;

@@ -73,6 +73,12 @@ impl Revert {
         data_dir.refuse_member_elsewhere()?;
         check_log(dir, wal_dir)?;
 
+        // An interrupted run may have left the files in two places, where they cannot be read. No
+        // server uses them there, and the conversion's lock keeps one from starting.
+        if data_dir.is_rearranging() {
+            data_dir.flatten().map_err(|error| StoreError::io(dir, &error))?;
+        }
+
         let directory = Directory::open(dir, encryption, &mut |_, _| {})?;
         if directory.is_sealed() {
             return Err(StoreError(format!(

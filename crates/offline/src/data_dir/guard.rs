@@ -24,7 +24,8 @@ use journal::stored::{ETCD_MEMBER, ETCD_PROXY, NEXT_MEMBER, STORE_FOLDER};
 const BEGINNING: &str = "This is a data directory of Meridian.";
 const PURPOSE: &str = "This file keeps etcd from starting here with an empty store.";
 const NO_BACKUP: &str = "It holds no data. To back the store up, use `etcdctl snapshot save`.";
-const AFTER_REVERT: &str = "If `meridian revert` has given the directory back to etcd, delete it.";
+const AFTER_REVERT: &str =
+    "If etcd says after `meridian revert` that both member and proxy exist, delete `proxy`.";
 
 const DATABASE: &str = "snap/db";
 const LOG: &str = "wal/0000000000000000-0000000000000000.wal";
@@ -36,6 +37,17 @@ pub(crate) fn is_guard(file: &Path) -> bool {
     read.is_ok() && beginning == BEGINNING.as_bytes()
 }
 
+/// True for a guard whose text has found no room on a full disk.
+fn is_empty_file(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|it| it.is_file() && it.len() == 0)
+}
+
+/// True if `dir` has a file `proxy` that is a guard, and not the operator's own.
+fn has_proxy(dir: &Path) -> bool {
+    let proxy = dir.join(ETCD_PROXY);
+    is_guard(&proxy) || is_empty_file(&proxy)
+}
+
 /// True if `member` is a folder with guards.
 pub(super) fn is_folder(member: &Path) -> bool {
     [DATABASE, LOG].iter().any(|name| is_guard(&member.join(name)))
@@ -44,7 +56,7 @@ pub(super) fn is_folder(member: &Path) -> bool {
 /// True if `dir` has a guard of any form.
 pub(super) fn is_present(dir: &Path) -> bool {
     let member = dir.join(ETCD_MEMBER);
-    dir.join(ETCD_PROXY).is_file() || member.is_file() || is_folder(&member)
+    has_proxy(dir) || member.is_file() || is_folder(&member)
 }
 
 /// True if the folder `member` has a database that etcd or one of its tools has put there.
@@ -106,15 +118,14 @@ pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
         replace_member(dir)?;
     }
 
-    let proxy = dir.join(ETCD_PROXY);
-    if proxy.is_file() { fs::remove_file(proxy) } else { Ok(()) }
+    if has_proxy(dir) { fs::remove_file(dir.join(ETCD_PROXY)) } else { Ok(()) }
 }
 
 /// Guards `dir` with the file `proxy`, and removes its `member`, which must have no store.
 pub(super) fn make_file(dir: &Path) -> io::Result<()> {
     let member = dir.join(ETCD_MEMBER);
     let proxy = dir.join(ETCD_PROXY);
-    if !proxy.is_file() {
+    if !proxy.is_file() || is_empty_file(&proxy) {
         // On a full disk an empty file has to do.
         drop(writeln!(File::create(&proxy)?, "{BEGINNING} {PURPOSE}\n{AFTER_REVERT}"));
         RealDisk.sync_dir(dir)?;

@@ -182,7 +182,7 @@ impl DataDir {
         self.path.join(ETCD_MEMBER).join(STORE_FOLDER).is_dir()
     }
 
-    pub(super) fn is_rearranging(&self) -> bool {
+    pub(crate) fn is_rearranging(&self) -> bool {
         self.path.join(REARRANGING).is_dir()
     }
 

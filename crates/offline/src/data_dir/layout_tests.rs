@@ -101,6 +101,31 @@ fn a_start_leaves_a_member_only_if_that_holds_the_store() {
 }
 
 #[test]
+fn a_guard_from_a_full_disk_gets_its_text_or_goes() {
+    for layout in [Layout::Flat, Layout::Nested] {
+        let (_kept, dir) = store(Layout::Flat);
+        fs::write(dir.path().join("proxy"), "").unwrap();
+
+        dir.arrange(layout).unwrap();
+        dir.set_role(&Role::File(IDS)).unwrap();
+        assert_eq!(tree(dir.path()), tree_of(layout));
+    }
+}
+
+#[test]
+fn a_file_of_the_operator_with_the_name_of_a_guard_stays() {
+    let (_kept, dir) = store(Layout::Nested);
+    let proxy = dir.path().join("proxy");
+    fs::write(&proxy, "somebody else's").unwrap();
+
+    for layout in [Layout::Nested, Layout::Flat, Layout::Nested] {
+        dir.arrange(layout).unwrap();
+        dir.set_role(&Role::File(IDS)).unwrap();
+        assert_eq!(fs::read_to_string(&proxy).unwrap(), "somebody else's");
+    }
+}
+
+#[test]
 fn a_guard_that_was_left_unfinished_is_no_obstacle() {
     for layout in [Layout::Flat, Layout::Nested] {
         let (_kept, dir) = store(Layout::Flat);
