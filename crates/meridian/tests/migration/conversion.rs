@@ -282,6 +282,44 @@ async fn a_way_back_that_was_interrupted_while_it_moved_the_files_is_repeated() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn another_etcds_member_is_not_taken_for_the_result_of_an_interrupted_way_back() {
+    let store = serve(etcd_directory(), &["--hold-level=7"]).await;
+    store.put("since").await.unwrap();
+    let expected = store.contents().await;
+    let dir = store.kill();
+
+    // The command has failed early. Somebody has then removed the guard and started etcd.
+    let member = dir.path().join("member");
+    fs::create_dir(dir.path().join("reverting")).unwrap();
+    fs::remove_file(dir.path().join("proxy")).unwrap();
+    move_files(&etcd_directory().path().join("member"), &member, |_| true);
+
+    revert(dir.path()).said(1, &["holds both"]);
+    start_fails(&dir, &["holds Meridian's data", "/member out of the directory"]);
+
+    fs::remove_dir_all(member).unwrap();
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(serve(dir, &[]).await.contents().await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_back_leaves_no_proxy_and_moves_none_of_the_operator() {
+    let dir = serve(etcd_directory(), &[]).await.kill();
+    let proxy = dir.path().join("proxy");
+    fs::write(&proxy, "somebody else's").unwrap();
+    revert(dir.path()).said(1, &["does not start beside", "proxy: move it out"]);
+    assert_eq!(names(dir.path()), ["etcd-original", "member", "proxy"]);
+
+    fs::remove_file(&proxy).unwrap();
+    revert(dir.path()).said(0, &[]);
+
+    // The `revert` of an earlier release leaves the guard of a held level behind.
+    fs::copy(dir.path().join("meridian-original/member"), &proxy).unwrap();
+    revert(dir.path()).said(0, &[]);
+    assert_eq!(names(dir.path()), ["member", "meridian-original"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_way_back_is_repeated() {
     for was_exchanged in [false, true] {
         let store = serve(etcd_directory(), &[]).await;

@@ -64,13 +64,13 @@ impl Revert {
             conversion.complete()?;
         }
         let mut revert = Self { dir: dir.to_owned(), stores: None, _conversion: conversion };
-        let is_interrupted = dir.join(REVERTING).exists();
         let data_dir = DataDir::at(dir);
-        if data_dir.has_etcd_files() && (is_interrupted || !data_dir.has_segments()) {
+        if data_dir.has_etcd_files() && (data_dir.is_half_reverted() || !data_dir.has_segments()) {
             return Ok(revert);
         }
         check_converted(dir)?;
         data_dir.refuse_member_elsewhere()?;
+        guard::refuse_foreign_proxy(dir).map_err(|error| StoreError(error.to_string()))?;
         check_log(dir, wal_dir)?;
 
         // An interrupted run may have left the files in two places, where they cannot be read. No
@@ -109,7 +109,10 @@ impl Revert {
         let dir = &self.dir;
         let failed = |error| StoreError::io(dir, &error);
         let Some(Stores { state, etcd, lock }) = self.stores else {
-            let is_interrupted = dir.join(REVERTING).exists();
+            // The `revert` of an earlier release leaves this guard behind.
+            guard::remove_proxy(dir).map_err(failed)?;
+
+            let is_interrupted = DataDir::at(dir).is_half_reverted();
             let aside = is_interrupted.then(|| move_aside(dir)).transpose().map_err(failed)?;
             return Ok(Reverted { revision: None, aside });
         };

@@ -37,9 +37,14 @@ pub(crate) fn is_guard(file: &Path) -> bool {
     read.is_ok() && beginning == BEGINNING.as_bytes()
 }
 
+/// True if not even a symbolic link has the name `path`.
+fn is_missing(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_err()
+}
+
 /// True for a guard whose text has found no room on a full disk.
 fn is_empty_file(file: &Path) -> bool {
-    fs::metadata(file).is_ok_and(|it| it.is_file() && it.len() == 0)
+    fs::symlink_metadata(file).is_ok_and(|it| it.is_file() && it.len() == 0)
 }
 
 /// True if `dir` has a file `proxy` that is a guard, and not the operator's own.
@@ -118,14 +123,32 @@ pub(super) fn make_folder(dir: &Path) -> io::Result<()> {
         replace_member(dir)?;
     }
 
+    remove_proxy(dir)
+}
+
+/// Removes the guard `proxy`, if `dir` has one.
+pub(crate) fn remove_proxy(dir: &Path) -> io::Result<()> {
     if has_proxy(dir) { fs::remove_file(dir.join(ETCD_PROXY)) } else { Ok(()) }
+}
+
+/// Fails if `dir` has a `proxy` of the operator's own, beside which etcd would not start.
+pub(crate) fn refuse_foreign_proxy(dir: &Path) -> io::Result<()> {
+    let proxy = dir.join(ETCD_PROXY);
+    if is_missing(&proxy) || has_proxy(dir) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "etcd does not start beside {}: move it out of the directory, and try again",
+        proxy.display()
+    )))
 }
 
 /// Guards `dir` with the file `proxy`, and removes its `member`, which must have no store.
 pub(super) fn make_file(dir: &Path) -> io::Result<()> {
     let member = dir.join(ETCD_MEMBER);
     let proxy = dir.join(ETCD_PROXY);
-    if !proxy.is_file() || is_empty_file(&proxy) {
+    // etcd looks only at the name, so whatever the operator has under it is a guard too.
+    if is_missing(&proxy) || is_empty_file(&proxy) {
         // On a full disk an empty file has to do.
         drop(writeln!(File::create(&proxy)?, "{BEGINNING} {PURPOSE}\n{AFTER_REVERT}"));
         RealDisk.sync_dir(dir)?;

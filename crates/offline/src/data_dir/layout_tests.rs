@@ -114,14 +114,18 @@ fn a_guard_from_a_full_disk_gets_its_text_or_goes() {
 
 #[test]
 fn a_file_of_the_operator_with_the_name_of_a_guard_stays() {
-    let (_kept, dir) = store(Layout::Nested);
-    let proxy = dir.path().join("proxy");
-    fs::write(&proxy, "somebody else's").unwrap();
+    for name in ["proxy", "proxy/notes.txt"] {
+        let (_kept, dir) = store(Layout::Nested);
+        let file = dir.path().join(name);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(&file, "somebody else's").unwrap();
 
-    for layout in [Layout::Nested, Layout::Flat, Layout::Nested] {
-        dir.arrange(layout).unwrap();
-        dir.set_role(&Role::File(IDS)).unwrap();
-        assert_eq!(fs::read_to_string(&proxy).unwrap(), "somebody else's");
+        for layout in [Layout::Nested, Layout::Flat, Layout::Nested] {
+            dir.arrange(layout).unwrap();
+            dir.set_role(&Role::File(IDS)).unwrap();
+            assert_eq!(fs::read_to_string(&file).unwrap(), "somebody else's");
+            assert_eq!(dir.path().join("member").exists(), layout == Layout::Nested, "{name}");
+        }
     }
 }
 

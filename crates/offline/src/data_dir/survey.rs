@@ -60,6 +60,13 @@ impl DataDir {
         guard::has_etcd_files(&self.path.join(stored::ETCD_MEMBER))
     }
 
+    /// True if an interrupted `meridian revert` has given etcd its folder back. While that folder
+    /// is still `etcd-original`, any files of etcd in `member` are those of another store.
+    pub(crate) fn is_half_reverted(&self) -> bool {
+        self.path.join(stored::REVERTING).exists()
+            && !self.path.join(stored::ETCD_ORIGINAL).is_dir()
+    }
+
     fn whereabouts(&self) -> Whereabouts {
         let member = self.path.join(stored::ETCD_MEMBER);
         if member.is_symlink() && !member.exists() {
@@ -94,7 +101,7 @@ impl DataDir {
             && self.path.parent().is_some_and(guard::is_folder);
         if is_store_folder || has("snap/db") && !has(stored::IDENTITY) {
             Etcd::MemberFolder
-        } else if has_etcd_files && has(stored::REVERTING) {
+        } else if has_etcd_files && self.is_half_reverted() {
             Etcd::HalfReverted
         } else if has_etcd_files && (self.has_role() || self.has_segments()) {
             Etcd::Mixed
