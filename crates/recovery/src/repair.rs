@@ -22,7 +22,7 @@ use crate::difference::Difference;
 use crate::install::{Installed, install};
 use crate::plan::{Plan, Present, Revisions, plan};
 use crate::remains::{Origin, Remains, common};
-use crate::sources::member::applied_state;
+use crate::sources::member::{applied_state, last_timeline};
 use crate::targets::Cluster;
 
 /// The temporary folder for the database's state, among the member's checkpoints.
@@ -117,6 +117,8 @@ pub struct Repair {
     database: OpenStore,
     /// Present only if it is the state after the member's last applied entry.
     member: Option<State>,
+    /// The first revision of the member's timeline, which is known also without its state.
+    member_timeline: Revision,
     is_journal_behind: bool,
     comparison: Comparison,
 }
@@ -129,6 +131,7 @@ impl Repair {
     /// [`StoreError`] if one of the two cannot be read.
     #[boxed]
     pub async fn open(store: SharedStore, folder: &Path) -> Result<Self, StoreError> {
+        let member_timeline = last_timeline(folder);
         let folder = &DiskPath::real(folder);
         let last = checkpoint::read_applied(folder);
         let member = applied_state(folder, last, &store.encryption.for_other_store())?;
@@ -170,7 +173,7 @@ impl Repair {
             is_repaired,
             differ_in_access,
         };
-        Ok(Self { database, member, is_journal_behind, comparison })
+        Ok(Self { database, member, member_timeline, is_journal_behind, comparison })
     }
 
     /// The two states, as they were when the repair was opened.
@@ -199,6 +202,7 @@ impl Repair {
             journal: Some(present.clone()),
             member: self.member,
             is_journal_behind: self.is_journal_behind,
+            highest: self.member_timeline,
             ..Remains::default()
         };
         let source = remains.choose(origin).ok_or_else(not_whole)?;

@@ -419,6 +419,25 @@ async fn entries_that_the_database_loses_under_a_host_come_back_from_that_host()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_begins_above_a_lost_timeline_that_only_the_host_knows() {
+    const AHEAD_OF_THE_CLOCK: i64 = 50_000_000_000_000;
+    let bucket = Bucket::start().await;
+    let host = Host::start_on(&bucket, &[]);
+    let shop = host.create("shop").await;
+    put(&host, &shop, "first").await;
+    let lose = write_to_lose(&bucket, &host, &shop).await;
+    let folder = host.setup.data_dir().join("accounts").join(id_of(&host, "shop").await);
+    let setup = host.stop("TERM");
+    lose();
+    fs::write(folder.join("checkpoints/timeline"), format!("{AHEAD_OF_THE_CLOCK}\n")).unwrap();
+
+    let host = setup.start();
+    failure_of(&host, "shop", &shop).await;
+    post(&host, "shop/restore", Value::Null).await;
+    assert!(put(&host, &shop, "second").await > AHEAD_OF_THE_CLOCK);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn doctor_names_a_folder_with_lost_writes_before_the_account_is_loaded_from_it() {
     let bucket = Bucket::start().await;
     let host = Host::start_on(&bucket, &[]);

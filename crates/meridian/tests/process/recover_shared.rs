@@ -98,6 +98,22 @@ async fn a_cluster_comes_back_from_its_archive_and_a_late_member_joins_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_begins_above_a_lost_timeline_that_only_the_member_knows() {
+    const AHEAD_OF_THE_CLOCK: i64 = 50_000_000_000_000;
+    let site = Site::new().await;
+    let flag = stop_when_archived(&site).await;
+    let archive = [&flag[..]];
+    let record = site.dir("a").join("member/meridian/checkpoints/timeline");
+    std::fs::write(record, format!("{AHEAD_OF_THE_CLOCK}\n")).unwrap();
+    site.bucket.tamper("log/", |_, _| false);
+
+    assert_says(&site.member("a").with(&archive).recover("--yes"), 0, &["Recovered."]);
+    let member = site.member("a").with(&archive).serve();
+    let revision = member.client().await.put("later", "value").await.header.unwrap().revision;
+    assert!(revision > AHEAD_OF_THE_CLOCK, "{revision}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_without_a_saved_state_is_told_that_a_recovery_may_lack_its_writes() {
     let site = Site::new().await;
     let flag = stop_when_archived(&site).await;

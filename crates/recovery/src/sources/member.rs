@@ -7,7 +7,7 @@ use journal::JournalError;
 use journal::remote::EntryId;
 use offline::restore::StoreError;
 use offline::timeline::SharedStore;
-use state::State;
+use state::{Revision, State};
 use storage::DiskPath;
 use storage::checkpoint::preserved::holds;
 use storage::checkpoint::{self, PRESERVED, repaired};
@@ -41,6 +41,16 @@ pub async fn standing(folder: &Path, store: &SharedStore) -> Result<Standing, St
         is_ahead |= holds(&*store.journal, last).await.map_err(failed)? == Some(false);
     }
     Ok(if is_ahead { Standing::Ahead } else { Standing::Covered })
+}
+
+/// The first revision of the newest timeline that the member with this checkpoint folder has
+/// reached, or 0.
+///
+/// A new timeline has to begin above this revision, or the member would take it for an earlier one
+/// and keep its files. The clock does not ensure that, because a timeline can be ahead of it.
+#[must_use]
+pub fn last_timeline(folder: &Path) -> Revision {
+    repaired::entered(&DiskPath::real(folder))
 }
 
 /// The state of the member's newest checkpoint, after which it may have applied more.

@@ -184,7 +184,7 @@ impl Examination<'_> {
     fn read_candidates(&mut self, lines: &mut Lines<'_>) {
         if let Some(backups) = &mut self.backups {
             let archive = &mut self.facts.archive;
-            self.remains.highest = backups.highest_revision();
+            self.remains.highest = self.remains.highest.max(backups.highest_revision());
             self.remains.archive =
                 backups.rebuild(self.recover, archive, &mut self.warnings, lines);
         }

@@ -85,7 +85,8 @@ pub(super) fn read<'a>(
     let mut archive = backups.as_ref().err().cloned();
     let known = found.record.store.clone();
     let owner = runtime.block_on(start::archive_owner(&data_dir, &found.record));
-    let mut remains = Remains::default();
+    let highest = member::last_timeline(&data_dir.checkpoints());
+    let mut remains = Remains { highest, ..Remains::default() };
     let mut warnings = Vec::from_iter(recover.rename_warning.clone());
     let mut is_member_ahead = data_dir.has_role();
     let mut former = None;

@@ -3,9 +3,10 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use engine::{StopReason, SystemClock};
-use journal::{JournalError, MemoryJournal, Slot};
+use engine::{Clock, StopReason, SystemClock};
+use journal::{JournalError, MemoryJournal, Objects, Slot};
 use offline::timeline::{Begun, SharedStore};
 use recovery::repair::{Keep, MemberSide, Repair};
 use recovery::{Changes, Difference, Installed};
@@ -13,7 +14,7 @@ use state::{Level, Revision};
 use storage::OpenError;
 
 use super::cluster::{Cluster, TestMember, assert_agree};
-use crate::support::put;
+use crate::support::{ManualClock, put};
 
 async fn install(repair: Repair, keep: Keep) -> Installed<Begun> {
     repair.plan(keep).expect("that side can be kept").install().await.expect("repaired")
@@ -65,12 +66,16 @@ impl Site {
     }
 
     async fn repair(&self, n: u64) -> Repair {
+        self.repair_with(n, Arc::new(SystemClock::new())).await
+    }
+
+    async fn repair_with(&self, n: u64, clock: Arc<dyn Clock>) -> Repair {
         let store = SharedStore {
             journal: Arc::new(self.journal.clone()),
             objects: Arc::new(self.cluster.objects.clone()),
             encryption: Default::default(),
             database: None,
-            clock: Arc::new(SystemClock::new()),
+            clock,
         };
         Repair::open(store, &self.dir().join(n.to_string())).await.expect("both sides are read")
     }
@@ -234,6 +239,32 @@ async fn a_member_that_stopped_before_the_loss_cannot_be_kept() {
 
     install(site.repair(1).await, Keep::Database).await;
     assert_eq!(site.start(1).await.engine.view().len(), 3);
+}
+
+#[tokio::test]
+async fn a_repair_begins_above_a_lost_timeline_that_was_ahead_of_the_clock() {
+    let site = Site::new(1);
+    let only = site.start_all().await.remove(0);
+    only.engine.commit(put("kept", "")).await.expect("committed");
+    let end = Slot(only.engine.status().applied.0).next();
+    only.stop().await;
+
+    let tomorrow = ManualClock::default();
+    tomorrow.advance(Duration::from_millis(SystemClock::new().wall().0) + Duration::from_hours(24));
+    let lost = install(site.repair_with(1, Arc::new(tomorrow)).await, Keep::Database).await;
+    let only = site.start(1).await;
+    only.engine.commit(put("lost", "")).await.expect("committed");
+    only.stop().await;
+
+    // The database goes back to before that timeline, with the objects beside its journal.
+    site.journal.forget(end);
+    for name in site.cluster.objects.names().await.expect("listed") {
+        site.cluster.objects.delete(&name).await.expect("deleted");
+    }
+
+    let first = install(site.repair(1).await, Keep::Database).await.revision;
+    assert!(first > lost.revision, "{first} is not above {}", lost.revision);
+    assert_eq!(site.start(1).await.engine.view().len(), 1);
 }
 
 #[tokio::test]

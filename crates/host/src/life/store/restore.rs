@@ -7,6 +7,7 @@
 //! clients may have seen revisions that none of the three has.
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use backup::owner::Owner;
@@ -18,7 +19,7 @@ use offline::data_dir::DataDir;
 use offline::restore::{Directory, EmptyJournal};
 use offline::timeline::{OpenStore, SharedStore};
 use recovery::remains::{Extent, Origin, Remains};
-use recovery::sources::member::saved_state;
+use recovery::sources::member::{last_timeline, saved_state};
 use recovery::targets::Cluster;
 use recovery::{Content, Difference, Plan, Present, Revisions, WRONG_CLOCK};
 use server::hosted::{is_foreign, remove_store_folder};
@@ -150,10 +151,11 @@ impl StoppedStore {
         };
 
         let in_archive = archived.as_ref().map(|it| it.highest_revision);
+        let in_folder = self.own_checkpoints().map(|folder| last_timeline(&folder));
         let mut remains = Remains {
             journal: journal.state(),
             member: saved,
-            highest: listed.highest_revision().max(in_archive).unwrap_or_default(),
+            highest: listed.highest_revision().max(in_archive).max(in_folder).unwrap_or_default(),
             heritage,
             ..Remains::default()
         };
@@ -284,14 +286,16 @@ impl StoppedStore {
         }
     }
 
-    /// All that this host's member of a shared journal had applied, if its folder has that.
-    fn saved_state(&self) -> Option<State> {
+    /// The checkpoint folder of this host's member, if the journal is shared and the host has one.
+    fn own_checkpoints(&self) -> Option<PathBuf> {
         let folder = DataDir::at(&self.config.data_dir).checkpoints();
         let is_own = folder.exists() && !is_foreign(&self.config);
-        if !self.is_shared() || !is_own {
-            return None;
-        }
-        saved_state(&folder, &self.keys).unwrap_or_else(|error| {
+        (self.is_shared() && is_own).then_some(folder)
+    }
+
+    /// All that this host's member of a shared journal had applied, if its folder has that.
+    fn saved_state(&self) -> Option<State> {
+        saved_state(&self.own_checkpoints()?, &self.keys).unwrap_or_else(|error| {
             tracing::warn!(store = %self.name, %error, "cannot read the member's saved state");
             None
         })
