@@ -104,8 +104,10 @@ impl Files {
         Jwt::open(&self.options).unwrap()
     }
 
+    /// The refusal, without the folder's random name, which may spell what a test looks for.
     fn error(&self) -> String {
-        Jwt::open(&self.options).err().expect("a refusal")
+        let refusal = Jwt::open(&self.options).err().expect("a refusal");
+        refusal.replace(self.folder.path().to_str().unwrap(), "FOLDER")
     }
 }
 
