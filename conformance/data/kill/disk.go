@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -30,6 +31,10 @@ const (
 	eventLimit = time.Minute
 	// fullFor is how long the disk stays full once that was noticed.
 	fullFor = 2 * time.Second
+
+	// The texts of EROFS and EIO.
+	readOnlyError = "Read-only file system"
+	ioError       = "Input/output error"
 )
 
 // disk is a judge whose server has its data directory on a volume that fails.
@@ -167,11 +172,12 @@ func (d *disk) writesAgain() {
 	d.await("a write to be acknowledged again", func() bool { return d.load.Last(load.Writes, d.member.Name) > since })
 }
 
-// endsBecause waits for the end of the process, which must have said why.
-func (d *disk) endsBecause(why string) {
-	d.await("the process to end after: "+why, func() bool { return !d.member.Alive() })
-	if !strings.Contains(d.member.LogTail(5), why) {
-		must.Do(fmt.Errorf("the process ended and does not say %q", why))
+// endsBecause waits for the end of the process, which must have given one of the reasons.
+func (d *disk) endsBecause(reasons ...string) {
+	d.await(fmt.Sprintf("the process to end after one of %q", reasons), func() bool { return !d.member.Alive() })
+	said := d.member.LogTail(5)
+	if !slices.ContainsFunc(reasons, func(why string) bool { return strings.Contains(said, why) }) {
+		must.Do(fmt.Errorf("the process ended and says none of %q", reasons))
 	}
 }
 
@@ -293,19 +299,21 @@ func (d *disk) askedReadOnly() {
 // readOnly simulates a file system that turns read-only after an internal error.
 func (d *disk) readOnly() {
 	d.volume.breakDown()
-	d.endsAndComesBack("Read-only file system", "no damage")
+	// ext4 first aborts its journal, and a sync that is waiting for that journal gets EIO (jbd2_log_wait_commit).
+	d.endsBecause(readOnlyError, ioError)
+	d.comesBack(readOnlyError, "no damage")
 }
 
 // cutOff simulates a lost device: all I/O fails.
 func (d *disk) cutOff() {
 	d.load.Unreadable.Store(true)
 	d.volume.cutOff()
-	d.endsAndComesBack("Input/output error", "Input/output error")
+	d.endsBecause(ioError)
+	d.comesBack(ioError, ioError)
 }
 
-// endsAndComesBack expects the process to end and say why, to start only on a disk that is well, and to have everything then.
-func (d *disk) endsAndComesBack(why, checked string) {
-	d.endsBecause(why)
+// comesBack expects the process to refuse the failed disk and say why, and to have everything once the disk is well.
+func (d *disk) comesBack(why, checked string) {
 	must.Do(d.member.Launch())
 	d.endsBecause(why)
 	if said := d.member.LogTail(1); !strings.Contains(said, d.volume.path) {
