@@ -16,6 +16,7 @@ use state::Entry;
 
 use super::catch_up::{CatchUp, SLOW_POLL};
 use super::event::{Action, Step};
+use super::geography::Geography;
 use super::leases::Renewals;
 
 /// An idle detached member appends an empty entry this often.
@@ -24,8 +25,24 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
 /// detached member.
 const PAUSE_EVERY_TICKS: u32 = 10;
 const PAUSE_WINDOW: Duration = Duration::from_secs(10);
+/// On a slow journal the window is as long as this many pauses, half of which take place.
+const WINDOW_PAUSES: u32 = 10;
 /// A gap for the other side lasts for this many requests to the journal.
 const GAP_ROUND_TRIPS: u32 = 5;
+/// No pause is longer than this many election time-outs, so that a request outlasts it.
+const MAX_PAUSE_TIMEOUTS: u32 = 3;
+
+/// By how much the leader's pauses may exceed their limit on a near journal.
+///
+/// An append to a bucket takes two round trips. A distance is the least of several, so an outage
+/// does not lengthen it. A member that does not know the leader's distance goes by its own.
+pub(super) fn extra_pause(step: &Step<'_>, geography: &Geography) -> Duration {
+    let mut members = step.cluster().leader().into_iter().chain([step.config.member]);
+    let distance = members.find_map(|member| geography.journal_distance(member));
+    let gap = 2 * GAP_ROUND_TRIPS * distance.unwrap_or_default();
+    let timeout = step.config.election_timeout;
+    gap.min(MAX_PAUSE_TIMEOUTS * timeout).saturating_sub(near_pause_limit(timeout))
+}
 
 /// The least time between two answers.
 fn answer_interval(step: &Step<'_>) -> Duration {
@@ -89,10 +106,17 @@ impl Detached {
     }
 
     /// True if the leader has had the time to find this member's entries and to answer them.
-    pub(super) fn is_leader_overdue(&self, step: &Step<'_>, catch_up: &CatchUp) -> bool {
+    pub(super) fn is_leader_overdue(
+        &self,
+        step: &Step<'_>,
+        catch_up: &CatchUp,
+        geography: &Geography,
+    ) -> bool {
         let travel = 2 * GAP_ROUND_TRIPS * catch_up.latency();
+        // The entry and the answer may each wait through a pause and the time between two.
+        let pauses = 4 * extra_pause(step, geography);
         let waited = self.unanswered_for(step).min(catch_up.reachable_for(step));
-        waited > SLOW_POLL + step.config.election_timeout + travel
+        waited > SLOW_POLL + step.config.election_timeout + travel + pauses
     }
 }
 
@@ -107,6 +131,8 @@ pub(super) struct DetachedMembers {
     no_answer_before: Duration,
     /// Set while the leader leaves the journal to detached members.
     paused_until: Option<Duration>,
+    /// The time between two pauses grows with them, so that the leader keeps half of the journal.
+    no_pause_before: Duration,
     /// Counts the ticks outside of pauses.
     ticks: u32,
     /// The duration of the leader's newest append.
@@ -156,23 +182,34 @@ impl DetachedMembers {
     }
 
     /// Ends a pause that is over, and begins one if it is due and there `may_be_any`.
-    pub(super) fn tick(&mut self, step: &Step<'_>, may_be_any: bool) {
+    pub(super) fn tick(&mut self, step: &Step<'_>, geography: &Geography, may_be_any: bool) {
         if self.paused_until.is_some_and(|until| step.now < until) {
             return;
         }
 
         self.ticks = self.ticks.wrapping_add(1);
+        let extra = extra_pause(step, geography);
+        let length = pause_length(self.last_append, step.config.election_timeout, extra);
+        let window = PAUSE_WINDOW.max(WINDOW_PAUSES * length);
         let pause = may_be_any
             && self.ticks.is_multiple_of(PAUSE_EVERY_TICKS)
-            && self.last_sign.is_some_and(|sign| step.since(sign) < PAUSE_WINDOW);
-        self.paused_until =
-            pause.then(|| step.now + pause_length(self.last_append, step.config.election_timeout));
+            && step.now >= self.no_pause_before
+            && self.last_sign.is_some_and(|sign| step.since(sign) < window);
+
+        self.paused_until = pause.then(|| step.now + length);
+        if pause {
+            self.no_pause_before = step.now + length + extra.min(length);
+        }
     }
 }
 
 /// The limit keeps a slow append during an outage from causing an election.
-fn pause_length(append: Duration, election_timeout: Duration) -> Duration {
-    append.saturating_mul(GAP_ROUND_TRIPS).min(election_timeout / 4)
+fn pause_length(append: Duration, election_timeout: Duration, extra: Duration) -> Duration {
+    append.saturating_mul(GAP_ROUND_TRIPS).min(near_pause_limit(election_timeout) + extra)
+}
+
+fn near_pause_limit(election_timeout: Duration) -> Duration {
+    election_timeout / 4
 }
 
 #[cfg(test)]
@@ -183,8 +220,11 @@ mod tests {
     fn an_outage_does_not_cause_a_long_pause() {
         let millis = Duration::from_millis;
         let timeout = Duration::from_secs(1);
-        assert_eq!(pause_length(millis(5), timeout), millis(25));
-        assert_eq!(pause_length(millis(40), timeout), millis(200));
-        assert_eq!(pause_length(Duration::from_secs(10), timeout), millis(250));
+        let [near, far] = [Duration::ZERO, millis(1750)];
+        assert_eq!(pause_length(millis(5), timeout, near), millis(25));
+        assert_eq!(pause_length(millis(40), timeout, near), millis(200));
+        assert_eq!(pause_length(Duration::from_secs(10), timeout, near), millis(250));
+        assert_eq!(pause_length(millis(200), timeout, far), millis(1000));
+        assert_eq!(pause_length(Duration::from_secs(10), timeout, far), millis(2000));
     }
 }

@@ -29,7 +29,7 @@ use state::{Entry, Outcome};
 use super::catch_up::{CatchUp, EntrySource, SLOW_POLL, fast_poll};
 use super::caution::Caution;
 use super::contact::{JournalContact, transfer_time};
-use super::detachment::Detached;
+use super::detachment::{Detached, extra_pause};
 use super::election::{Failure, FailureDetector, idle_delay};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
@@ -365,7 +365,10 @@ impl Follower {
         let catch_up = &*parts.catch_up;
         let blocked = self.outstanding.longest_wait(step).min(catch_up.reachable_for(step));
         // On a slow journal another leader would be no faster, so an append gets the time it needs.
-        let expected = || catch_up.latency() + transfer_time(self.outstanding.bytes());
+        let expected = || {
+            let append = catch_up.latency() + transfer_time(self.outstanding.bytes());
+            append + extra_pause(step, parts.geography)
+        };
         let failure = self.detector.failure(step, parts.geography, blocked, expected);
         self.failed_since = failure.map(|_| self.failed_since.unwrap_or(step.now));
         self.is_delaying = failure.is_some_and(|failure| self.may_delay(step, failure, parts));
@@ -417,7 +420,9 @@ impl Follower {
 
         let epoch = step.epoch();
         let may_work = match self.mode {
-            Mode::Detached(detached) => !detached.is_leader_overdue(step, parts.catch_up),
+            Mode::Detached(detached) => {
+                !detached.is_leader_overdue(step, parts.catch_up, parts.geography)
+            }
             _ => self.detector.is_unreached(),
         };
         if matches!(failure, Failure::Removed | Failure::Unfit) || is_far || !may_work {

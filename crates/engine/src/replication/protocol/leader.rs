@@ -329,7 +329,7 @@ impl Leader {
         if is_unfit {
             self.detached.note_sign(step.now);
         }
-        self.detached.tick(step, may_be_any || is_unfit);
+        self.detached.tick(step, geography, may_be_any || is_unfit);
         catch_up.poll(
             step,
             if self.detached.are_at_work(step) { fast_poll(&step.config) } else { SLOW_POLL },

@@ -8,6 +8,7 @@ mod compression;
 mod copies;
 mod digests;
 mod full_journal;
+mod gaps;
 mod hosted;
 mod journal_link;
 mod journal_loss;

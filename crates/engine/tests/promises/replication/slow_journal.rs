@@ -8,37 +8,53 @@ use futures::future::BoxFuture;
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
 use tokio::time::sleep;
 
-const ROUND_TRIP: Duration = Duration::from_millis(3);
+pub(crate) struct SlowJournal {
+    entries: MemoryJournal,
+    round_trip: Duration,
+    /// The time of an append or a read.
+    request: Duration,
+}
 
-#[derive(Default)]
-pub(crate) struct SlowJournal(MemoryJournal);
+impl Default for SlowJournal {
+    fn default() -> Self {
+        let round_trip = Duration::from_millis(3);
+        Self { entries: MemoryJournal::default(), round_trip, request: round_trip }
+    }
+}
+
+impl SlowJournal {
+    /// In a bucket, an append and a read take two round trips each.
+    pub(crate) fn bucket(round_trip: Duration) -> Self {
+        Self { entries: MemoryJournal::default(), round_trip, request: 2 * round_trip }
+    }
+}
 
 impl Journal for SlowJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        sleep(ROUND_TRIP).then(move |()| self.0.append(slot, nonce, body)).boxed()
+        sleep(self.request).then(move |()| self.entries.append(slot, nonce, body)).boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        sleep(ROUND_TRIP).then(move |()| self.0.read(from, limit)).boxed()
+        sleep(self.request).then(move |()| self.entries.read(from, limit)).boxed()
     }
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
-        self.0.remember(slot, nonce);
+        self.entries.remember(slot, nonce);
     }
 
     fn tail(&self) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        sleep(ROUND_TRIP).then(move |()| self.0.tail()).boxed()
+        sleep(self.round_trip).then(move |()| self.entries.tail()).boxed()
     }
 
     fn trim(&self, before: Slot) -> BoxFuture<'_, Result<(), JournalError>> {
-        self.0.trim(before)
+        self.entries.trim(before)
     }
 
     fn seal(&self, successor: Successor) -> BoxFuture<'_, Result<Slot, JournalError>> {
-        self.0.seal(successor)
+        self.entries.seal(successor)
     }
 
     fn successor(&self) -> BoxFuture<'_, Result<Option<Successor>, JournalError>> {
-        self.0.successor()
+        self.entries.successor()
     }
 }
