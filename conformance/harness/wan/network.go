@@ -17,6 +17,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"conformance/harness/process"
@@ -57,6 +58,8 @@ type Network struct {
 	residents   []resident
 	connections map[*connection]bool
 
+	// searches counts those that have begun.
+	searches atomic.Int64
 	// searching guards origins, which has the region of each socket that the last search has found.
 	searching sync.Mutex
 	origins   map[process.Socket]string
@@ -168,7 +171,7 @@ func (n *Network) regionOf(accepted net.Conn) (region string, isKnown bool) {
 		if socket == "" {
 			break
 		}
-		if region, isKnown := n.originOf(socket); isKnown {
+		if region, isKnown := n.originOf(socket, n.searches.Load()); isKnown {
 			return region, true
 		}
 		process.Pause(n.ctx, pause)
@@ -178,13 +181,17 @@ func (n *Network) regionOf(accepted net.Conn) (region string, isKnown bool) {
 
 // originOf shares one search of the residents' open files among the connections that wait. With a search for each, members that
 // are cut off would connect faster than they are found, and each waiting connection would make the next search longer.
-func (n *Network) originOf(socket process.Socket) (region string, isKnown bool) {
+//
+// The socket was found when so many searches had begun. Any later one is the answer even if it lacks the socket, as it does when
+// the caller has given up meanwhile.
+func (n *Network) originOf(socket process.Socket, searches int64) (region string, isKnown bool) {
 	n.searching.Lock()
 	defer n.searching.Unlock()
-	if region, isKnown := n.origins[socket]; isKnown {
-		return region, true
+	if region, isKnown := n.origins[socket]; isKnown || n.searches.Load() > searches {
+		return region, isKnown
 	}
 
+	n.searches.Add(1)
 	n.mu.Lock()
 	residents := slices.Clone(n.residents)
 	n.mu.Unlock()

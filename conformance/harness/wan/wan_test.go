@@ -3,6 +3,7 @@ package wan
 import (
 	"bytes"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -135,6 +136,22 @@ func TestOneAddressKnowsTheRegionOfEachCaller(t *testing.T) {
 		<-caller.Done()
 		if crossed := n.Crossed(region, "east"); crossed != int64(len(region+"\n")) {
 			t.Errorf("%d bytes came from %s", crossed, region)
+		}
+	}
+}
+
+func TestCallersThatHaveGivenUpShareOneSearch(t *testing.T) {
+	n, searches := start(t), 0
+	n.Place("west", func() *process.Process { searches++; return nil })
+
+	for _, expected := range []int{1, 2} {
+		// All have connected before the next search begins.
+		begun := n.searches.Load()
+		for caller := range 100 {
+			n.originOf(process.Socket(fmt.Sprintf("socket:[%d]", caller)), begun)
+		}
+		if searches != expected {
+			t.Fatalf("%d searches instead of %d", searches, expected)
 		}
 	}
 }
