@@ -37,15 +37,21 @@ type Proxy struct {
 	Reads, Writes, Failed atomic.Int64
 
 	// uploaded has the size of each PUT, by its path.
-	uploaded  sync.Map
+	uploaded sync.Map
+	// turns has a mutex for each path, if the store needs its PUTs of one path one at a time.
+	turns     *sync.Map
 	faults    atomic.Pointer[Faults]
 	server    *httptest.Server
 	port      int
 	transport http.Transport
 }
 
-func newProxy(port int) *Proxy {
+func newProxy(kind string, port int) *Proxy {
 	p := &Proxy{port: port, transport: http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Second, DisableCompression: true}}
+	// Unlike S3, moto tests a condition and stores the object in two steps, so two creates of one key could both succeed.
+	if kind == Moto {
+		p.turns = &sync.Map{}
+	}
 	p.SetFaults(Faults{})
 	p.server = httptest.NewServer(http.HandlerFunc(p.serve))
 	return p
@@ -99,6 +105,11 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) error {
+	if p.turns != nil && r.Method == http.MethodPut {
+		turn, _ := p.turns.LoadOrStore(r.URL.Path, &sync.Mutex{})
+		turn.(*sync.Mutex).Lock()
+		defer turn.(*sync.Mutex).Unlock()
+	}
 	response, err := p.transport.RoundTrip(r)
 	if err != nil {
 		return err

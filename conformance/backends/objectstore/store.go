@@ -52,7 +52,7 @@ func Start(kind, dir string) (s *Store, err error) {
 		must.Do(os.Setenv(name, value))
 	}
 	must.Do(os.Unsetenv("AWS_PROFILE"))
-	s.Proxy = newProxy(s.ports[0])
+	s.Proxy = newProxy(kind, s.ports[0])
 	return s, s.Restart()
 }
 
