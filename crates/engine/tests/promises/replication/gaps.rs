@@ -19,11 +19,13 @@ impl Writes {
     /// Begins two writes in each round trip, whether or not earlier ones have ended.
     fn through(member: &TestMember, round_trip: Duration) -> Self {
         let writes = Self::default();
-        let (engine, noted) = (member.engine.clone(), writes.clone());
+        let engine = member.engine.clone();
+        let noted = writes.clone();
         tokio::spawn(async move {
             // The load ends with the caller's interest in it.
             while Arc::strong_count(&noted.0) > 1 {
-                let (engine, noted) = (engine.clone(), Arc::downgrade(&noted.0));
+                let engine = engine.clone();
+                let noted = Arc::downgrade(&noted.0);
                 tokio::spawn(async move {
                     if engine.commit(put("key", "")).await.is_ok()
                         && let Some(noted) = noted.upgrade()
@@ -60,7 +62,8 @@ async fn three_under_load(round_trip: Duration) -> (Cluster, [TestMember; 3], [W
 async fn every_member_writes_while_a_busy_leader_is_cut_off_from_the_others() {
     for round_trip in [100, 200].map(Duration::from_millis) {
         let (cluster, members, writes) = three_under_load(round_trip).await;
-        let (epoch, began) = (members[0].engine.epoch(), Instant::now());
+        let epoch = members[0].engine.epoch();
+        let began = Instant::now();
         for other in [2, 3] {
             cluster.network.cut(MemberId(1), MemberId(other), true);
         }
@@ -77,7 +80,8 @@ async fn every_member_writes_while_a_busy_leader_is_cut_off_from_the_others() {
 async fn the_gaps_for_a_dead_member_cause_no_election_and_come_to_an_end() {
     let round_trip = Duration::from_millis(500);
     let (_cluster, [first, second, third], writes) = three_under_load(round_trip).await;
-    let (epoch, began) = (first.engine.epoch(), Instant::now());
+    let epoch = first.engine.epoch();
+    let began = Instant::now();
     third.kill().await;
     sleep(Duration::from_secs(35)).await;
 
