@@ -29,7 +29,7 @@ use state::{Entry, Outcome};
 use super::catch_up::{CatchUp, EntrySource, SLOW_POLL, fast_poll};
 use super::caution::Caution;
 use super::contact::{JournalContact, transfer_time};
-use super::detachment::{Detached, extra_pause};
+use super::detachment::Detached;
 use super::election::{Failure, FailureDetector, idle_delay};
 use super::event::{Action, Config, Event, Step};
 use super::forwarding::Outstanding;
@@ -37,6 +37,7 @@ use super::geography::Geography;
 use super::leases::{LeaseRequests, Route};
 use super::reports::Reports;
 use super::sources::Sources;
+use super::turns::extra_gap;
 use crate::entries::Stored;
 use crate::replication::message::{FollowerMessage, LeaderMessage, Overview, Reach};
 use crate::replication::place::Standing;
@@ -206,7 +207,7 @@ impl Follower {
         let connected = self.connection == Connection::Open;
         match event {
             Event::Tick => self.tick(step, parts),
-            Event::Ready => self.dispatch(step, parts.catch_up),
+            Event::Ready => self.dispatch(step, parts),
             Event::Forward(commands) => self.outstanding.forward(step, commands),
             Event::Connected => self.connected(step, parts),
             Event::ConnectFailed { is_refusal, is_over } => {
@@ -324,7 +325,7 @@ impl Follower {
     }
 
     /// Sends waiting commands where the mode says.
-    fn dispatch(&mut self, step: &mut Step<'_>, catch_up: &mut CatchUp) {
+    fn dispatch(&mut self, step: &mut Step<'_>, parts: &mut Lasting<'_>) {
         match &mut self.mode {
             Mode::Forwarding => {
                 let limit = self.outstanding.room();
@@ -335,9 +336,9 @@ impl Follower {
             // The other modes compete for slots. They append one entry at a time, because a second
             // would probably lose its slot along with the first.
             _ if step.local.appending => {}
-            _ if self.behind => catch_up.read(step),
+            _ if self.behind => parts.catch_up.read(step),
             Mode::Candidate => step.push(Action::Append(vec![step.claim(step.config.member)])),
-            Mode::Detached(detached) => detached.dispatch(step, catch_up),
+            Mode::Detached(detached) => detached.dispatch(step, parts.geography),
         }
     }
 
@@ -367,7 +368,7 @@ impl Follower {
         // On a slow journal another leader would be no faster, so an append gets the time it needs.
         let expected = || {
             let append = catch_up.latency() + transfer_time(self.outstanding.bytes());
-            append + extra_pause(step, parts.geography)
+            append + extra_gap(step, parts.geography)
         };
         let failure = self.detector.failure(step, parts.geography, blocked, expected);
         self.failed_since = failure.map(|_| self.failed_since.unwrap_or(step.now));
@@ -492,8 +493,8 @@ impl Follower {
         self.outstanding.applied(step, entry, outcomes);
     }
 
-    /// An entry was applied that did not end the epoch. `is_own` if this member appended it.
-    pub(super) fn applied(&mut self, step: &mut Step<'_>, entry: &Entry, is_own: bool) {
+    /// An entry was applied that did not end the epoch. Without `append` it is another member's.
+    pub(super) fn applied(&mut self, step: &mut Step<'_>, entry: &Entry, append: Option<Duration>) {
         self.detector.entry_applied(step.now);
 
         let leader_is_back = step.cluster().leader().is_some()
@@ -503,12 +504,14 @@ impl Follower {
         match &mut self.mode {
             // Either the claim was not granted, or it lost its slot to a leader that would also win
             // the next ones.
-            Mode::Candidate if is_own || leader_is_back => {
+            Mode::Candidate if append.is_some() || leader_is_back => {
                 tracing::info!(epoch = %step.epoch(), "withdrawing the claim");
                 self.mode = Mode::Forwarding;
                 self.behind = false;
             }
-            Mode::Detached(detached) if is_own => detached.own_entry_applied(step.now),
+            Mode::Detached(detached) if let Some(took) = append => {
+                detached.own_entry_applied(step, entry, took);
+            }
             Mode::Detached(detached) => {
                 detached.other_entry_applied(step, entry);
                 self.behind = true;

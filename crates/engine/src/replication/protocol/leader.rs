@@ -69,14 +69,14 @@ impl Leader {
         self.successor.is_some()
     }
 
-    /// True if nobody is connected, and the leader has nothing of its own to append.
+    /// True if nobody is connected, and the leader has no plans.
     pub(super) fn is_idle(&self) -> bool {
         self.connections.is_empty() && self.has_no_plans()
     }
 
-    /// True if the leader has nothing of its own to append, and makes no pause.
+    /// True if the leader has nothing of its own to append.
     pub(super) fn has_no_plans(&self) -> bool {
-        self.successor.is_none() && !self.detached.have_turn() && !self.may_raise_level
+        self.successor.is_none() && !self.may_raise_level
     }
 
     /// A leader without the journal sends its followers away. Its heartbeats would tell them that
@@ -103,7 +103,11 @@ impl Leader {
                 self.may_raise_level =
                     next_level(step.cluster(), step.config.target_level).is_some();
             }
-            Event::Ready if !self.detached.have_turn() => self.dispatch(step),
+            Event::Ready if self.detached.let_leader_append(step, catch_up, geography) => {
+                self.dispatch(step)
+            }
+            // The read has reached the end, or has failed. Either way an append is worth trying.
+            Event::JournalRead(Ok(false) | Err(_)) => self.detached.journal_read(),
             Event::BatchClosed(commands) => self.transfer_before_removal(step, commands, geography),
             Event::AppendRefused(entry, error) => {
                 if std::mem::take(&mut self.is_placing) {
@@ -320,16 +324,17 @@ impl Leader {
         if self.absent(step, geography).any(|id| self.connections_of(id) > 0) {
             self.detached.note_sign(step.now);
         }
-        let may_be_any = self.absent(step, geography).any(|id| {
-            let has_started = step.cluster().members()[&id].version.is_some();
-            has_started && !self.shut_down.contains(&id) && !geography.is_far(id)
-        });
+        let may_be_detached = |id: &MemberId| {
+            let has_started = step.cluster().members()[id].version.is_some();
+            has_started && !self.shut_down.contains(id) && !geography.is_far(*id)
+        };
+        let rivals = self.absent(step, geography).filter(may_be_detached).count() as u32;
         // The followers of a leader with a bad disk claim, and need a gap just as much.
         let is_unfit = step.local.verdicts.own.is_some() && !self.connections.is_empty();
         if is_unfit {
             self.detached.note_sign(step.now);
         }
-        self.detached.tick(step, geography, may_be_any || is_unfit);
+        self.detached.tick(step, geography, rivals.max(is_unfit.into()));
         catch_up.poll(
             step,
             if self.detached.are_at_work(step) { fast_poll(&step.config) } else { SLOW_POLL },
@@ -351,7 +356,7 @@ impl Leader {
         // Entries do not name their author: any member may have restarted.
         self.shut_down.clear();
         geography.doubt_the_absent();
-        self.detached.note_sign(step.now);
+        self.detached.other_entry_applied(step, entry);
         if entry.epoch == step.epoch() && self.absent(step, geography).next().is_some() {
             self.detached.note_entry(step.now);
         }

@@ -11,7 +11,7 @@
 //! * `event` lists the inputs and outputs.
 //! * `leader` and `follower` are the two roles. Their data lasts for one epoch. A follower keeps
 //!   its outstanding commands in `forwarding`, and judges the leader with `election`. Where the two
-//!   cannot reach each other, `detachment` has both sides.
+//!   cannot reach each other, `detachment` has both sides, which share the journal in `turns`.
 //! * The rest outlives epochs and serves both roles: `catch_up` reads the journal, `contact`
 //!   watches whether it answers, `leases` routes renewals, and `digests` compares the members'
 //!   states. A member without the journal finds the next leader by `search`.
@@ -35,6 +35,7 @@ mod placement;
 mod reports;
 mod search;
 mod sources;
+mod turns;
 
 use std::time::Duration;
 
@@ -487,10 +488,7 @@ impl Protocol {
         match &mut self.role {
             _ if step.epoch() != self.epoch => self.begin_epoch(step),
             RoleState::Leader(leader) => leader.applied(step, entry, append, &mut self.geography),
-            RoleState::Follower(follower) => {
-                let is_own = append.is_some();
-                follower.applied(step, entry, is_own);
-            }
+            RoleState::Follower(follower) => follower.applied(step, entry, append),
         }
         self.digests.applied(step, &entry.commands);
 

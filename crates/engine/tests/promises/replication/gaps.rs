@@ -1,11 +1,13 @@
-//! A busy leader leaves gaps for the members that cannot reach it, on a slow journal too.
+//! Busy members that cannot reach each other take turns, on a slow journal too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::replication::Role;
+use futures::future::{join, join_all};
 use parking_lot::Mutex;
-use state::{Epoch, MemberId};
-use tokio::time::{Instant, sleep};
+use state::{Command, Epoch, LeaseId, MemberId};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, TestMember};
 use super::slow_journal::SlowJournal;
@@ -16,8 +18,8 @@ use crate::support::put;
 struct Writes(Arc<Mutex<Vec<Instant>>>);
 
 impl Writes {
-    /// Begins two writes in each round trip, whether or not earlier ones have ended.
-    fn through(member: &TestMember, round_trip: Duration) -> Self {
+    /// Begins two writes in the time of each `request`, whether or not earlier ones have ended.
+    fn through(member: &TestMember, request: Duration) -> Self {
         let writes = Self::default();
         let engine = member.engine.clone();
         let noted = writes.clone();
@@ -33,7 +35,7 @@ impl Writes {
                         noted.lock().push(Instant::now());
                     }
                 });
-                sleep(round_trip / 2).await;
+                sleep(request / 2).await;
             }
         });
         writes
@@ -48,46 +50,108 @@ impl Writes {
     }
 }
 
-async fn three_under_load(round_trip: Duration) -> (Cluster, [TestMember; 3], [Writes; 3]) {
-    let cluster = Cluster::new(Arc::new(SlowJournal::bucket(round_trip)));
-    let members = cluster.three().await;
-    // The pauses that follow the beginning of an epoch are over.
+async fn under_load(journal: SlowJournal, size: u64) -> (Cluster, Vec<TestMember>, Vec<Writes>) {
+    let request = journal.request_time();
+    let cluster = Cluster::new(Arc::new(journal));
+    let mut members = Vec::new();
+    for n in 1..=size {
+        members.push(cluster.start(n).await);
+    }
+    // The gaps that follow the beginning of an epoch are over.
     sleep(Duration::from_secs(10)).await;
-    let writes = members.each_ref().map(|member| Writes::through(member, round_trip));
-    sleep(10 * round_trip).await;
+    let writes = members.iter().map(|member| Writes::through(member, request)).collect();
+    sleep(10 * request).await;
     (cluster, members, writes)
 }
 
-#[tokio::test(start_paused = true)]
-async fn every_member_writes_while_a_busy_leader_is_cut_off_from_the_others() {
-    for round_trip in [100, 200].map(Duration::from_millis) {
-        let (cluster, members, writes) = three_under_load(round_trip).await;
-        let epoch = members[0].engine.epoch();
-        let began = Instant::now();
-        for other in [2, 3] {
-            cluster.network.cut(MemberId(1), MemberId(other), true);
+/// Renews a lease as etcd's client does, until `end`. False if the client or the store gave it up.
+async fn keeps_lease(member: &TestMember, end: Instant) -> bool {
+    let id = LeaseId((member.member.0 % 1000) as i64);
+    let granted = member.engine.commit(Command::LeaseGrant { id, ttl: 10 }).await;
+    assert!(granted.unwrap().result.is_ok());
+    let ttl = Duration::from_secs(10);
+    while Instant::now() < end {
+        sleep(ttl / 3).await;
+        if timeout(ttl * 2 / 3, member.engine.leases().keep_alive(id)).await != Ok(Ok(10)) {
+            return false;
         }
-        let limit = Duration::from_secs(3) + 40 * round_trip;
-        sleep(3 * limit).await;
-
-        let pauses = writes.each_ref().map(|writes| writes.longest_pause(began));
-        assert!(pauses.iter().all(|pause| *pause < limit), "{round_trip:?}: {pauses:?}");
-        assert_eq!(members[1].engine.epoch(), Epoch(epoch.0 + 1), "{round_trip:?}");
     }
+    true
+}
+
+/// The longest pauses of any member's writes, in milliseconds.
+#[derive(Debug)]
+struct Pauses {
+    at_first: u128,
+    later: u128,
+}
+
+/// Cuts the member `alone` off from the rest of `size` busy ones, none of which may lose its lease.
+async fn partition(journal: SlowJournal, size: u64, alone: u64) -> Pauses {
+    let (cluster, members, writes) = under_load(journal, size).await;
+    let epoch = members[0].engine.epoch();
+    let began = Instant::now();
+    let settled = began + Duration::from_secs(15);
+    let end = settled + Duration::from_secs(25);
+
+    let leases = members.iter().map(|member| keeps_lease(member, end));
+    let cut = async {
+        sleep(Duration::from_secs(2)).await;
+        for other in (1..=size).filter(|n| *n != alone) {
+            cluster.network.cut(MemberId(alone), MemberId(other), true);
+        }
+    };
+    let (kept, ()) = join(join_all(leases), cut).await;
+    assert!(kept.iter().all(|kept| *kept), "{kept:?}");
+    assert!(members.iter().any(|member| member.engine.cluster().role() == Role::Detached));
+    assert_eq!(members[1].engine.epoch(), Epoch(epoch.0 + 1));
+
+    let longest = |since| writes.iter().map(|it| it.longest_pause(since)).max().unwrap();
+    Pauses { at_first: longest(began).as_millis(), later: longest(settled).as_millis() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_take_turns_after_the_leader_is_cut_off() {
+    let pauses = partition(SlowJournal::database(Duration::from_millis(100)), 3, 1).await;
+    assert!(pauses.at_first < 2200 && pauses.later < 1700, "{pauses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_take_turns_after_a_follower_is_cut_off() {
+    let pauses = partition(SlowJournal::database(Duration::from_millis(250)), 3, 3).await;
+    assert!(pauses.at_first < 5000 && pauses.later < 3000, "{pauses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_take_turns_on_a_near_database() {
+    let pauses = partition(SlowJournal::database(Duration::from_millis(10)), 3, 3).await;
+    assert!(pauses.at_first < 1500, "{pauses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_take_turns_on_a_distant_bucket() {
+    let pauses = partition(SlowJournal::bucket(Duration::from_millis(150)), 3, 3).await;
+    assert!(pauses.at_first < 6000 && pauses.later < 3600, "{pauses:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn five_members_take_turns() {
+    let pauses = partition(SlowJournal::database(Duration::from_millis(100)), 5, 3).await;
+    assert!(pauses.at_first < 4000, "{pauses:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_gaps_for_a_dead_member_cause_no_election_and_come_to_an_end() {
     let round_trip = Duration::from_millis(500);
-    let (_cluster, [first, second, third], writes) = three_under_load(round_trip).await;
-    let epoch = first.engine.epoch();
+    let (_cluster, mut members, writes) = under_load(SlowJournal::bucket(round_trip), 3).await;
+    let epoch = members[0].engine.epoch();
     let began = Instant::now();
-    third.kill().await;
+    members.remove(2).kill().await;
     sleep(Duration::from_secs(35)).await;
 
     let pause = writes[1].longest_pause(began);
     assert!(pause < Duration::from_secs(3) + 3 * round_trip, "{pause:?}");
-    assert_eq!(second.engine.epoch(), epoch);
+    assert_eq!(members[1].engine.epoch(), epoch);
 
     let calm = Instant::now();
     sleep(Duration::from_secs(10)).await;

@@ -1,0 +1,145 @@
+//! Shares the journal between members that append without being able to talk to each other.
+//!
+//! A member that appends without a pause is always one round trip ahead, and wins every slot. So
+//! each appends for one *turn*, and then leaves a *gap* in which another can read to the end of the
+//! journal and take a slot. It goes on when each of its rivals has had a turn, or when a gap has
+//! stayed unused. Busy members thereby fall into a fixed order.
+//!
+//! Entries do not name their author, so turns are told apart by the time in them. A mistake in
+//! that costs a lost slot, and nothing more.
+
+use std::time::Duration;
+
+use state::{Entry, Timestamp};
+
+use super::event::Step;
+use super::geography::Geography;
+
+/// No append begins later in a turn. On a distant journal, a turn is therefore one entry.
+pub(super) const TURN: Duration = Duration::from_millis(225);
+/// A gap lasts for this many appends. A rival may need more than three: it loses a slot, reads the
+/// winner, and reads until it finds nothing.
+pub(super) const GAP_APPENDS: u32 = 5;
+/// On a near journal, a gap thus ends with the next tick.
+const MIN_GAP: Duration = Duration::from_millis(20);
+/// No gap is longer than this many election time-outs, so that a request outlasts it.
+const MAX_GAP_TIMEOUTS: u32 = 3;
+
+/// By how much a gap may exceed its limit on a near journal.
+///
+/// An append to a bucket takes two round trips. A distance is the least of several, so an outage
+/// does not lengthen it. A member that does not know the leader's distance goes by its own.
+pub(super) fn extra_gap(step: &Step<'_>, geography: &Geography) -> Duration {
+    let mut members = step.cluster().leader().into_iter().chain([step.config.member]);
+    let distance = members.find_map(|member| geography.journal_distance(member));
+    let gap = 2 * GAP_APPENDS * distance.unwrap_or_default();
+    let timeout = step.config.election_timeout;
+    gap.min(MAX_GAP_TIMEOUTS * timeout).saturating_sub(near_gap_limit(timeout))
+}
+
+fn near_gap_limit(election_timeout: Duration) -> Duration {
+    election_timeout / 4
+}
+
+/// The limit keeps a slow append during an outage from causing an election.
+fn gap_length(append: Duration, election_timeout: Duration, extra: Duration) -> Duration {
+    append.saturating_mul(GAP_APPENDS).max(MIN_GAP).min(near_gap_limit(election_timeout) + extra)
+}
+
+/// How a member shares the journal at present.
+#[derive(Clone, Copy)]
+pub(super) struct Share {
+    pub(super) turn: Duration,
+    pub(super) gap: Duration,
+    /// The other members that may be appending.
+    pub(super) rivals: u32,
+}
+
+/// One member's turns.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Turns {
+    /// When the present turn began, or the last one.
+    began: Duration,
+    /// That turn has won a slot. Until then it is only an attempt, which may begin anew.
+    has_won: bool,
+    /// `None` before this member's first entry.
+    since_own: Option<SinceOwn>,
+    /// The duration of this member's newest append.
+    last_append: Duration,
+}
+
+/// What has happened since a member's newest entry.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct SinceOwn {
+    other_turns: u32,
+    /// The time in the first entry of the newest of those turns.
+    other_began: Option<Timestamp>,
+    /// When the newest entry of any member was applied.
+    last_entry: Duration,
+}
+
+impl Turns {
+    /// The gap that this member's appends call for.
+    pub(super) fn gap(&self, step: &Step<'_>, geography: &Geography) -> Duration {
+        gap_length(self.last_append, step.config.election_timeout, extra_gap(step, geography))
+    }
+
+    /// True if the member may start an append. Its next turn begins if that is due.
+    pub(super) fn may_append(&mut self, step: &Step<'_>, share: Share) -> bool {
+        let has_time = step.since(self.began) < share.turn;
+        if !step.local.at_tail || (self.has_won && has_time) {
+            return has_time;
+        }
+
+        let is_due = self.since_own.is_none_or(|since| since.is_due(step, share));
+        if is_due {
+            self.began = step.now;
+            self.has_won = false;
+        }
+        is_due
+    }
+
+    /// The leader's answer does not use up its turn, or its clients would get none on a distant
+    /// journal.
+    pub(super) fn own_entry_applied(&mut self, step: &Step<'_>, entry: &Entry, took: Duration) {
+        self.last_append = took;
+        if self.has_won || !step.is_answer(entry) {
+            self.has_won = true;
+            self.since_own = Some(SinceOwn { last_entry: step.now, ..SinceOwn::default() });
+        }
+    }
+
+    pub(super) fn other_entry_applied(&mut self, step: &Step<'_>, entry: &Entry) {
+        let Some(since) = &mut self.since_own else { return };
+        since.last_entry = step.now;
+
+        let apart = |began: Timestamp| Duration::from_millis(entry.clock.0.abs_diff(began.0));
+        if !step.is_answer(entry) && since.other_began.is_none_or(|began| apart(began) >= TURN) {
+            since.other_began = Some(entry.clock);
+            since.other_turns = since.other_turns.saturating_add(1);
+        }
+    }
+}
+
+impl SinceOwn {
+    fn is_due(&self, step: &Step<'_>, share: Share) -> bool {
+        self.other_turns >= share.rivals.max(1) || step.since(self.last_entry) >= share.gap
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_does_not_cause_a_long_gap() {
+        let millis = Duration::from_millis;
+        let timeout = Duration::from_secs(1);
+        let [near, far] = [Duration::ZERO, millis(1750)];
+        assert_eq!(gap_length(millis(1), timeout, near), millis(20));
+        assert_eq!(gap_length(millis(40), timeout, near), millis(200));
+        assert_eq!(gap_length(Duration::from_secs(10), timeout, near), millis(250));
+        assert_eq!(gap_length(millis(200), timeout, far), millis(1000));
+        assert_eq!(gap_length(Duration::from_secs(10), timeout, far), millis(2000));
+    }
+}
