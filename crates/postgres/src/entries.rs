@@ -13,7 +13,6 @@
 //! slot, and it is the barrier of that read which makes the entry durable.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -143,8 +142,7 @@ pub(crate) async fn nothing_new(
         return None;
     }
 
-    // An attempt in vain costs a round trip, so far from the server only a repeated poll makes one.
-    if connection.link.is_far() && log.idle_at.load(Ordering::Relaxed) != from.0 {
+    if connection.link.is_far() && !log.stillness.lock().expects_nothing(from) {
         return None;
     }
 
@@ -251,7 +249,7 @@ impl BatchRows {
         if let Some(read) = batch.reads.first()
             && reads.iter().all(Vec::is_empty)
         {
-            log.idle_at.store(read.from.0, Ordering::Relaxed);
+            log.stillness.lock().note(read.from);
         }
 
         let known = batch.known.last().copied();

@@ -55,6 +55,7 @@ mod session;
 mod statement;
 mod statements;
 mod stats;
+mod stillness;
 mod survey;
 mod tls;
 mod unasked;

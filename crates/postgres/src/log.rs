@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::continuity::Seen;
@@ -13,6 +14,7 @@ use crate::link::Link;
 use crate::pace::Pace;
 use crate::query::{SqlResult, Value};
 use crate::stats::Stats;
+use crate::stillness::Stillness;
 
 /// Longest name of a log.
 const MAX_NAME: usize = 200;
@@ -35,8 +37,7 @@ pub(crate) struct Log {
     pub(crate) seen: Arc<Seen>,
     /// If set, appends go only to a server with these tables and this timeline.
     pub(crate) admitted: watch::Sender<Option<Lifetime>>,
-    /// The slot from which the last read has found nothing.
-    pub(crate) idle_at: AtomicU64,
+    pub(crate) stillness: Mutex<Stillness>,
     pub(crate) removal: Removal,
     pub(crate) pace: Pace,
 }
@@ -53,7 +54,7 @@ impl Log {
             name,
             stats,
             admitted: watch::Sender::new(None),
-            idle_at: AtomicU64::new(0),
+            stillness: Mutex::default(),
             removal: Removal::default(),
             pace: Pace::new(),
         })
