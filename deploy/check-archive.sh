@@ -146,8 +146,11 @@ build_root() {
   local library
   install -D /usr/local/bin/meridian /run/image/usr/local/bin/meridian
   install -D /etc/ssl/certs/ca-certificates.crt /run/image/etc/ssl/certs/ca-certificates.crt
-  # The image's program is static; one for tests is not.
-  for library in $(ldd /usr/local/bin/meridian | grep -o '/[^ ]*' || true); do install -D "$library" "/run/image$library"; done
+  # The image's program is static; one for tests is not. Without its cache, the loader looks in /lib.
+  for library in $(ldd /usr/local/bin/meridian | grep -o '/[^ ]*' || true); do
+    install -D "$library" "/run/image$library"
+    install -D "$library" "/run/image/lib/${library##*/}"
+  done
 
   mkdir -p /run/image/{proc,dev,var/lib/meridian,mnt/backup}
   mount --bind -o ro /run/image /run/image
