@@ -1,10 +1,10 @@
 //! Lets a leader and a member that cannot reach it work side by side, through the journal alone.
 //!
-//! If each of the two took the other for dead, they would take turns for as long as the partition
-//! lasts. So a member that has never reached the leader of an epoch does not claim the next one at
-//! once. It *detaches*, and appends the commands of its clients itself. The leader *answers* such
-//! entries by repeating its claim, which changes nothing and which no other member writes. Only a
-//! leader that does not answer is replaced.
+//! If each of the two took the other for dead, they would take the lead from each other for as
+//! long as the partition lasts. So a member that has never reached the leader of an epoch does not
+//! claim the next one at once. It *detaches*, and appends the commands of its clients itself. The
+//! leader *answers* such entries by repeating its claim, which changes nothing and which no other
+//! member writes. Only a leader that does not answer is replaced.
 //!
 //! Both sides share the journal in `turns`.
 
@@ -54,18 +54,29 @@ impl Detached {
         self.unanswered_since.map_or(Duration::ZERO, |since| step.since(since))
     }
 
+    /// A detached member does not know which others are at work. The leader is, because it owes an
+    /// answer. Of the rest, it expects as many as there were in the last round.
+    fn share(&self, step: &Step<'_>, geography: &Geography) -> Share {
+        let gap = self.turns.gap(step, geography);
+        let others = step.cluster().members().len().saturating_sub(1) as u32;
+        if let Some(expected) = self.turns.expected_after_answer() {
+            return Share { turn: TURN, gap, rivals: expected.min(others) };
+        }
+
+        // A leader that is farther from the journal needs a longer gap than this member would.
+        let is_answer_late = self.unanswered_for(step) > 2 * answer_interval(step);
+        let least = if is_answer_late { answer_interval(step) } else { Duration::ZERO };
+        Share { turn: TURN, gap: (2 * gap).max(least), rivals: others }
+    }
+
     /// Appends the next entry, if one is due.
     pub(super) fn dispatch(&mut self, step: &mut Step<'_>, geography: &Geography) {
         if !step.local.has_backlog && step.now < self.announce_at {
             return;
         }
 
-        // A leader that is farther from the journal needs a longer gap than this member would.
-        let is_answer_late = self.unanswered_for(step) > 2 * answer_interval(step);
-        let least = if is_answer_late { answer_interval(step) } else { Duration::ZERO };
-        let gap = self.turns.gap(step, geography).max(least);
-        let rivals = step.cluster().members().len().saturating_sub(1) as u32;
-        if !self.turns.may_append(step, Share { turn: TURN, gap, rivals }) {
+        let share = self.share(step, geography);
+        if !self.turns.may_append(step, share) {
             return;
         }
 

@@ -120,7 +120,7 @@ struct LevelReport {
 
 /// A role with its data. Each epoch starts with a new one.
 enum RoleState {
-    Leader(Leader),
+    Leader(Box<Leader>),
     Follower(Box<Follower>),
 }
 
@@ -131,7 +131,7 @@ impl RoleState {
         // One that could not claim at its start does so as any follower, once the journal has room.
         let has_resigned = (config.is_observer || config.lacks_claim) && epoch_began.is_none();
         if state.cluster().leader() == Some(config.member) && !has_resigned {
-            Self::Leader(Leader::new(epoch_began))
+            Self::Leader(Box::new(Leader::new(epoch_began)))
         } else {
             Self::Follower(Box::new(Follower::new(now, epoch_began)))
         }

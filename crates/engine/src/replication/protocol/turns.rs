@@ -3,10 +3,11 @@
 //! A member that appends without a pause is always one round trip ahead, and wins every slot. So
 //! each appends for one *turn*, and then leaves a *gap* in which another can read to the end of the
 //! journal and take a slot. It goes on when each of its rivals has had a turn, or when a gap has
-//! stayed unused. Busy members thereby fall into a fixed order.
+//! stayed unused. Busy members thereby fall into a fixed order, which matters because a lost slot
+//! costs several round trips.
 //!
 //! Entries do not name their author, so turns are told apart by the time in them. A mistake in
-//! that costs a lost slot, and nothing more.
+//! that costs time, and nothing more.
 
 use std::time::Duration;
 
@@ -17,9 +18,10 @@ use super::geography::Geography;
 
 /// No append begins later in a turn. On a distant journal, a turn is therefore one entry.
 pub(super) const TURN: Duration = Duration::from_millis(225);
-/// A gap lasts for this many appends. A rival may need more than three: it loses a slot, reads the
-/// winner, and reads until it finds nothing.
-pub(super) const GAP_APPENDS: u32 = 5;
+/// A gap lasts for this many appends. A rival may need five round trips: it loses a slot, asks
+/// who has won it, reads that entry, finds no further one, and appends. Its reads may also wait for
+/// those of its clients.
+pub(super) const GAP_APPENDS: u32 = 6;
 /// On a near journal, a gap thus ends with the next tick.
 const MIN_GAP: Duration = Duration::from_millis(20);
 /// No gap is longer than this many election time-outs, so that a request outlasts it.
@@ -51,7 +53,7 @@ fn gap_length(append: Duration, election_timeout: Duration, extra: Duration) -> 
 pub(super) struct Share {
     pub(super) turn: Duration,
     pub(super) gap: Duration,
-    /// The other members that may be appending.
+    /// The turns of others after which the member goes on without a gap.
     pub(super) rivals: u32,
 }
 
@@ -64,6 +66,8 @@ pub(super) struct Turns {
     has_won: bool,
     /// `None` before this member's first entry.
     since_own: Option<SinceOwn>,
+    /// The prompt turns of others between this member's last two.
+    last_round: u32,
     /// The duration of this member's newest append.
     last_append: Duration,
 }
@@ -71,7 +75,10 @@ pub(super) struct Turns {
 /// What has happened since a member's newest entry.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct SinceOwn {
+    is_answered: bool,
     other_turns: u32,
+    /// Those that came before a gap had passed. A later one may be a member's second.
+    prompt_turns: u32,
     /// The time in the first entry of the newest of those turns.
     other_began: Option<Timestamp>,
     /// When the newest entry of any member was applied.
@@ -84,6 +91,12 @@ impl Turns {
         gap_length(self.last_append, step.config.election_timeout, extra_gap(step, geography))
     }
 
+    /// The turns of others that are to be expected in this round. `None` until the leader has
+    /// answered this member's last one.
+    pub(super) fn expected_after_answer(&self) -> Option<u32> {
+        self.since_own.filter(|since| since.is_answered).map(|_| self.last_round)
+    }
+
     /// True if the member may start an append. Its next turn begins if that is due.
     pub(super) fn may_append(&mut self, step: &Step<'_>, share: Share) -> bool {
         let has_time = step.since(self.began) < share.turn;
@@ -91,7 +104,9 @@ impl Turns {
             return has_time;
         }
 
-        let is_due = self.since_own.is_none_or(|since| since.is_due(step, share));
+        let is_due = self.since_own.is_none_or(|since| {
+            since.other_turns >= share.rivals || step.since(since.last_entry) >= share.gap
+        });
         if is_due {
             self.began = step.now;
             self.has_won = false;
@@ -103,27 +118,28 @@ impl Turns {
     /// journal.
     pub(super) fn own_entry_applied(&mut self, step: &Step<'_>, entry: &Entry, took: Duration) {
         self.last_append = took;
-        if self.has_won || !step.is_answer(entry) {
-            self.has_won = true;
-            self.since_own = Some(SinceOwn { last_entry: step.now, ..SinceOwn::default() });
+        if !self.has_won {
+            if step.is_answer(entry) {
+                return;
+            }
+            self.last_round = self.since_own.map_or(0, |since| since.prompt_turns);
         }
+        self.has_won = true;
+        self.since_own = Some(SinceOwn { last_entry: step.now, ..SinceOwn::default() });
     }
 
     pub(super) fn other_entry_applied(&mut self, step: &Step<'_>, entry: &Entry) {
         let Some(since) = &mut self.since_own else { return };
+        let is_prompt = step.since(since.last_entry) < GAP_APPENDS * self.last_append;
         since.last_entry = step.now;
+        since.is_answered |= step.is_answer(entry);
 
         let apart = |began: Timestamp| Duration::from_millis(entry.clock.0.abs_diff(began.0));
         if !step.is_answer(entry) && since.other_began.is_none_or(|began| apart(began) >= TURN) {
             since.other_began = Some(entry.clock);
             since.other_turns = since.other_turns.saturating_add(1);
+            since.prompt_turns = since.prompt_turns.saturating_add(is_prompt.into());
         }
-    }
-}
-
-impl SinceOwn {
-    fn is_due(&self, step: &Step<'_>, share: Share) -> bool {
-        self.other_turns >= share.rivals.max(1) || step.since(self.last_entry) >= share.gap
     }
 }
 
@@ -137,9 +153,9 @@ mod tests {
         let timeout = Duration::from_secs(1);
         let [near, far] = [Duration::ZERO, millis(1750)];
         assert_eq!(gap_length(millis(1), timeout, near), millis(20));
-        assert_eq!(gap_length(millis(40), timeout, near), millis(200));
+        assert_eq!(gap_length(millis(40), timeout, near), millis(240));
         assert_eq!(gap_length(Duration::from_secs(10), timeout, near), millis(250));
-        assert_eq!(gap_length(millis(200), timeout, far), millis(1000));
+        assert_eq!(gap_length(millis(200), timeout, far), millis(1200));
         assert_eq!(gap_length(Duration::from_secs(10), timeout, far), millis(2000));
     }
 }

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use engine::replication::Role;
 use futures::future::{join, join_all};
+use journal::Journal;
 use parking_lot::Mutex;
 use state::{Command, Epoch, LeaseId, MemberId};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, TestMember};
+use super::distant_database::DistantDatabase;
 use super::slow_journal::SlowJournal;
 use crate::support::put;
 
@@ -18,8 +20,8 @@ use crate::support::put;
 struct Writes(Arc<Mutex<Vec<Instant>>>);
 
 impl Writes {
-    /// Begins two writes in the time of each `request`, whether or not earlier ones have ended.
-    fn through(member: &TestMember, request: Duration) -> Self {
+    /// Begins 25 writes a second, whether or not earlier ones have ended.
+    fn through(member: &TestMember) -> Self {
         let writes = Self::default();
         let engine = member.engine.clone();
         let noted = writes.clone();
@@ -35,7 +37,7 @@ impl Writes {
                         noted.lock().push(Instant::now());
                     }
                 });
-                sleep(request / 2).await;
+                sleep(Duration::from_millis(40)).await;
             }
         });
         writes
@@ -50,8 +52,7 @@ impl Writes {
     }
 }
 
-async fn under_load(journal: SlowJournal, size: u64) -> (Cluster, Vec<TestMember>, Vec<Writes>) {
-    let request = journal.request_time();
+async fn under_load(journal: impl Journal, size: u64) -> (Cluster, Vec<TestMember>, Vec<Writes>) {
     let cluster = Cluster::new(Arc::new(journal));
     let mut members = Vec::new();
     for n in 1..=size {
@@ -59,8 +60,8 @@ async fn under_load(journal: SlowJournal, size: u64) -> (Cluster, Vec<TestMember
     }
     // The gaps that follow the beginning of an epoch are over.
     sleep(Duration::from_secs(10)).await;
-    let writes = members.iter().map(|member| Writes::through(member, request)).collect();
-    sleep(10 * request).await;
+    let writes = members.iter().map(Writes::through).collect();
+    sleep(Duration::from_secs(3)).await;
     (cluster, members, writes)
 }
 
@@ -87,7 +88,7 @@ struct Pauses {
 }
 
 /// Cuts the member `alone` off from the rest of `size` busy ones, none of which may lose its lease.
-async fn partition(journal: SlowJournal, size: u64, alone: u64) -> Pauses {
+async fn partition(journal: impl Journal, size: u64, alone: u64) -> Pauses {
     let (cluster, members, writes) = under_load(journal, size).await;
     let epoch = members[0].engine.epoch();
     let began = Instant::now();
@@ -112,19 +113,19 @@ async fn partition(journal: SlowJournal, size: u64, alone: u64) -> Pauses {
 
 #[tokio::test(start_paused = true)]
 async fn all_members_take_turns_after_the_leader_is_cut_off() {
-    let pauses = partition(SlowJournal::database(Duration::from_millis(100)), 3, 1).await;
-    assert!(pauses.at_first < 2200 && pauses.later < 1700, "{pauses:?}");
+    let pauses = partition(DistantDatabase::new(Duration::from_millis(100), 1), 3, 1).await;
+    assert!(pauses.at_first < 2500 && pauses.later < 1600, "{pauses:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_members_take_turns_after_a_follower_is_cut_off() {
-    let pauses = partition(SlowJournal::database(Duration::from_millis(250)), 3, 3).await;
-    assert!(pauses.at_first < 5000 && pauses.later < 3000, "{pauses:?}");
+    let pauses = partition(DistantDatabase::new(Duration::from_millis(250), 1), 3, 3).await;
+    assert!(pauses.at_first < 6500 && pauses.later < 3800, "{pauses:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_members_take_turns_on_a_near_database() {
-    let pauses = partition(SlowJournal::database(Duration::from_millis(10)), 3, 3).await;
+    let pauses = partition(DistantDatabase::new(Duration::from_millis(10), 1), 3, 3).await;
     assert!(pauses.at_first < 1500, "{pauses:?}");
 }
 
@@ -136,7 +137,7 @@ async fn all_members_take_turns_on_a_distant_bucket() {
 
 #[tokio::test(start_paused = true)]
 async fn five_members_take_turns() {
-    let pauses = partition(SlowJournal::database(Duration::from_millis(100)), 5, 3).await;
+    let pauses = partition(DistantDatabase::new(Duration::from_millis(100), 1), 5, 3).await;
     assert!(pauses.at_first < 4000, "{pauses:?}");
 }
 

@@ -7,6 +7,7 @@ mod cluster;
 mod compression;
 mod copies;
 mod digests;
+mod distant_database;
 mod full_journal;
 mod gaps;
 mod hosted;

@@ -11,53 +11,31 @@ use tokio::time::sleep;
 pub(crate) struct SlowJournal {
     entries: MemoryJournal,
     round_trip: Duration,
-    /// The time until an append or a read takes effect.
-    way_there: Duration,
-    /// The time from then until its response.
-    way_back: Duration,
+    /// The time of an append or a read.
+    request: Duration,
 }
 
 impl Default for SlowJournal {
     fn default() -> Self {
         let round_trip = Duration::from_millis(3);
-        Self { way_there: round_trip, way_back: Duration::ZERO, ..Self::database(round_trip) }
+        Self { entries: MemoryJournal::default(), round_trip, request: round_trip }
     }
 }
 
 impl SlowJournal {
-    /// In a database, an append and a read take one round trip each.
-    pub(crate) fn database(round_trip: Duration) -> Self {
-        let way = round_trip / 2;
-        Self { entries: MemoryJournal::default(), round_trip, way_there: way, way_back: way }
-    }
-
     /// In a bucket, an append and a read take two round trips each.
     pub(crate) fn bucket(round_trip: Duration) -> Self {
-        Self { way_there: round_trip * 3 / 2, ..Self::database(round_trip) }
-    }
-
-    /// The time of an append or a read.
-    pub(crate) fn request_time(&self) -> Duration {
-        self.way_there + self.way_back
-    }
-
-    async fn request<T, F: Future<Output = T>>(&self, effect: impl FnOnce() -> F) -> T {
-        sleep(self.way_there).await;
-        let response = effect().await;
-        if !self.way_back.is_zero() {
-            sleep(self.way_back).await;
-        }
-        response
+        Self { entries: MemoryJournal::default(), round_trip, request: 2 * round_trip }
     }
 }
 
 impl Journal for SlowJournal {
     fn append(&self, slot: Slot, nonce: Nonce, body: Body) -> BoxFuture<'_, Append> {
-        self.request(move || self.entries.append(slot, nonce, body)).boxed()
+        sleep(self.request).then(move |()| self.entries.append(slot, nonce, body)).boxed()
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        self.request(move || self.entries.read(from, limit)).boxed()
+        sleep(self.request).then(move |()| self.entries.read(from, limit)).boxed()
     }
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
