@@ -201,6 +201,10 @@ func (t *Tree) Add(program, inImage string) *Tree {
 	libraries, _ := process.Run(s.Ctx, "ldd", file)
 	for _, match := range regexp.MustCompile(`(/\S+) \(0x`).FindAllStringSubmatch(libraries, -1) {
 		s.place(match[1], t.Path(match[1]))
+		// The image has no cache of the loader, which then looks only in the standard folders.
+		if !strings.HasPrefix(match[1], "/lib") && !strings.HasPrefix(match[1], "/usr/lib") {
+			s.place(match[1], t.Path("/usr/lib/"+filepath.Base(match[1])))
+		}
 	}
 	return t
 }
