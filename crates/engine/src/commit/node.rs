@@ -120,8 +120,10 @@ impl Node {
 
         while !self.backlog.is_empty() {
             // Every append has a fixed cost. A second one in flight pays only if enough is waiting.
-            let eager =
-                self.pipeline.len() < max_in_flight && self.backlog.bytes() >= options.eager_bytes;
+            // But expiries must not hold clients up: each could take a whole turn at the journal.
+            let is_worth_it = self.backlog.bytes() >= options.eager_bytes
+                || self.pipeline.newest().is_some_and(InFlight::is_expiry);
+            let eager = self.pipeline.len() < max_in_flight && is_worth_it;
             if !self.pipeline.is_empty() && !eager {
                 break;
             }

@@ -47,6 +47,13 @@ pub(crate) struct InFlight {
 }
 
 impl InFlight {
+    /// True if the entry revokes leases that have run out, and has no command of a client.
+    pub(super) fn is_expiry(&self) -> bool {
+        let Entry { commands, origins, .. } = &self.entry;
+        let revokes = |command: &Command| matches!(command.bare(), Command::LeaseRevoke { .. });
+        self.load == Load::default() && origins.is_empty() && commands.first().is_some_and(revokes)
+    }
+
     pub(super) fn into_batch(self) -> Batch {
         let Self { entry: Entry { commands, origins, .. }, waiters, load, .. } = self;
         Batch { commands, waiters, origins, load }

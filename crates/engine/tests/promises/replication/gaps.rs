@@ -90,6 +90,11 @@ struct Pauses {
 /// Cuts the member `alone` off from the rest of `size` busy ones, none of which may lose its lease.
 async fn partition(journal: impl Journal, size: u64, alone: u64) -> Pauses {
     let (cluster, members, writes) = under_load(journal, size).await;
+    // One abandoned lease ends in each second of the partition.
+    let abandon =
+        |ttl| members[0].engine.commit(Command::LeaseGrant { id: LeaseId(1000 + ttl), ttl });
+    assert!(join_all((5..40).map(abandon)).await.iter().all(Result::is_ok));
+
     let epoch = members[0].engine.epoch();
     let began = Instant::now();
     let settled = began + Duration::from_secs(15);
