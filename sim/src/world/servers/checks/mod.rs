@@ -158,6 +158,9 @@ fn compare(world: &mut World) {
             .findings
             .push(format!("apply reads a value that no comparison needs, in slot {slot}"));
     }
+    if reports_lost_values(world) {
+        return;
+    }
     let mut digests = collect_digests(world);
     digests.insert("replayed".into(), (replayed.position, pack_digest(replayed.digest)));
     world.findings.extend(differing(&digests));
@@ -172,6 +175,15 @@ fn compare(world: &mut World) {
     }
     drain_watchers(world, replayed.log.to.0);
     check_history(world, replayed, hashes);
+}
+
+/// True if a lying disk has lost synced data, and the server says that values are among it. Such a
+/// state has no digest.
+fn reports_lost_values(world: &World) -> bool {
+    let has_lost = world.single().is_some_and(|single| single.disk.has_lost());
+    let has_damage =
+        |engine: engine::Engine| state::StoredValues::of(&engine.view()).damaged().next().is_some();
+    has_lost && world.members[0].engine().is_some_and(has_damage)
 }
 
 /// Reports a removed member that is still running although it had time to notice.
