@@ -54,8 +54,8 @@ impl Detached {
         self.unanswered_since.map_or(Duration::ZERO, |since| step.since(since))
     }
 
-    /// A detached member does not know which others are at work. The leader is, because it owes an
-    /// answer. Of the rest, it expects as many as there were in the last round.
+    /// A detached member does not know who else wants to append. So it waits for the leader's
+    /// answer, and then for as many turns as it saw in the last round.
     fn share(&self, step: &Step<'_>, geography: &Geography) -> Share {
         let gap = self.turns.gap(step, geography);
         let others = step.cluster().members().len().saturating_sub(1) as u32;

@@ -16,13 +16,13 @@ use state::{Entry, Timestamp};
 use super::event::Step;
 use super::geography::Geography;
 
-/// No append begins later in a turn. On a distant journal, a turn is therefore one entry.
+/// For how long a member may start appends in one turn. On a distant journal, that is one entry.
 pub(super) const TURN: Duration = Duration::from_millis(225);
 /// A gap lasts for this many appends. A rival may need five round trips: it loses a slot, asks
 /// who has won it, reads that entry, finds no further one, and appends. Its reads may also wait for
 /// those of its clients.
 pub(super) const GAP_APPENDS: u32 = 6;
-/// On a near journal, a gap thus ends with the next tick.
+/// Just under a tick, so that on a near journal a gap ends with the next one.
 const MIN_GAP: Duration = Duration::from_millis(20);
 /// No gap is longer than this many election time-outs, so that a request outlasts it.
 const MAX_GAP_TIMEOUTS: u32 = 3;
@@ -62,11 +62,11 @@ pub(super) struct Share {
 pub(super) struct Turns {
     /// When the present turn began, or the last one.
     began: Duration,
-    /// That turn has won a slot. Until then it is only an attempt, which may begin anew.
+    /// True once this member's turn has won a slot. A turn without one may begin anew.
     has_won: bool,
     /// `None` before this member's first entry.
     since_own: Option<SinceOwn>,
-    /// The prompt turns of others between this member's last two.
+    /// [`SinceOwn::prompt_turns`] as it was when this member's last turn won a slot.
     last_round: u32,
     /// The duration of this member's newest append.
     last_append: Duration,
@@ -77,9 +77,9 @@ pub(super) struct Turns {
 struct SinceOwn {
     is_answered: bool,
     other_turns: u32,
-    /// Those that came before a gap had passed. A later one may be a member's second.
+    /// The others' turns that followed without a gap. After a gap, the same member may go again.
     prompt_turns: u32,
-    /// The time in the first entry of the newest of those turns.
+    /// The time in the first entry of the others' newest turn.
     other_began: Option<Timestamp>,
     /// When the newest entry of any member was applied.
     last_entry: Duration,
