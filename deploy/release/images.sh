@@ -27,7 +27,11 @@ created=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 install_program() { # FILE TREE NAME
   local library
   install -D "$1" "$2/usr/local/bin/$3"
-  for library in $(ldd "$1" 2>/dev/null | grep -o '/[^ ]*'); do install -D "$library" "$2$library"; done
+  for library in $(ldd "$1" 2>/dev/null | grep -o '/[^ ]*'); do
+    install -D "$library" "$2$library"
+    # The image has no cache of the loader, which then looks only in the standard folders.
+    [[ $library == /lib* || $library == /usr/lib* ]] || install -D "$library" "$2/usr/lib/${library##*/}"
+  done
 }
 
 # The functions below work on the image in ./IMAGE.
