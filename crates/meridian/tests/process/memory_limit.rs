@@ -28,22 +28,24 @@ const LIMIT: u64 = 64 * MIB;
 /// What the code of an optimised build takes. That of a debug build is several times as large, and
 /// is not counted.
 const CODE: u64 = 12 * MIB;
-/// The cap on writable memory, which also counts stacks and what the allocator has mapped without
-/// using it.
-const CAP_KIB: u64 = (5 * LIMIT) >> 10;
+/// The cap on writable memory, as a multiple of the limit. It also counts stacks and what the
+/// allocator has mapped without using it.
+const CAP: u64 = 5;
 const VALUE: usize = 256 << 10;
 const VALUES: usize = 10 * LIMIT as usize / VALUE;
 const LEASE: i64 = 7;
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const DELETE: &str = "/etcdserverpb.KV/DeleteRange";
 
-fn start(data: &std::path::Path, limit: &str) -> Process {
+fn start(data: &std::path::Path, limit: u64) -> Process {
     let address = free_address();
     let server = meridian(data, address);
     let mut capped = Command::new("sh");
-    capped.args(["-c", &format!("ulimit -d {CAP_KIB} && exec \"$@\""), "sh"]);
+    let cap_kib = (CAP * limit) >> 10;
+    capped.args(["-c", &format!("ulimit -d {cap_kib} && exec \"$@\""), "sh"]);
     capped.arg(server.get_program()).args(server.get_args());
-    capped.args(["--memory-limit", limit, "--unsafe-no-fsync", "--max-txn-ops=10000"]);
+    capped.arg(format!("--memory-limit={}MiB", limit / MIB));
+    capped.args(["--unsafe-no-fsync", "--max-txn-ops=10000"]);
     // Stacks and arenas grow with the number of cores, and count against the cap.
     capped.env("TOKIO_WORKER_THREADS", "2").env("_RJEM_MALLOC_CONF", "narenas:8");
     capped.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
@@ -242,7 +244,7 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
     let seed = std::env::var("SEED").map_or(31, |seed| seed.parse().unwrap());
     let random = &mut StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     let memory = Memory::of(&process);
     let check = |after: &str| {
         let peak = memory.peak();
@@ -284,7 +286,7 @@ async fn no_request_watcher_or_lease_takes_the_process_past_its_limit() {
 
     // The replay meets all of those requests again, under the same cap.
     drop(process);
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     let left = process
         .client()
         .await
@@ -323,7 +325,7 @@ async fn put_until_taken(process: &Process, number: usize) {
 #[tokio::test]
 async fn large_writes_of_many_clients_take_turns_within_the_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     let memory = Memory::of(&process);
     futures::future::join_all((0..96).map(|number| put_until_taken(&process, number))).await;
 
@@ -337,7 +339,7 @@ async fn large_writes_of_many_clients_take_turns_within_the_limit() {
 async fn puts_that_keep_their_values_copy_them_within_the_limit() {
     const KEYS: usize = 400;
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     let memory = Memory::of(&process);
     let mut client = process.client().await;
     for first in (0..KEYS).step_by(4) {
@@ -361,7 +363,7 @@ async fn puts_that_keep_their_values_copy_them_within_the_limit() {
 #[tokio::test]
 async fn large_campaigns_that_wait_leave_room_for_other_writes() {
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     let mut client = process.client().await;
 
     // Together they are larger than the room, and only the first one is answered.
@@ -434,15 +436,18 @@ async fn a_store_that_its_keys_filled_takes_writes_again_after_delete_and_compac
     let dir = tempfile::tempdir().unwrap();
     // Under this limit, the keys fit together with their deletions. Under the next, the deletions
     // alone do not.
-    let process = start(dir.path(), "128MiB");
+    let process = start(dir.path(), 2 * LIMIT);
+    let memory = Memory::of(&process);
     let mut client = process.client().await;
     for batch in 0..30 {
         put_keys(&mut client, batch).await.unwrap();
     }
     delete_and_compact(&mut client, "1").await.unwrap();
+    let peak = memory.peak();
+    assert!(peak <= 2 * (LIMIT + LIMIT / 4), "{} MiB", peak / MIB);
 
     drop(process);
-    let process = start(dir.path(), "64MiB");
+    let process = start(dir.path(), LIMIT);
     until_a_put_succeeds(&mut process.client().await).await;
     process.says(&["deleted keys still fill the memory limit"]);
 }
@@ -450,7 +455,9 @@ async fn a_store_that_its_keys_filled_takes_writes_again_after_delete_and_compac
 #[tokio::test]
 async fn requests_that_cannot_fit_are_refused_and_their_parts_succeed() {
     let dir = tempfile::tempdir().unwrap();
-    let process = start(dir.path(), "100MiB");
+    let limit = 100 * MIB;
+    let process = start(dir.path(), limit);
+    let memory = Memory::of(&process);
     let mut client = process.client().await;
 
     let nested =
@@ -471,4 +478,7 @@ async fn requests_that_cannot_fit_are_refused_and_their_parts_succeed() {
     }
     until_a_put_succeeds(&mut client).await;
     clears(process.address, "memory").await;
+
+    let peak = memory.peak();
+    assert!(peak <= limit + limit / 4, "{} MiB", peak / MIB);
 }
