@@ -347,12 +347,12 @@ async fn unpack_an_older_backup(folder: &Path, value: &str, is_far_enough: impl 
 
     let server = start(&data, &["--checkpoint-bytes=4096"]);
     let mut client = server.client().await;
-    soon(async {
-        while !is_far_enough() {
-            client.put("later", value).await;
-        }
-    })
-    .await;
+    let mut puts = 0;
+    while !is_far_enough() {
+        soon(client.put("later", value)).await;
+        puts += 1;
+        assert!(puts < 20_000, "the store never gets far enough from its backup");
+    }
     stop(server);
     copy(folder.join("backup/member"), &data);
 }
