@@ -285,6 +285,12 @@ fn check(
     Ok(permits(&auth, caller.as_ref())?)
 }
 
+/// Returns true if authentication is enabled, and the request names no user.
+pub(super) fn lacks_user(server: &ServerState, context: &Context) -> Result<bool, Status> {
+    let auth = server.engine.auth();
+    Ok(auth.is_enabled() && identity(server, &auth, context)?.is_none())
+}
+
 /// Checks that the caller has the root role.
 pub(super) fn may_administer(server: &ServerState, context: &Context) -> Result<(), Status> {
     check(server, context, Auth::may_administer)

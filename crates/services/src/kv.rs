@@ -161,6 +161,17 @@ pub(super) async fn transact(
     if txn.is_read_only() {
         return Box::pin(read_only_txn(server, context, txn, serializable)).await;
     }
+
+    // etcd checks permissions key by key, so it answers this without a user too. The journal stays
+    // closed to such a caller.
+    if let Some(reply) = txn.reply_without_keys()
+        && authorize::lacks_user(server, context)?
+    {
+        let revision = server.read_view(false).await?.revision();
+        let reply = OpReply::Txn(reply);
+        return Ok(Executed { revision, reply, view: None, is_committed: false });
+    }
+
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
     scans::pay_for_command(server, &command).await;
     let _tombstones = admission::check_deletions(server, &command).await?;

@@ -169,3 +169,40 @@ async fn arguments_are_validated_before_authorization() {
     let result = call::<_, pb::PutResponse>(&mut fixture.root, path, lease).await;
     assert_eq!(result.unwrap_err().message(), "etcdserver: requested lease not found");
 }
+
+#[tokio::test]
+async fn a_transaction_that_names_no_key_needs_no_user_and_writes_no_entry() {
+    use pb::request_op::Request;
+
+    let op = |request| pb::RequestOp { request: Some(request) };
+    let nest =
+        |txn| pb::TxnRequest { success: vec![op(Request::RequestTxn(txn))], ..Default::default() };
+    let txn = async |client: &mut Client, request| {
+        client.call::<_, pb::TxnResponse>("/etcdserverpb.KV/Txn", request).await
+    };
+    let entries = async |root: &mut Client| {
+        let path = "/etcdserverpb.Maintenance/Status";
+        let status = root.call::<_, pb::StatusResponse>(path, pb::StatusRequest::default());
+        status.await.unwrap().raft_index
+    };
+
+    let mut fixture = AuthServer::start().await;
+    put(&mut fixture.root, "a").await.unwrap();
+    let empty = nest(nest(pb::TxnRequest::default()));
+    let committed = txn(&mut fixture.root, empty.clone()).await.unwrap();
+    let before = entries(&mut fixture.root).await;
+    assert_eq!(txn(&mut fixture.anonymous, empty.clone()).await.unwrap(), committed);
+    assert_eq!(entries(&mut fixture.root).await, before);
+    assert_error(txn(&mut fixture.anonymous.with_token("nonsense"), empty).await, BAD_TOKEN);
+
+    let compare = vec![pb::Compare { key: "a".into(), ..Default::default() }];
+    let read = vec![op(Request::RequestRange(range_of("a", "")))];
+    let write = vec![op(Request::RequestPut(put_of("a")))];
+    for with_key in [
+        pb::TxnRequest { compare, ..Default::default() },
+        pb::TxnRequest { success: read, ..Default::default() },
+        pb::TxnRequest { failure: write, ..Default::default() },
+    ] {
+        assert_error(txn(&mut fixture.anonymous, nest(with_key)).await, NO_USER);
+    }
+}

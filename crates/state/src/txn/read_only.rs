@@ -116,6 +116,25 @@ impl ReadOnlyTxn {
     }
 }
 
+impl Txn {
+    /// The reply, if neither this transaction nor one inside it names a key. It is then the same in
+    /// every state.
+    #[must_use]
+    pub fn reply_without_keys(&self) -> Option<TxnReply> {
+        if !self.compare.is_empty() {
+            return None;
+        }
+        let nested = |op: &Op| match op {
+            Op::Txn(txn) => Some((Revision(0), OpReply::Txn(txn.reply_without_keys()?))),
+            Op::Range(_) | Op::Put(_) | Op::DeleteRange(_) => None,
+        };
+
+        let responses = self.success.iter().map(nested).collect::<Option<_>>()?;
+        let is_without_keys = self.failure.iter().all(|op| nested(op).is_some());
+        is_without_keys.then_some(TxnReply { succeeded: true, responses })
+    }
+}
+
 fn ranges(branch: &[Op]) -> impl Iterator<Item = &RangeQuery> {
     branch.iter().filter_map(|op| if let Op::Range(query) = op { Some(query) } else { None })
 }
