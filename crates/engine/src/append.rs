@@ -116,17 +116,25 @@ pub fn append_until_known(
     }))
 }
 
-/// Reads the entry that has taken `slot`, which the caller must apply before it appends again.
+/// Reads the entry that has taken `slot`, which the caller must apply before it appends again. As
+/// for an append, it waits for as long as the journal is unavailable.
 async fn read_winner(journal: &dyn Journal, slot: Slot, own_level: Level) -> AppendOutcome {
-    match read_entry(journal, slot, own_level).await {
-        Ok((entry, record)) => AppendOutcome::Lost(Box::new(entry), record),
-        Err(OpenError::Journal(JournalError::Diverged(why))) => AppendOutcome::Diverged(why),
-        Err(OpenError::Journal(why @ JournalError::Trimmed { .. })) => {
-            AppendOutcome::Overtaken(why.to_string())
-        }
-        Err(error) => {
-            AppendOutcome::Failed(format!("slot {slot} was lost and cannot be read: {error}"))
-        }
+    loop {
+        // The attempts inside `read_entry` have pauses between them.
+        return match read_entry(journal, slot, own_level).await {
+            Ok((entry, record)) => AppendOutcome::Lost(Box::new(entry), record),
+            Err(OpenError::Journal(error @ JournalError::Unavailable(_))) => {
+                tracing::debug!(%slot, %error, "the entry that has taken a slot is still unknown");
+                continue;
+            }
+            Err(OpenError::Journal(JournalError::Diverged(why))) => AppendOutcome::Diverged(why),
+            Err(OpenError::Journal(why @ JournalError::Trimmed { .. })) => {
+                AppendOutcome::Overtaken(why.to_string())
+            }
+            Err(error) => {
+                AppendOutcome::Failed(format!("slot {slot} was lost and cannot be read: {error}"))
+            }
+        };
     }
 }
 

@@ -109,6 +109,28 @@ async fn stale_leader_expires_no_lease() {
     new.stop().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_member_that_loses_a_slot_and_then_its_database_waits_for_the_database() {
+    let inner = memory();
+    let backend = Arc::new(TestJournal::over(Arc::<MemoryJournal>::clone(&inner)));
+    let old = Node::start(Arc::<TestJournal>::clone(&backend), Options::default()).await;
+    backend.unreadable.store(true, Ordering::SeqCst);
+    let new = Node::start(inner, Options::default()).await;
+    new.put("a", "1").await.unwrap();
+
+    let engine = old.engine.clone();
+    let waiting = tokio::spawn(async move { engine.commit(put("b", "1")).await });
+    tokio::time::sleep(Duration::from_mins(10)).await;
+    assert_eq!(old.engine.status().stop_reason, None);
+
+    backend.unreadable.store(false, Ordering::SeqCst);
+    assert!(waiting.await.unwrap().unwrap().result.is_ok());
+    assert!(old.get("a").is_some());
+    assert_eq!(old.get("b").unwrap().version, 1);
+    old.stop().await;
+    new.stop().await;
+}
+
 /// If another member commits a renewal in this leader's epoch, no expiry that was decided without
 /// it may follow.
 #[tokio::test(start_paused = true)]

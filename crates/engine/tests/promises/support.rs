@@ -204,6 +204,8 @@ pub(crate) struct TestJournal {
     pub(crate) inner: Arc<dyn Journal>,
     pub(crate) delay: Duration,
     pub(crate) full: AtomicBool,
+    /// While set, reads find the journal unavailable.
+    pub(crate) unreadable: AtomicBool,
     /// If set, a stuck append is not written until it is released.
     pub(crate) unwritten: AtomicBool,
     /// While set, appends do not complete.
@@ -225,6 +227,7 @@ impl TestJournal {
             inner,
             delay: Duration::ZERO,
             full: AtomicBool::new(false),
+            unreadable: AtomicBool::new(false),
             unwritten: AtomicBool::new(false),
             stuck: Arc::new(tokio::sync::watch::Sender::new(false)),
             in_flight: Arc::default(),
@@ -275,6 +278,9 @@ impl Journal for TestJournal {
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
+        if self.unreadable.load(Ordering::SeqCst) {
+            return futures::future::ready(Err(JournalError::Unavailable("test".into()))).boxed();
+        }
         self.inner.read(from, limit)
     }
 
