@@ -12,7 +12,7 @@ from play.waiting import Patience
 
 from .relay import Relay
 from .server import DATABASE, Server
-from .world import Replication, World
+from .world import Replication, Withheld, World
 
 ROLE = "meridian"
 
@@ -51,6 +51,14 @@ class Database:
         """True if commits would wait for ever without it."""
         awaited = [server for kind, server in self.replicas if kind is Replication.SYNCHRONOUS]
         return awaited == [replica]
+
+    def passes_for_former_primary(self, replica: Server) -> bool:
+        """True if all that the processes may ask shows it as an earlier timeline of the primary."""
+        if self._world.withheld != {Withheld.SYSTEM}:
+            return False
+
+        is_alike = replica.identify_tables() == self.primary.identify_tables()
+        return is_alike and replica.read_timeline() < self.primary.read_timeline()
 
     def add_standbys(self) -> None:
         """They are made before the primary waits for any, so that none inherits that setting."""

@@ -81,6 +81,15 @@ class Server:
             if self.sql(question) == "t":
                 return
 
+    def identify_tables(self) -> str:
+        """The OIDs of the database and of the journal's table."""
+        database = "FROM pg_database WHERE datname = current_database()"
+        return self.sql(f"SELECT oid, 'meridian_journal'::regclass::oid {database}")
+
+    def read_timeline(self) -> int:
+        """It must not be a standby."""
+        return int(self.sql("SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"), 16)
+
     def copy_tables_from(self, primary: Server) -> None:
         dump = self.folder.with_suffix(".dump")
         source = f"{primary.conninfo} dbname={DATABASE}"

@@ -72,14 +72,26 @@ def switch_over(life: Life) -> None:
     kind, replica = life.pick(database.replicas)
     time.sleep(SECONDS_BETWEEN_HEARTBEATS)
 
-    with life.clients.without_timeline():
-        if kind is Replication.LOGICAL or life.draws("after a time of read-only"):
-            database.primary.configure("default_transaction_read_only", "on")
-            time.sleep(SECONDS_BETWEEN_HEARTBEATS)
-        database.await_replica(replica)
-        database.primary.shut_down()
-        database.replace_primary(replica)
+    if kind is Replication.LOGICAL and database.passes_for_former_primary(replica):
+        life.say("  which passes for a former primary, so the processes are restarted")
+        _give_way(life, kind, replica)
+        life.fleet.kill(life.fleet.nodes, keeps_disks=True)
+        life.fleet.start()
+        life.clients.use_all()
+    else:
+        with life.clients.without_timeline():
+            _give_way(life, kind, replica)
     _finish_change(life)
+
+
+def _give_way(life: Life, kind: Replication, replica: Server) -> None:
+    database = life.database
+    if kind is Replication.LOGICAL or life.draws("after a time of read-only"):
+        database.primary.configure("default_transaction_read_only", "on")
+        time.sleep(SECONDS_BETWEEN_HEARTBEATS)
+    database.await_replica(replica)
+    database.primary.shut_down()
+    database.replace_primary(replica)
 
 
 def fail_over(life: Life) -> None:
