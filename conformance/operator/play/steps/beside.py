@@ -20,6 +20,8 @@ NEW_NAME = "x1"
 EXIT_CODE_OF_AN_OUTDATED_STORE = 3
 BEHIND_ITS_ARCHIVE = "the store is behind its archive"
 QUESTION_ABOUT_A_DRILL = "may be that of a "
+# A host also writes to its catalogue by itself, which can overtake a drill.
+ATTEMPTS_AT_A_DRILL = 3
 
 
 def start_copy(stage: Stage, words: list[str]) -> None:
@@ -103,6 +105,14 @@ def other_release_choices(stage: Stage) -> list[str]:
 
 def start_drill(stage: Stage, words: list[str]) -> None:
     """`drill as NAME [with archive|with copied archive]` restores and serves the newest backup."""
+    for _ in range(ATTEMPTS_AT_A_DRILL):
+        _attempt_drill(stage, words)
+        if stage.copy:
+            return
+
+
+def _attempt_drill(stage: Stage, words: list[str]) -> None:
+    """Leaves no copy if the original has written to the drill's archive since the restore."""
     stage.discard_copy()
     original = stage.original
     assert original.archive
