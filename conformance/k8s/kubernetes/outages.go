@@ -156,6 +156,9 @@ func (r *run) endure(name string, inject func(*writers), alive func()) {
 // so a full relist is far above the limit.
 const listsOfAnOutage = 8
 
+// comparisons counts the times that an API server has compared the cache of a kind with the store.
+const comparisons = "apiserver_storage_consistency_checks_total"
+
 // judgeOutage is asked when the writers are silent.
 func (r *run) judgeOutage(o *outage, floor int64) {
 	r.checkListed("after the " + o.name)
@@ -180,8 +183,10 @@ func (r *run) judgeOutage(o *outage, floor int64) {
 	r.sound(grown("apiserver_watch_cache_initializations_total", before, after),
 		"API server's watch caches resume without listing again", "")
 	lists := after.storeLists() - before.storeLists()
-	r.check(lists <= listsOfAnOutage, "store is not stormed with lists",
-		"%.0f by the cached API server", lists)
+	// With or without an outage, the server lists each kind every few minutes to compare it with its cache.
+	regular := after.sum(comparisons) - before.sum(comparisons)
+	r.check(lists-regular <= listsOfAnOutage, "store is not stormed with lists",
+		"%.0f by the cached API server, %.0f of them for its regular comparisons", lists, regular)
 }
 
 // informersAgree checks that the informers of both servers converge on the acknowledged writes.

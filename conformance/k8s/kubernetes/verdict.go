@@ -69,7 +69,6 @@ func (r *run) judgeConsistentReads(end metrics) {
 		`fallback="false"`), end.sum("etcd_bookmark_total")
 	r.check(fromCache > 0 && notices > 0, "consistent reads come from the cache by progress notices",
 		"%.0f reads, %.0f notices", fromCache, notices)
-	const comparisons = "apiserver_storage_consistency_checks_total"
 	r.check(end.sum(comparisons, `status="failure"`) == 0,
 		"watch cache and store agree where the API server compared them",
 		"%.0f comparisons", end.sum(comparisons))
