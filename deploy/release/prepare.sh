@@ -5,3 +5,4 @@ apt-get update -qq
 DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends \
   ca-certificates crossbuild-essential-arm64 jq python3 qemu-user umoci
 rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-gnu
+rustup component add llvm-tools

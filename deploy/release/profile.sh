@@ -7,10 +7,17 @@ profile=$(realpath -m "$1")
 cd "$(dirname "$0")/../.."
 target=$(uname -m)-unknown-linux-gnu
 
-# The format of the counts changes with LLVM, so the tool must be of the compiler's version.
+# The format of the counts changes with LLVM, so the tool must be of the compiler's version. rustup has it as a component.
+# Without that, it comes from conda-forge, which may lag behind a new compiler.
 llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
-tools=$PWD/conformance/bin/llvm-$llvm
-[ -x "$tools/bin/llvm-profdata" ] || micromamba create -q -y -p "$tools" --override-channels -c conda-forge "llvm-tools=$llvm"
+tools=$(rustc --print sysroot)/lib/rustlib/$target
+[ -x "$tools/bin/llvm-profdata" ] || tools=$PWD/conformance/bin/llvm-$llvm
+if ! [ -x "$tools/bin/llvm-profdata" ] &&
+  ! micromamba create -q -y -p "$tools" --override-channels -c conda-forge "llvm-tools=$llvm"; then
+  echo "llvm-profdata of LLVM $llvm is missing, and micromamba could not install it:" \
+    "run \`rustup component add llvm-tools\`, or build with --optimise plain" >&2
+  exit 1
+fi
 
 counts=$(mktemp -d)
 trap 'rm -rf "$counts"' EXIT
