@@ -202,9 +202,6 @@ pub fn plan(
         {
             sessions::keep_locks_taken(state, last);
         }
-        if let Some(last) = last {
-            kubernetes::keep_compaction_key(state, last.view());
-        }
 
         let view = state.view();
         if let Present::Served(present) = &present {

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use state::{
-    AuthChange, Checkpoint, Command, DeleteRange, Entry, KeyRange, LeaseId, PasswordHash, Put,
-    Revision, State, Timestamp,
+    AuthChange, Command, DeleteRange, Entry, KeyRange, LeaseId, PasswordHash, Put, Revision, State,
+    Timestamp,
 };
 
 use crate::kubernetes::Election;
@@ -240,23 +240,6 @@ fn clients_that_watch_are_named_unless_only_kubernetes_changes() {
     assert_eq!(warning("/registry/pods/shop/web"), None);
     let words = ["minio@10.0.0.7", "with --prefix config/iam/"];
     assert_warns(warning("config/iam/users/anna").as_slice(), &words);
-}
-
-#[test]
-fn the_compaction_key_of_kubernetes_goes_back_but_never_away() {
-    let noted = |revision: &'static str| put("compact_rev_key", revision, 0);
-    let after = |first: &[Command], then: &[Command], target: fn(Checkpoint) -> Present| {
-        let [earlier, present] = history(first, then);
-        let plan = back(earlier, target(present.checkpoint()));
-        let Content::Whole(state) = &plan.source.content else { panic!("no state") };
-        state.view().get(b"compact_rev_key").map(|kv| kv.read_value().unwrap().into_owned())
-    };
-
-    for target in [Present::Served, Present::Stored] {
-        assert_eq!(after(&[put("a", "", 0)], &[noted("7")], target), Some(b"7".to_vec()));
-        assert_eq!(after(&[noted("3")], &[noted("7")], target), Some(b"3".to_vec()));
-        assert_eq!(after(&[put("a", "", 0)], &[put("b", "", 0)], target), None);
-    }
 }
 
 #[test]

@@ -7,8 +7,10 @@ use basics::shell_word;
 use state::View;
 
 use crate::difference::Difference;
-use crate::kubernetes::{self, COMPACTION_KEY};
+use crate::kubernetes;
 
+/// The key at which Kubernetes' API servers note their compactions.
+const COMPACTION_KEY: &str = "compact_rev_key";
 const MAX_PREFIXES: usize = 3;
 
 /// The warning for a rollback from `present` by `difference`, about the clients with open watches.

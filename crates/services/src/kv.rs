@@ -12,7 +12,10 @@ use state::{Command, OpReply, ReadOnlyTxn, Reply, Revision, Txn, View};
 use wire::etcdserverpb as pb;
 
 use super::response::{self, Failure, UnaryResponse};
-use super::{ServerState, admission, authorize, decode, range, scans, translate, unexpected_reply};
+use super::{
+    ServerState, admission, authorize, compaction_key, decode, range, scans, translate,
+    unexpected_reply,
+};
 
 /// Bytes that etcd's quota charges per key, in addition to key and value.
 const KEY_OVERHEAD: usize = 256;
@@ -172,11 +175,21 @@ pub(super) async fn transact(
         return Ok(Executed { revision, reply, view: None, is_committed: false });
     }
 
+    let needs_compaction_key = compaction_key::is_expected_by(&txn);
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
+    if needs_compaction_key {
+        Box::pin(ensure_compaction_key(server, context)).await?;
+    }
     scans::pay_for_command(server, &command).await;
     let _tombstones = admission::check_deletions(server, &command).await?;
     let _copies = admission::reserve_copies(server, &command).await?;
     Executed::of(server, context, server.commit_for_response(command).await?)
+}
+
+/// The caller needs the same permissions for this as for its own transaction.
+async fn ensure_compaction_key(server: &ServerState, context: &Context) -> Result<(), Status> {
+    let command = authorize::as_caller(server, context, Command::Txn(compaction_key::creation()))?;
+    Executed::of(server, context, server.commit_for_response(command).await?).map(drop)
 }
 
 /// Executes a read-only transaction on a view, without a journal entry.

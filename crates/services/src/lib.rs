@@ -15,6 +15,7 @@ mod auth;
 mod authorize;
 mod claim;
 mod cluster;
+mod compaction_key;
 mod dashboard;
 mod dispatch;
 mod doctor;

@@ -151,6 +151,36 @@ async fn the_compact_rev_key_transaction_works() {
     assert_eq!((kv.version, &kv.value[..]), (2, &b"3"[..]));
 }
 
+/// An API server that has seen the key takes the first record of the read without a check.
+#[tokio::test]
+async fn an_api_server_finds_compact_rev_key_after_it_was_lost() {
+    let path = "/etcdserverpb.KV/Txn";
+    let server = Server::start().await;
+    let mut client = server.client().await;
+
+    let mut of_other_key = at_version(5, "40");
+    of_other_key.compare[0].key = "other".into();
+    let mut without_read = at_version(5, "40");
+    without_read.failure.clear();
+    for other in [of_other_key, without_read, at_version(-1, "40")] {
+        let answer: pb::TxnResponse = client.call(path, other).await.unwrap();
+        assert_eq!(answer.header.unwrap().revision, 1);
+    }
+
+    // The second API server finds the key that the first has left.
+    for known in [5, 4] {
+        let answer: pb::TxnResponse = client.call(path, at_version(known, "40")).await.unwrap();
+        let Some(pb::response_op::Response::ResponseRange(read)) = &answer.responses[0].response
+        else {
+            panic!("{answer:?}");
+        };
+        let found = Vec::from_iter(read.kvs.iter().map(|kv| (kv.version, &kv.value[..])));
+        assert_eq!((found, answer.header.unwrap().revision), (vec![(1, &b"0"[..])], 2));
+    }
+    let next: pb::TxnResponse = client.call(path, at_version(1, "2")).await.unwrap();
+    assert!(next.succeeded);
+}
+
 /// Pitfall ae: an empty store is at revision 1 and the first write is revision 2. Leases, alarms
 /// and compactions use no revision and create no key.
 #[tokio::test]

@@ -17,7 +17,7 @@ mod outside;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use state::{Command, Identity, KvRef, Put, State, View};
+use state::{KvRef, View};
 
 pub(crate) use self::election::Election;
 pub(crate) use self::outside::{deleted_at, what_stays_outside};
@@ -25,8 +25,6 @@ use crate::difference::keys;
 
 /// The root of an API server without `--etcd-prefix`.
 pub(crate) const DEFAULT_ROOT: &[u8] = b"/registry";
-/// The key at which API servers note their compactions. It is outside of their root.
-pub(crate) const COMPACTION_KEY: &str = "compact_rev_key";
 const MANAGER_LEASE: &[u8] = b"/leases/kube-system/kube-controller-manager";
 const MAX_NAMES: usize = 10;
 
@@ -49,19 +47,6 @@ pub(crate) fn roots(view: &View) -> Vec<Bytes> {
     // An object named kube-system, in a namespace named namespaces, is below a real root.
     let is_nested = |root: &&Bytes| found.iter().any(|other| path_below(other, root).is_some());
     found.iter().filter(|root| !is_nested(root)).cloned().collect()
-}
-
-/// Gives `new` the [`COMPACTION_KEY`] of `present`, if it is from before the first compaction. An
-/// API server that has seen the key crashes when it is gone.
-pub(crate) fn keep_compaction_key(new: &mut State, present: &View) {
-    let key = COMPACTION_KEY.as_bytes();
-    if let Some(kv) = present.get(key)
-        && new.view().get(key).is_none()
-    {
-        let value = kv.read_value().map(|value| value.into_owned().into()).unwrap_or_default();
-        let put = Put { key: Bytes::from_static(key), value, ..Put::default() };
-        new.apply_alone(Command::Put(put).by(Identity::Server));
-    }
 }
 
 /// The rest of `key` after `root` and a slash.
