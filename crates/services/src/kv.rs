@@ -160,7 +160,7 @@ pub(super) async fn transact(
     size: usize,
 ) -> Result<Executed, Status> {
     server.check_quota(txn_cost(&request)).await?;
-    let (txn, serializable) = translate::txn(request, server.limits.max_txn_ops)?;
+    let (mut txn, serializable) = translate::txn(request, server.limits.max_txn_ops)?;
     if txn.is_read_only() {
         return Box::pin(read_only_txn(server, context, txn, serializable)).await;
     }
@@ -175,21 +175,17 @@ pub(super) async fn transact(
         return Ok(Executed { revision, reply, view: None, is_committed: false });
     }
 
-    let needs_compaction_key = compaction_key::is_expected_by(&txn);
+    let has_creation = compaction_key::add_creation(&mut txn);
     let command = authorize::as_caller_within_size(server, context, Command::Txn(txn), size)?;
-    if needs_compaction_key {
-        Box::pin(ensure_compaction_key(server, context)).await?;
-    }
     scans::pay_for_command(server, &command).await;
     let _tombstones = admission::check_deletions(server, &command).await?;
     let _copies = admission::reserve_copies(server, &command).await?;
-    Executed::of(server, context, server.commit_for_response(command).await?)
-}
 
-/// The caller needs the same permissions for this as for its own transaction.
-async fn ensure_compaction_key(server: &ServerState, context: &Context) -> Result<(), Status> {
-    let command = authorize::as_caller(server, context, Command::Txn(compaction_key::creation()))?;
-    Executed::of(server, context, server.commit_for_response(command).await?).map(drop)
+    let mut executed = Executed::of(server, context, server.commit_for_response(command).await?)?;
+    if has_creation {
+        compaction_key::hide_creation(&mut executed.reply);
+    }
+    Ok(executed)
 }
 
 /// Executes a read-only transaction on a view, without a journal entry.

@@ -151,34 +151,73 @@ async fn the_compact_rev_key_transaction_works() {
     assert_eq!((kv.version, &kv.value[..]), (2, &b"3"[..]));
 }
 
+/// Sends a claim that is to fail. Returns the version and value that it reads, and the revision.
+async fn lose_claim(client: &mut Client, known: i64) -> (i64, Bytes, i64) {
+    let path = "/etcdserverpb.KV/Txn";
+    let answer: pb::TxnResponse = client.call(path, at_version(known, "40")).await.unwrap();
+    let [pb::ResponseOp { response: Some(pb::response_op::Response::ResponseRange(read)) }] =
+        &answer.responses[..]
+    else {
+        panic!("{answer:?}");
+    };
+    let ([kv], false) = (&read.kvs[..], answer.succeeded) else { panic!("{answer:?}") };
+    (kv.version, kv.value.clone(), answer.header.unwrap().revision)
+}
+
 /// An API server that has seen the key takes the first record of the read without a check.
 #[tokio::test]
 async fn an_api_server_finds_compact_rev_key_after_it_was_lost() {
-    let path = "/etcdserverpb.KV/Txn";
+    for known in [1, 5] {
+        let server = Server::start().await;
+        let mut client = server.client().await;
+        assert_eq!(lose_claim(&mut client, known).await, (1, "0".into(), 2));
+        assert_eq!(lose_claim(&mut client, 4).await, (1, "0".into(), 2));
+
+        let path = "/etcdserverpb.KV/Txn";
+        let next: pb::TxnResponse = client.call(path, at_version(1, "2")).await.unwrap();
+        assert!(next.succeeded && next.responses.len() == 1, "{next:?}");
+    }
+}
+
+#[tokio::test]
+async fn no_deletion_of_compact_rev_key_comes_between_its_creation_and_the_read() {
+    let server = Server::start().await;
+    let (mut api_server, mut other) = (server.client().await, server.client().await);
+    for _ in 0..200 {
+        let delete = pb::DeleteRangeRequest { key: "compact_rev_key".into(), ..Default::default() };
+        let deleted = other.call::<_, pb::DeleteRangeResponse>(DELETE, delete);
+        tokio::join!(lose_claim(&mut api_server, 5), deleted).1.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn only_the_claim_of_an_api_server_creates_compact_rev_key() {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    let changes: [fn(&mut pb::Compare, &mut pb::PutRequest, &mut pb::RangeRequest); 8] = [
+        |compare, _, _| compare.key = "other".into(),
+        |compare, _, _| compare.target_union = Some(pb::compare::TargetUnion::Version(-1)),
+        |compare, _, _| compare.result = pb::compare::CompareResult::Greater as i32,
+        |_, put, _| put.key = "other".into(),
+        |_, put, _| put.prev_kv = true,
+        |_, put, _| put.value = "text".into(),
+        |_, _, read| read.key = "other".into(),
+        |_, _, read| read.count_only = true,
+    ];
+
     let server = Server::start().await;
     let mut client = server.client().await;
-
-    let mut of_other_key = at_version(5, "40");
-    of_other_key.compare[0].key = "other".into();
-    let mut without_read = at_version(5, "40");
-    without_read.failure.clear();
-    for other in [of_other_key, without_read, at_version(-1, "40")] {
-        let answer: pb::TxnResponse = client.call(path, other).await.unwrap();
-        assert_eq!(answer.header.unwrap().revision, 1);
-    }
-
-    // The second API server finds the key that the first has left.
-    for known in [5, 4] {
-        let answer: pb::TxnResponse = client.call(path, at_version(known, "40")).await.unwrap();
-        let Some(pb::response_op::Response::ResponseRange(read)) = &answer.responses[0].response
+    for change in changes {
+        let mut txn = at_version(5, "40");
+        let (Some(RequestPut(put)), Some(RequestRange(read))) =
+            (&mut txn.success[0].request, &mut txn.failure[0].request)
         else {
-            panic!("{answer:?}");
+            panic!("{txn:?}");
         };
-        let found = Vec::from_iter(read.kvs.iter().map(|kv| (kv.version, &kv.value[..])));
-        assert_eq!((found, answer.header.unwrap().revision), (vec![(1, &b"0"[..])], 2));
+        change(&mut txn.compare[0], put, read);
+        let answer: pb::TxnResponse =
+            client.call("/etcdserverpb.KV/Txn", txn.clone()).await.unwrap();
+        assert_eq!(answer.header.unwrap().revision, 1, "{txn:?}");
     }
-    let next: pb::TxnResponse = client.call(path, at_version(1, "2")).await.unwrap();
-    assert!(next.succeeded);
 }
 
 /// Pitfall ae: an empty store is at revision 1 and the first write is revision 2. Leases, alarms
