@@ -62,7 +62,7 @@ def catch_up(site: Site) -> None:
         for _ in site.bench.patience.attempts(f"the archive has all of {store}"):
             if _archived_revision(site, store) >= ledger.revision:
                 break
-            _look_after(site, archive)
+            look_after(site, archive)
         archive.marks[store] = Mark(ledger.newest, ledger.revision)
 
     if site.is_service:
@@ -164,7 +164,7 @@ def _await_unattended_backup(site: Site, archive: Archive, account: str) -> Mark
     for _ in site.bench.patience.attempts(expectation, SECONDS_BETWEEN_SEARCHES):
         if _timelines_with(site, archive, account, ledger.revision):
             break
-        _look_after(site, archive)
+        look_after(site, archive)
     return Mark(ledger.newest, ledger.revision)
 
 
@@ -187,7 +187,7 @@ def _catch_up_catalogue(site: Site, archive: Archive) -> Mark:
         is_reported = revision > 0 and _metric(site, "meridian_archive_lag_seconds") == 0
         if is_reported and _timelines_with(site, archive, CATALOGUE, revision):
             break
-        _look_after(site, archive)
+        look_after(site, archive)
     return Mark(0, revision)
 
 
@@ -214,7 +214,7 @@ def _metric(site: Site, name: str) -> float:
     return max(values)
 
 
-def _look_after(site: Site, archive: Archive) -> None:
+def look_after(site: Site, archive: Archive) -> None:
     """Runs the `mkdir` that the logs ask for, but only if the backups are known to be gone."""
     site.require_alive()
     if not archive.is_replaced:

@@ -173,6 +173,9 @@ def _await_arrival(site: Site, name: str, backend: str) -> None:
         listed = commands.document(site, ["host", "backends"])["backends"]
         if has_arrived and not any(it["leftovers"] for it in listed):
             return
+        # A move waits for an archive that was lost.
+        if site.archive:
+            backups.look_after(site, site.archive)
 
 
 def _write(site: Site, account: str) -> None:

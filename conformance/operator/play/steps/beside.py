@@ -120,6 +120,8 @@ def _attempt_drill(stage: Stage, words: list[str]) -> None:
     is_rival = with_archive == ["with", "archive"]
 
     if original.running:
+        # A read ends any takeover, whose entry could otherwise overtake the drill.
+        clients.verify_all(original)
         backups.catch_up(original)
     source = original.archive
     if with_archive and not is_rival:
