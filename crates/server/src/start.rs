@@ -97,7 +97,7 @@ pub struct Kept {
     clearance: Clearance,
     continuity: dashboard::Continuity,
     rollbacks: services::RollbackLog,
-    /// The settings with which a start was refused, if the store has been [`Renamed`].
+    /// The settings with which a start was refused, if the data directory does not record them.
     pub refused_at: Option<Config>,
 }
 
@@ -158,6 +158,7 @@ async fn start_behind_lobby(
     };
     if knew_no_move {
         moves::forget_unless_member(&config.data_dir);
+        kept.refused_at = settings.moved_from.is_some().then(|| settings.clone());
         return Err(match error {
             MemberError::Refused(why) if settings.moved_from.is_none() => {
                 MemberError::Refused(moves::explain(&settings, why))
