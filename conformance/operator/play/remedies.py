@@ -105,6 +105,13 @@ def _recover(site: Site, refusal: Refusal) -> bool:
     process = _run_recover(site, refusal.store, [*words, *choice])
     answer = commands.document_of(process)
 
+    # An empty directory does not know of a move, but the printed command does.
+    is_sealed = "run the command for that journal" in answer.get("error", "")
+    is_outdated = site.journal_flag != site.database
+    if is_sealed and is_outdated and f"/{site.database}?" in refusal.message:
+        site.journal_flag = site.database
+        return _recover(site, refusal)
+
     # The operator wants the newest writes, unless the store has been brought back already.
     if "you have to choose" in answer.get("error", ""):
         places = [candidate["place"] for candidate in answer["candidates"]]
