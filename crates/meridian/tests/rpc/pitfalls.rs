@@ -182,11 +182,13 @@ async fn an_api_server_finds_compact_rev_key_after_it_was_lost() {
 #[tokio::test]
 async fn no_deletion_of_compact_rev_key_comes_between_its_creation_and_the_read() {
     let server = Server::start().await;
-    let (mut api_server, mut other) = (server.client().await, server.client().await);
+    let mut api_server = server.client().await;
+    let mut other = server.client().await;
     for _ in 0..200 {
         let delete = pb::DeleteRangeRequest { key: "compact_rev_key".into(), ..Default::default() };
         let deleted = other.call::<_, pb::DeleteRangeResponse>(DELETE, delete);
-        tokio::join!(lose_claim(&mut api_server, 5), deleted).1.unwrap();
+        let (_, deleted) = tokio::join!(lose_claim(&mut api_server, 5), deleted);
+        deleted.unwrap();
     }
 }
 
