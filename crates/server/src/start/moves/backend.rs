@@ -7,7 +7,7 @@ use std::time::Duration;
 use config::{Config, JournalPlace};
 use encryption::unblock;
 use engine::Incarnation;
-use journal::{Objects, Slot, Successor};
+use journal::{JournalError, Objects, Slot, Successor};
 use offline::data_dir::DataDir;
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -63,6 +63,14 @@ impl Backend {
         match self.objects() {
             Some(objects) => Ok(marks::release(&**objects).await?),
             None => Ok(()),
+        }
+    }
+
+    /// False for a file, because only the member that is moving into it follows a seal there.
+    pub(super) async fn is_released(&self) -> Result<bool, JournalError> {
+        match self.objects() {
+            Some(objects) => Ok(!objects.holds(marks::PREVIOUS).await?),
+            None => Ok(false),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use journal::{Append, Journal, JournalError, Record, Slot};
 
+use super::backend::Backend;
+
 pub(super) const READ_BYTES: usize = 4 << 20;
 
 /// Copies one entry. It may be there already.
@@ -16,9 +18,14 @@ pub(super) async fn copy(record: Record, to: &dyn Journal) -> Result<(), Journal
     }
 }
 
-/// Copies what `to` lacks of the sealed journal `from`, and returns the slot after its last entry.
-pub(super) async fn complete(from: &dyn Journal, to: &dyn Journal) -> Result<Slot, JournalError> {
-    let (end, mut next) = futures::future::try_join(from.tail(), to.tail()).await?;
+/// Copies what `target` lacks of the sealed journal `from`, and returns the slot after its last entry.
+///
+/// A target that has been released lacks nothing, however short it is: a store that was restored
+/// there has numbered its slots anew.
+pub(super) async fn complete(from: &dyn Journal, target: &Backend) -> Result<Slot, JournalError> {
+    let to = &*target.opened.journal;
+    let (end, mut next, is_released) =
+        futures::try_join!(from.tail(), to.tail(), target.is_released())?;
 
     // The leader has made the target begin later than that before it sealed. Whatever answers at
     // this address is therefore another database, or has lost the store.
@@ -28,7 +35,7 @@ pub(super) async fn complete(from: &dyn Journal, to: &dyn Journal) -> Result<Slo
         return Err(JournalError::Unavailable(why.to_owned()));
     }
 
-    while next < end {
+    while next < end && !is_released {
         let records = from.read(next, READ_BYTES).await?;
         if records.is_empty() {
             return Err(JournalError::Unavailable(format!("slot {next} cannot be read yet")));

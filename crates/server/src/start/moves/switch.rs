@@ -50,8 +50,8 @@ pub(in crate::start) struct Switch {
     seal_expected_until: Mutex<Option<Instant>>,
     /// Held while a seal is followed.
     following: tokio::sync::Mutex<()>,
-    /// The newest entry that the member has from elsewhere, for the next backend to compare.
-    remembered: Mutex<Option<(Slot, Option<Nonce>)>>,
+    /// The newest entry that the member has, for the next backend to compare.
+    newest: Mutex<Option<(Slot, Option<Nonce>)>>,
     /// The last slot to which this member may append at present.
     gate: watch::Sender<Slot>,
     /// Tells a mirror of an append.
@@ -80,7 +80,7 @@ impl Switch {
             prepared: Mutex::default(),
             seal_expected_until: Mutex::default(),
             following: tokio::sync::Mutex::default(),
-            remembered: Mutex::default(),
+            newest: Mutex::default(),
             gate: watch::Sender::new(OPEN),
             appended: Notify::new(),
             moved_at: AtomicU64::new(0),
@@ -201,7 +201,7 @@ impl Switch {
             Some(next) => next,
             None => Arc::new(self.opener.open_successor(successor).await?),
         };
-        let completing = mirror::complete(&*source.opened.journal, &*next.opened.journal);
+        let completing = mirror::complete(&*source.opened.journal, &next);
         let (end, ()) = futures::future::try_join(completing, note_incarnation(&next)).await?;
 
         if next.place.is_shared() && self.directory_lock.lock().is_none() {
@@ -217,13 +217,21 @@ impl Switch {
         self.moved_at.store(end.0, Ordering::Release);
         *self.seal_expected_until.lock() = None;
 
-        // The lock keeps `remember` from coming in between.
-        let remembered = self.remembered.lock();
-        if let Some((slot, nonce)) = *remembered {
+        // The lock keeps `note` from coming in between.
+        let newest = self.newest.lock();
+        if let Some((slot, nonce)) = *newest {
             next.opened.journal.remember(slot, nonce);
         }
         self.current.send_modify(|current| *current = current.take().and(Some(next)));
         Ok(())
+    }
+
+    /// Notes an entry that the member is about to get.
+    fn note(&self, slot: Slot, nonce: Option<Nonce>) {
+        let mut newest = self.newest.lock();
+        if newest.is_none_or(|(newest, _)| newest <= slot) {
+            *newest = Some((slot, nonce));
+        }
     }
 
     /// Makes a request of the present backend, and again of the next if that takes over meanwhile.
@@ -317,6 +325,9 @@ impl Journal for Switch {
                 outcome.boxed()
             });
             let outcome = appended.await.unwrap_or_else(Append::Unknown);
+            if matches!(outcome, Append::Committed) {
+                self.note(slot, Some(nonce));
+            }
             self.appended.notify_one();
             outcome
         }
@@ -324,14 +335,18 @@ impl Journal for Switch {
     }
 
     fn read(&self, from: Slot, limit: usize) -> BoxFuture<'_, Result<Vec<Record>, JournalError>> {
-        self.request(move |journal| journal.read(from, limit)).boxed()
+        async move {
+            let records = self.request(move |journal| journal.read(from, limit)).await?;
+            if let Some(last) = records.last() {
+                self.note(last.slot, Some(last.nonce));
+            }
+            Ok(records)
+        }
+        .boxed()
     }
 
     fn remember(&self, slot: Slot, nonce: Option<Nonce>) {
-        let mut remembered = self.remembered.lock();
-        if remembered.is_none_or(|(newest, _)| newest <= slot) {
-            *remembered = Some((slot, nonce));
-        }
+        self.note(slot, nonce);
 
         // A sealed journal would take an entry of its successor for one that it has lost.
         if let Ok(backend) = self.current()
@@ -515,6 +530,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+    use crate::start::moves::marks;
     use crate::start::{Clients, Supplied, Supplier};
 
     /// A database that takes no new connection.
@@ -530,8 +546,25 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_loss_is_reported_although_each_request_gives_up_before_the_search_for_a_seal() {
+    /// The target of a move.
+    #[derive(Default)]
+    struct Target {
+        journal: MemoryJournal,
+        objects: Arc<MemoryObjects>,
+    }
+
+    impl Supplier for Target {
+        fn open<'a>(
+            &'a self,
+            _place: &'a config::JournalPlace,
+            _failure: FailureSignal,
+        ) -> BoxFuture<'a, Result<Supplied, JournalError>> {
+            let journal = Arc::new(self.journal.clone());
+            ready(Ok(Supplied { journal, objects: self.objects.clone(), database: None })).boxed()
+        }
+    }
+
+    fn switch_over(journal: MemoryJournal, supplier: Arc<dyn Supplier>) -> Arc<Switch> {
         let flags = ["meridian", "--journal=s3://bucket/store"].map(Into::into);
         let config::Parsed::Serve(config, _) =
             config::from_process(flags, [], |_| Ok(String::new()))
@@ -539,16 +572,70 @@ mod tests {
             panic!("the flags are refused");
         };
         let store = Arc::new(observe::store::StoreMetrics::new(Duration::MAX));
-        let clients = Clients { supplier: Some(Arc::new(Silent)), ..Clients::default() };
+        let clients = Clients { supplier: Some(supplier), ..Clients::default() };
         let context = Context { clients, ..Context::of_command(store) };
         let mut opened = Opened {
-            journal: Arc::new(MemoryJournal::default()),
+            journal: Arc::new(journal),
             shared: None,
             objects: Some(Arc::new(MemoryObjects::default())),
             database: None,
             log: None,
         };
-        let switch = Switch::wrap(&mut opened, &config, context, None);
+        Switch::wrap(&mut opened, &config, context, Some(tempfile::tempfile().unwrap()))
+    }
+
+    /// Appends entries from slot 1 on.
+    async fn fill(journal: &dyn Journal, nonces: Range<u128>) {
+        for (slot, nonce) in (1..).zip(nonces) {
+            let outcome = journal.append(Slot(slot), Nonce(nonce), Body::new()).await;
+            assert!(matches!(outcome, Append::Committed), "{outcome:?}");
+        }
+    }
+
+    async fn seal(journal: &MemoryJournal) {
+        journal.seal(Successor("s3://bucket/next".to_owned())).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn entries_are_copied_only_to_a_target_that_waits_for_them() {
+        // Without the mark, a store has been restored there since the move.
+        for (is_marked, nonces, tail) in [(true, 10..12, Slot(6)), (false, 20..22, Slot(3))] {
+            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            fill(&old, 10..15).await;
+            seal(&old).await;
+            fill(&target.journal, nonces).await;
+            if is_marked {
+                marks::write(&*target.objects, marks::PREVIOUS, "old".into()).await.unwrap();
+            }
+
+            assert_eq!(switch_over(old, target.clone()).tail().await, Ok(tail));
+            assert_eq!(target.journal.tail().await, Ok(tail));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_member_that_has_missed_a_move_and_a_restore_takes_no_entry_of_the_restored_store() {
+        for has_appended in [true, false] {
+            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            let switch = switch_over(old.clone(), target.clone());
+            if has_appended {
+                fill(&*switch, 10..13).await;
+            } else {
+                fill(&old, 10..13).await;
+                switch.read(Slot(1), usize::MAX).await.unwrap();
+            }
+            seal(&old).await;
+            fill(&target.journal, 20..30).await;
+
+            let (tail, entries) = (switch.tail().await, switch.read(Slot(4), 1).await);
+            assert!(tail.as_ref().is_err_and(is_loss), "{tail:?}");
+            assert!(entries.as_ref().is_err_and(is_loss), "{entries:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_loss_is_reported_although_each_request_gives_up_before_the_search_for_a_seal() {
+        let switch = switch_over(MemoryJournal::default(), Arc::new(Silent));
         switch.remember(Slot(5), None);
 
         for _ in 0..10 {
